@@ -20,6 +20,7 @@ pub mod io;
 mod judge;
 mod line;
 pub mod model;
+mod sample;
 pub mod simulation;
 mod violation;
 
@@ -28,4 +29,5 @@ pub use emission::{Attempt, DutyKey, Emission, Emitted, Origin, Signature, Trans
 pub use history::{History, ReadError};
 pub use judge::{Counts, Judgement, SignerKind, Wake, judge};
 pub use line::LineFault;
+pub use sample::{NoSample, Sample};
 pub use violation::Violation;

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::Args;
 use futures::{StreamExt, stream};
+use ollin_chaos::Sample;
 use ollin_guard::Fault;
 use serde_json::json;
 
@@ -35,6 +36,9 @@ pub(crate) struct Museum {
     /// Only this fault; may be repeated.
     #[arg(long, value_parser = fault)]
     only: Vec<Fault>,
+    /// Only one of ten parts, 0 to 9.
+    #[arg(long)]
+    sample: Option<Sample>,
     /// What `cargo test --no-run --message-format=json` printed; by default it is run now, for the whole workspace.
     #[arg(long)]
     artifacts: Option<PathBuf>,
@@ -59,7 +63,10 @@ impl Museum {
     /// Prints one line for each fault and catcher. Exit code 0: every fault was caught by all that claim to; 1: some was not.
     pub(crate) fn run(&self) -> anyhow::Result<ExitCode> {
         let exhibits = CATALOGUE.iter().filter(|exhibit| self.only.is_empty() || self.only.contains(&exhibit.fault));
-        let exhibits: Vec<_> = exhibits.filter(|exhibit| self.catchers(exhibit).next().is_some()).collect();
+        let mut exhibits: Vec<_> = exhibits.filter(|exhibit| self.catchers(exhibit).next().is_some()).collect();
+        if let Some(sample) = self.sample {
+            exhibits = sample.of(exhibits).collect();
+        }
         if self.list {
             println!("| Rule | Scripted histories | Planted faults |\n|---|---|---|");
             rules::rows()?.iter().for_each(|row| println!("{row}"));

@@ -6,6 +6,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use ollin_chaos::Sample;
 use ollin_tests::drill::{Form, Name, PROFILE, Report, Request, close, kept, play};
 use ollin_tests::network::which;
 
@@ -43,6 +44,9 @@ enum Action {
         /// Leaves one out.
         #[arg(long)]
         without: Vec<Name>,
+        /// Only one of ten parts of them, 0 to 9.
+        #[arg(long)]
+        sample: Option<Sample>,
         #[command(flatten)]
         common: Common,
     },
@@ -70,8 +74,10 @@ async fn main() -> ExitCode {
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr).init();
     let result = match Arguments::parse().command {
         Action::Drill { names, times, common } => drill(&names, |_| times, &common).await,
-        Action::Gate { form, without, common } => {
-            let names: Vec<Name> = Name::value_variants().iter().copied().filter(|name| !without.contains(name)).collect();
+        Action::Gate { form, without, sample, common } => {
+            let all = Name::value_variants().iter().copied();
+            let drawn: Vec<Name> = sample.map_or_else(|| all.clone().collect(), |sample| sample.of(all.clone()).collect());
+            let names: Vec<Name> = drawn.into_iter().filter(|name| !without.contains(name)).collect();
             drill(&names, |name| name.rounds(form), &common).await
         }
         Action::Tally { directory } => kept(&directory).map(|reports| verdict(&reports)),

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::{Parser, ValueEnum};
+use ollin_chaos::Sample;
 use ollin_tests::report::close;
 use ollin_tests::scenario::{Form, Name, Request, play_all};
 
@@ -22,6 +23,9 @@ struct Arguments {
     /// Leaves one out.
     #[arg(long)]
     without: Vec<Name>,
+    /// Those that every commit plays, and one of ten parts of the others, 0 to 9.
+    #[arg(long, conflicts_with = "names")]
+    sample: Option<Sample>,
     /// Where worlds keep their files: a directory on a real disk.
     #[arg(long)]
     directory: PathBuf,
@@ -35,8 +39,13 @@ async fn main() -> Result<ExitCode> {
     let arguments = Arguments::parse();
     let seed = arguments.seed.unwrap_or_else(rand::random);
     println!("seed {seed}");
-    let wanted = |name: &Name| arguments.names.is_empty() || arguments.names.contains(name);
     let in_order = Name::value_variants().iter().copied();
+    let drawn: Option<Vec<Name>> =
+        arguments.sample.map(|sample| sample.of(in_order.clone().filter(|name| !name.is_always_played())).collect());
+    let wanted = |name: &Name| match &drawn {
+        Some(drawn) => name.is_always_played() || drawn.contains(name),
+        None => arguments.names.is_empty() || arguments.names.contains(name),
+    };
     let names: Vec<Name> = in_order.filter(|name| wanted(name) && !arguments.without.contains(name)).collect();
     let directory = arguments.directory.join(format!("{}", std::process::id()));
     let outcomes = play_all(&names, Request { form: arguments.form, seed }, &directory).await;

@@ -192,6 +192,11 @@ impl Name {
         }
     }
 
+    /// What Ollin exists for is shown for every commit: a failover signs nothing twice and keeps the slot, and an official node agrees.
+    pub const fn is_always_played(self) -> bool {
+        matches!(self, Self::Failover | Self::Follower)
+    }
+
     /// Its name on the command line.
     pub fn word(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
