@@ -144,6 +144,19 @@ impl Fr {
     }
 }
 
+/// Field elements one behind the other.
+pub fn fields_to_bytes(fields: &[Fr]) -> Vec<u8> {
+    fields.iter().flat_map(Fr::to_be_bytes).collect()
+}
+
+/// Reads what [`fields_to_bytes`] wrote.
+///
+/// # Errors
+/// [`FieldError`] for an element that is cut off or not below the modulus.
+pub fn fields_from_bytes(bytes: &[u8]) -> Result<Vec<Fr>, FieldError> {
+    bytes.chunks(FIELD_BYTES).map(Fr::try_from_slice).collect()
+}
+
 impl std::iter::Sum for Fr {
     /// The sum modulo p.
     fn sum<I: Iterator<Item = Self>>(elements: I) -> Self {

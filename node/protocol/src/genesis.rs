@@ -75,6 +75,9 @@ pub enum GenesisError {
 }
 
 impl GenesisSettings {
+    /// The three test accounts and nobody else.
+    pub const TEST_ACCOUNTS: Self = Self { test_accounts: true, sponsored_fpc: false, prefund_addresses: Vec::new() };
+
     /// The funded addresses.
     pub fn addresses(&self) -> impl Iterator<Item = Fr> {
         let known = |address: &str| address.parse().expect("the addresses above are canonical");
@@ -97,6 +100,20 @@ impl Genesis {
             }
         }
         if balances.len() >= GENESIS_LEAVES { Err(GenesisError::TooMany(balances.len())) } else { Ok(Self::with(&balances)) }
+    }
+
+    /// The genesis that has this archive root, and its settings: the given ones, or else others that can be guessed. The root commits
+    /// to every leaf, so that a guess which fits is right.
+    pub fn with_root(root: Fr, given: &GenesisSettings) -> Option<(Self, GenesisSettings)> {
+        let guesses =
+            [given.prefund_addresses.as_slice(), &[]].into_iter().flat_map(|addresses| {
+                [(false, false), (true, false), (true, true), (false, true)].map(|(test_accounts, sponsored_fpc)| {
+                    GenesisSettings { test_accounts, sponsored_fpc, prefund_addresses: addresses.to_vec() }
+                })
+            });
+        let mut candidates = std::iter::once(given.clone()).chain(guesses);
+        candidates
+            .find_map(|settings| Some((Self::new(&settings).ok().filter(|genesis| genesis.archive.root == root)?, settings)))
     }
 
     /// The genesis with this public data: fewer than 128 slots, all of them behind the padding's.
@@ -163,7 +180,12 @@ impl Default for Genesis {
 /// Source: npm @aztec/protocol-contracts 4.1.2, `src/fee-juice`; npm @aztec/stdlib 4.1.2, `src/hash`.
 pub fn fee_juice_balance_slot(owner: Fr) -> Fr {
     let storage_slot = poseidon2_hash_with_separator(&[Fr::from_u64(FEE_JUICE_BALANCES_SLOT), owner], PUBLIC_STORAGE_MAP_SLOT);
-    poseidon2_hash_with_separator(&[Fr::from_u64(FEE_JUICE_ADDRESS), storage_slot], PUBLIC_LEAF_SLOT)
+    public_data_slot(Fr::from_u64(FEE_JUICE_ADDRESS), storage_slot)
+}
+
+/// Where the public data tree has a contract's storage slot.
+pub fn public_data_slot(contract: Fr, storage_slot: Fr) -> Fr {
+    poseidon2_hash_with_separator(&[contract, storage_slot], PUBLIC_LEAF_SLOT)
 }
 
 fn snapshot(height: u8, leaves: &[IndexedLeaf]) -> Snapshot {
@@ -176,6 +198,19 @@ fn snapshot(height: u8, leaves: &[IndexedLeaf]) -> Snapshot {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_switches_are_told_by_the_root_and_addresses_are_not() {
+        let funded = GenesisSettings { prefund_addresses: vec![Fr::from_u64(7)], ..GenesisSettings::TEST_ACCOUNTS };
+        let found = |deployed: &GenesisSettings, given: &GenesisSettings| {
+            Genesis::with_root(Genesis::new(deployed).unwrap().archive().root, given).map(|(_, settings)| settings)
+        };
+        let none = GenesisSettings::default();
+        assert_eq!(found(&GenesisSettings::TEST_ACCOUNTS, &none), Some(GenesisSettings::TEST_ACCOUNTS));
+        assert_eq!(found(&none, &funded), Some(none.clone()));
+        assert_eq!(found(&funded, &funded), Some(funded.clone()));
+        assert_eq!(found(&funded, &none), None);
+    }
 
     #[test]
     fn an_address_twice_or_too_many_of_them_are_refused() {

@@ -3,6 +3,7 @@
 mod calldata;
 mod contract_class;
 mod contract_instance;
+mod contract_update;
 #[cfg(test)]
 mod fuzz;
 mod gas;
@@ -18,6 +19,7 @@ mod wire;
 pub use calldata::Calldata;
 pub use contract_class::{CONTRACT_CLASS_REGISTRY, ContractClass, ContractClassError, bytecode_commitment};
 pub use contract_instance::{ContractInstance, ContractInstanceError, PublicKeys};
+pub use contract_update::ContractUpdate;
 pub use gas::{FeeTooLow, Gas, GasSettings};
 pub use grumpkin::Point;
 pub use hash::TxHash;
@@ -29,11 +31,22 @@ pub use side_effects::{
     MAX_PRIVATE_LOGS, PRIVATE_LOG_FIELDS, PrivateLog, SideEffects,
 };
 
+use alloy_primitives::{B256, b256};
+
 use self::wire::Wire;
 use crate::bytes::{ReadError, Reader};
 use crate::field::{FIELD_BYTES, Fr};
 use crate::hash::poseidon2_hash;
 use crate::header::HeaderError;
+
+/// Root of the verification keys of 4.1.2. Source: npm @aztec/noir-protocol-circuits-types 4.1.2, `getVKTreeRoot()`.
+pub const VK_TREE_ROOT: B256 = b256!("1dd2644a17d1ddd8831287a78c5a1033b7ae35cdf2a3db833608856c062fc2ba");
+
+/// Hash of the protocol contracts of 4.1.2. Source: npm @aztec/protocol-contracts 4.1.2, `src/protocol_contract_data.ts`.
+pub const PROTOCOL_CONTRACTS_HASH: B256 = b256!("2672340d9a0107a7b81e6d10d25b854debe613f3272e8738e8df0ca2ff297141");
+
+/// The most bytes of a transaction. Source: npm @aztec/stdlib 4.1.2, `MAX_TX_SIZE_KB`.
+pub const MAX_TX_BYTES: usize = 512 << 10;
 
 /// Fields of a proof.
 pub const PROOF_FIELDS: usize = 1935;
@@ -70,7 +83,7 @@ pub struct Tx {
 }
 
 /// The last second whose block can include a transaction.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Expiry(u64);
 
 /// Why bytes or text are no transaction.

@@ -63,6 +63,14 @@ impl WorldState {
         }
     }
 
+    /// The oldest block whose state is kept.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub fn oldest(&self) -> Result<BlockNumber, ReadError> {
+        Ok(self.store.now().kept()?.0)
+    }
+
     /// Begins the block that follows the tip.
     ///
     /// # Errors

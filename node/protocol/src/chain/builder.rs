@@ -130,12 +130,20 @@ impl CheckpointBuilder {
     /// # Errors
     /// [`ChainError::NoBlock`] if none was added.
     pub fn finish(self) -> Result<BuiltCheckpoint, ChainError> {
+        self.finish_with(Blob::commitment)
+    }
+
+    /// The same for a caller who knows commitments already.
+    ///
+    /// # Errors
+    /// As [`Self::finish`], and what `commit` says.
+    pub fn finish_with(self, commit: impl Fn(&Blob) -> Result<BlobCommitment, BlobError>) -> Result<BuiltCheckpoint, ChainError> {
         let Self { inputs, mut blocks, state, .. } = self;
         let block_hashes: Vec<Fr> = blocks.iter().map(|block| block.hash).collect();
         let last_block = blocks.pop().ok_or(ChainError::NoBlock)?;
         let blob_fields = blob::checkpoint_fields(self.block_fields)?;
         let blobs = blob::blobs_from_fields(&blob_fields)?;
-        let commitments = blobs.iter().map(Blob::commitment).collect::<Result<Vec<_>, _>>()?;
+        let commitments = blobs.iter().map(commit).collect::<Result<Vec<_>, _>>()?;
         let versioned_hashes: Vec<_> = commitments.iter().map(BlobCommitment::versioned_hash).collect();
         let out_hash = checkpoint_out_hash(&self.block_out_hashes);
         let epoch_out_hashes: Vec<Fr> = inputs.previous_out_hashes.into_iter().chain([out_hash]).collect();

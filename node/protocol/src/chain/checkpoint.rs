@@ -9,7 +9,7 @@ use crate::header::{BlockHeader, CheckpointHeader, GasFees, GlobalVariables, Sna
 use crate::units::{BlockNumber, CheckpointNumber, Slot};
 
 /// What a checkpoint depends on besides the content of its blocks.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckpointInputs {
     /// L1 chain id.
     pub chain_id: u64,

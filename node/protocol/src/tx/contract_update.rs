@@ -1,0 +1,55 @@
+//! Upgrades: a contract's class changes at a time that was announced.
+
+use crate::blob::PublicLog;
+use crate::field::Fr;
+
+/// Address of the protocol contract that publishes instances. Source: npm @aztec/constants 4.1.2.
+const CONTRACT_INSTANCE_REGISTRY: Fr = Fr::from_u64(2);
+
+/// First field of an announcement (`CONTRACT_INSTANCE_UPDATED_MAGIC_VALUE`).
+const UPDATED: &str = "0x2dcffa53cd0e71da7b4a22677b3342bfc3b9043f5081bea58368ad008eaa6f37";
+
+/// A change of class, as the registry announces it.
+///
+/// Source: npm @aztec/protocol-contracts 4.1.2, `src/instance-registry/contract_instance_updated_event.ts`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct ContractUpdate {
+    /// The contract.
+    pub address: Fr,
+    /// Its class until then; zero for the original one.
+    pub previous_class_id: Fr,
+    /// Its class from then on.
+    pub new_class_id: Fr,
+    /// When, in seconds.
+    pub timestamp: u64,
+}
+
+impl ContractUpdate {
+    /// The change that a public log announces, if any.
+    pub fn from_log(log: &PublicLog) -> Option<Self> {
+        let &[tag, address, previous_class_id, new_class_id, timestamp] = log.fields.first_chunk()?;
+        if log.contract_address != CONTRACT_INSTANCE_REGISTRY || Ok(tag) != UPDATED.parse() {
+            return None;
+        }
+        Some(Self { address, previous_class_id, new_class_id, timestamp: timestamp.to_u64()? })
+    }
+
+    /// The contract's class at a time, where this is the latest announcement; `None` for the original one.
+    pub fn class_at(&self, timestamp: u64) -> Option<Fr> {
+        if timestamp < self.timestamp { Some(self.previous_class_id).filter(|id| !id.is_zero()) } else { Some(self.new_class_id) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_registry_announces_and_the_class_changes_on_the_second() {
+        let fields = [UPDATED.parse().unwrap()].into_iter().chain([9, 0, 7, 100].map(Fr::from_u64)).collect();
+        let log = PublicLog { contract_address: CONTRACT_INSTANCE_REGISTRY, fields };
+        let update = ContractUpdate::from_log(&log).unwrap();
+        assert_eq!((update.class_at(99), update.class_at(100)), (None, Some(Fr::from_u64(7))));
+        assert_eq!(ContractUpdate::from_log(&PublicLog { contract_address: Fr::from_u64(9), ..log }), None);
+    }
+}
