@@ -36,6 +36,7 @@ mod grant;
 mod halt;
 mod leadership;
 mod lineage;
+mod link;
 mod log;
 pub mod membership;
 mod offline;
@@ -70,6 +71,7 @@ pub use grant::{AttemptGrant, Grant};
 pub use leadership::{
     Answer, Ask, AskError, Asked, HandOverError, HandedOver, Measured, Misfit, Peer, TimerProfile, Timers, Timings,
 };
+pub use link::{Link, Question, Service};
 pub use log::{
     AttemptError, BoundDuty, ClaimError, ClaimRequest, CommandError, CreateError, InvalidClaim, MemberError, OpenError, Parts,
     ProceedError, SeenSignature, SigningLog, UpgradeError,

@@ -159,15 +159,16 @@ impl SigningLog {
     /// Has the other full replicas execute a draft, until one comes to `own`, what this replica came to, and for `wait` at most. The
     /// checkpoint may be claimed then, whatever the outcome: see [`Self::protection`].
     ///
-    /// Returns at once if the checkpoint is bound, whoever bound it, or its slot's draft was sent before.
-    pub async fn make_ready(&self, draft: Draft, own: &Ready, wait: Duration) {
+    /// Tells who was ready. Returns at once if the checkpoint is bound, whoever bound it, or its slot's draft was sent before.
+    pub async fn make_ready(&self, draft: Draft, own: &Ready, wait: Duration) -> Option<ReplicaId> {
         let slot = draft.checkpoint.header.slot;
         let duty = Duty { attester: draft.proposer, slot, kind: DutyKind::CheckpointProposal };
         if self.protection(slot).is_some() || self.bound(&duty).is_some() || planted(Fault::ReadyNotAwaited) {
-            return;
+            return None;
         }
         let started = runtime::now();
-        let protection = match self.first_ready(&draft, own, wait).await {
+        let ready = self.first_ready(&draft, own, wait).await;
+        let protection = match &ready {
             Ok(replica) => {
                 metrics::histogram!("ollin_ready_seconds").record(runtime::elapsed(started));
                 tracing::debug!(%slot, %replica, "another replica could finish the slot");
@@ -180,6 +181,7 @@ impl SigningLog {
             }
         };
         self.inner().shared.readiness.note(slot, protection);
+        ready.ok()
     }
 
     /// The first other replica that comes to the same.
@@ -226,7 +228,7 @@ impl SigningLog {
 }
 
 /// Whether it is of use to ask another voter: a witness executes nothing, and one that is down would only be waited for.
-fn could_finish(kind: MemberKind, heard: Option<Duration>) -> bool {
+pub(crate) fn could_finish(kind: MemberKind, heard: Option<Duration>) -> bool {
     kind == MemberKind::Full && heard.is_some_and(|ago| ago <= SILENT)
 }
 

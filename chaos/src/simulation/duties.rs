@@ -68,7 +68,12 @@ impl Drafts {
             Origin::New => {
                 let built = build(DutyKind::CheckpointProposal, slot, world().random());
                 let Some(DutyPayload::Checkpoint(checkpoint)) = built else { return None };
-                let proposal = Proposal { checkpoint: checkpoint.clone(), blob_input: Vec::new(), invalidation: None };
+                let proposal = Proposal {
+                    checkpoint: checkpoint.clone(),
+                    blob_fields: Vec::new(),
+                    blob_input: Vec::new(),
+                    invalidation: None,
+                };
                 self.proposal = Some((slot, proposal));
                 Some(checkpoint)
             }
@@ -194,7 +199,7 @@ impl Site {
             initialize_deadline: SLOT / 2,
             slot_end: SLOT + L1_SLOT,
             ours: true,
-            build_if_empty: true,
+            has_enough: true,
             claimed: holds(|kind| matches!(kind, DutyKind::BlockProposal { .. } | DutyKind::CheckpointProposal)),
             bundle_claimed: holds(|kind| kind == DutyKind::AttestationsAndSigners),
             tip_slot: self.l1.tip(self.host),

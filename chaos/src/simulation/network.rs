@@ -182,6 +182,7 @@ impl Network {
 async fn answer(server: Server, sender: Fingerprint, (freight, frame): (Freight, Bytes)) -> Option<Bytes> {
     match freight {
         Freight::Admission => Some(server.testify(&sender)),
+        Freight::Envelope => server.deliver(&sender, frame).await,
         Freight::Frame | Freight::Snapshot if server.admits(&sender) => server.answer(sender, &frame).await,
         Freight::Frame | Freight::Snapshot => server.turn_away(&sender),
     }

@@ -55,6 +55,16 @@ impl Client {
         timeout(wait, self.ask(to, Some(lane), request)).await.map_err(timed_out)?.map(|(_, response)| response)
     }
 
+    /// Carries an envelope of a link. Its answer says nothing of the log, and is no sign of life.
+    pub(crate) async fn send_envelope(&self, name: ReplicaId, frame: Bytes, wait: Duration) -> Result<Bytes, WireError> {
+        let member = self.shared.id(name).and_then(|id| Some((id, self.shared.member(id)?)));
+        let (to, Member { address, fingerprint, .. }) =
+            member.ok_or_else(|| WireError::Unreachable { reason: "not a member".to_owned() })?;
+        let parcel = Parcel { to, name, address, fingerprint, lane: Some(Lane::Link), freight: Freight::Envelope, frame };
+        let late = |_| WireError::Broken { reason: format!("none within {} ms", wait.as_millis()) };
+        timeout(wait, self.wire.carry(parcel)).await.map_err(late)?
+    }
+
     /// Greets whoever answers at a member's address, over a connection of its own.
     pub(crate) async fn hello(&self, to: u64, wait: Duration) -> Result<Answered, CallError> {
         self.ask_alone(to, Request::Hello, wait).await

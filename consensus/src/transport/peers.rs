@@ -17,6 +17,7 @@ use crate::chain::{Chain, ChainIndex, Position};
 use crate::entry::MembershipRecord;
 use crate::halt::Halt;
 use crate::leadership::Leadership;
+use crate::link::Services;
 use crate::membership::Member;
 use crate::readiness::Readiness;
 use crate::recovery::{Noted, Recovery, Said};
@@ -49,6 +50,7 @@ pub(crate) struct Shared {
     pub(crate) halt: Halt,
     pub(crate) leadership: Leadership,
     pub(crate) readiness: Readiness,
+    pub(crate) services: Services,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -77,7 +79,7 @@ impl Shared {
         let book = Arc::new(RwLock::new(Book::new(members)));
         let (leadership, readiness) = (Leadership::new(), Readiness::new());
         let (dissent, heard, confirmed) = (Arc::default(), Arc::default(), Arc::default());
-        Self { me, book, dissent, heard, confirmed, chain, recovery, halt, leadership, readiness }
+        Self { me, book, dissent, heard, confirmed, chain, recovery, halt, leadership, readiness, services: Services::default() }
     }
 
     pub(crate) fn member(&self, replica: u64) -> Option<Member> {
@@ -152,7 +154,7 @@ impl Shared {
     }
 
     /// The member that a certificate belongs to.
-    pub(super) fn member_with(&self, fingerprint: &Fingerprint) -> Option<u64> {
+    pub(crate) fn member_with(&self, fingerprint: &Fingerprint) -> Option<u64> {
         self.book.read().members().iter().rfind(|(_, member)| member.fingerprint == *fingerprint).map(|(id, _)| *id)
     }
 

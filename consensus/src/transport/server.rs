@@ -168,6 +168,11 @@ impl Server {
         Some(self.inner.shared.frame(from, response).encode())
     }
 
+    /// Answers an envelope of the owner of a certificate. `None` if it is refused.
+    pub async fn deliver(&self, sender: &Fingerprint, envelope: Bytes) -> Option<Bytes> {
+        crate::link::deliver(&self.inner.shared, sender, envelope).await
+    }
+
     async fn receive(&self, sender: Fingerprint, frame: Frame<Request>) -> Result<Response, Refused> {
         let shared = &self.inner.shared;
         if frame.cluster != shared.me.cluster && !planted(Fault::OtherClusterServed) {

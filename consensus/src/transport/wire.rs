@@ -32,6 +32,8 @@ pub enum Lane {
     Heartbeat,
     /// Whole states.
     Snapshot,
+    /// What is not the log's.
+    Link,
 }
 
 /// What a parcel holds: a snapshot may be larger than any other frame.
@@ -43,6 +45,8 @@ pub enum Freight {
     Snapshot,
     /// Nothing: the sender asks what its certificate is to the receiver. Answered by [`Server::testify`], whoever asks.
     Admission,
+    /// Bytes of a [`crate::Link`]. Answered by [`Server::deliver`].
+    Envelope,
 }
 
 /// An encoded frame on its way to a member.

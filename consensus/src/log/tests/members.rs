@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::cluster::new_attestations;
 use super::*;
 use crate::admission::Testimony;
+use crate::link::{MAX_ENVELOPE_BYTES, Service};
 use crate::membership::{MemberKind, MemberOrder, MemberRefusal};
 use crate::transport::{CallError, Lane, Refused, Request};
 
@@ -251,6 +252,29 @@ async fn a_witness_brings_the_last_full_voter_up_to_date_and_hands_over_to_it() 
     let refused = cluster::claim_one(&successor, &attestation(159, 2)).await;
     assert!(matches!(refused, Err(Refusal::Conflict { .. })), "{refused:?}");
     drop((lagging, successor));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_link_carries_the_bytes_of_full_members_and_of_no_witness() {
+    let mut cluster = Cluster::created().await;
+    let witness = cluster.add(4, MemberKind::Witness).await;
+    let leader = cluster.leader().await;
+    let full = cluster.logs().into_iter().find(|log| ![leader.replica(), name(4)].contains(&log.replica())).unwrap();
+    let ask =
+        async |from: &SigningLog, bytes: &[u8]| from.link(Service::Pool).0.ask(leader.replica(), bytes, SECOND * 30).await.ok();
+    assert_eq!(ask(&full, b"body").await, None, "nobody serves it yet");
+    let (link, mut questions) = leader.link(Service::Pool);
+    tokio::spawn(async move {
+        while let Some(question) = questions.recv().await {
+            drop(question.reply.send(question.bytes));
+        }
+    });
+    assert_eq!(ask(&full, b"body").await, Some("body".into()));
+    assert_eq!(ask(&full, &vec![0; MAX_ENVELOPE_BYTES]).await, None);
+    assert_eq!(ask(&witness, b"body").await, None);
+    assert!(!link.replicas().contains(&name(4)));
+    drop((witness, leader, full, link));
     cluster.shutdown().await;
 }
 

@@ -22,7 +22,9 @@ async fn leader_and_drafts(cluster: &Cluster) -> (SigningLog, [Receiver<DraftAsk
 /// Begins `slot` at the leader, up to its claim.
 fn begin(leader: &SigningLog, slot: u64) -> JoinHandle<()> {
     let (leader, (draft, own)) = (leader.clone(), drafted(slot));
-    runtime::spawn(async move { leader.make_ready(draft, &own, WAIT).await })
+    runtime::spawn(async move {
+        leader.make_ready(draft, &own, WAIT).await;
+    })
 }
 
 fn drafted(slot: u64) -> (crate::Draft, Ready) {
@@ -59,7 +61,7 @@ async fn a_checkpoint_is_not_claimed_before_another_replica_has_executed_it() {
     tokio::select! {
         biased;
         _ = first.recv() => panic!("a bound checkpoint needs nobody"),
-        () = leader.make_ready(bound, &own, WAIT) => {}
+        _ = leader.make_ready(bound, &own, WAIT) => {}
     }
     assert_eq!(leader.protection(own.slot), None);
     drop(leader);

@@ -71,6 +71,7 @@ impl Dialer {
             Freight::Frame => "/frame",
             Freight::Snapshot => "/snapshot",
             Freight::Admission => "/admission",
+            Freight::Envelope => "/link",
         };
         let mut send = self.connection(&slot, Target { name, address, fingerprint }).await?;
         let broken = |reason: String| WireError::Broken { reason };

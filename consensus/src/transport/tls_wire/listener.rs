@@ -25,15 +25,16 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use super::WINDOW_BYTES;
+use crate::link::MAX_ENVELOPE_BYTES;
 use crate::transport::frame::{MAX_FRAME_BYTES, MAX_SNAPSHOT_BYTES};
 use crate::transport::server::Server;
 use crate::transport::tls::{Fingerprint, fingerprint};
-use crate::transport::wire::way_time;
+use crate::transport::wire::{Freight, way_time};
 
 const HANDSHAKE: Duration = Duration::from_secs(5);
 /// The least time for reading a frame; a long one may take as long as its way does.
 const READ: Duration = Duration::from_secs(30);
-/// Connections at a time: three lanes for each of many members, with room for reconnecting ones.
+/// Connections at a time: four lanes for each of many members, with room for reconnecting ones.
 const CONNECTIONS: usize = 128;
 /// Unfinished handshakes at a time, of one address and of all. They have places of their own: whoever shows no certificate must not keep
 /// the members out.
@@ -159,9 +160,10 @@ async fn serve_connection(tls: TlsStream<TcpStream>, server: Server) {
 }
 
 async fn answer(server: &Server, sender: Fingerprint, request: hyper::Request<Incoming>) -> hyper::Response<Full<Bytes>> {
-    let limit = match (request.method(), request.uri().path()) {
-        (&Method::POST, "/frame") => MAX_FRAME_BYTES,
-        (&Method::POST, "/snapshot") => MAX_SNAPSHOT_BYTES,
+    let (freight, limit) = match (request.method(), request.uri().path()) {
+        (&Method::POST, "/frame") => (Freight::Frame, MAX_FRAME_BYTES),
+        (&Method::POST, "/snapshot") => (Freight::Snapshot, MAX_SNAPSHOT_BYTES),
+        (&Method::POST, "/link") => (Freight::Envelope, MAX_ENVELOPE_BYTES),
         // Its body is not read.
         (&Method::POST, "/admission") => return hyper::Response::new(Full::new(server.testify(&sender))),
         _ => return status(StatusCode::NOT_FOUND),
@@ -170,6 +172,7 @@ async fn answer(server: &Server, sender: Fingerprint, request: hyper::Request<In
     if !server.admits(&sender) {
         return server
             .turn_away(&sender)
+            .filter(|_| freight != Freight::Envelope)
             .map_or_else(|| status(StatusCode::FORBIDDEN), |frame| hyper::Response::new(Full::new(frame)));
     }
     let announced = request.body().size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());
@@ -177,7 +180,10 @@ async fn answer(server: &Server, sender: Fingerprint, request: hyper::Request<In
     let Ok(Ok(body)) = timeout(read, Limited::new(request.into_body(), limit).collect()).await else {
         return status(StatusCode::PAYLOAD_TOO_LARGE);
     };
-    match server.answer(sender, &body.to_bytes()).await {
+    let body = body.to_bytes();
+    let answer =
+        if freight == Freight::Envelope { server.deliver(&sender, body).await } else { server.answer(sender, &body).await };
+    match answer {
         Some(frame) => hyper::Response::new(Full::new(frame)),
         None => status(StatusCode::BAD_REQUEST),
     }
