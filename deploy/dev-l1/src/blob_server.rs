@@ -7,15 +7,18 @@
 //! Source: npm @aztec/blob-client 4.1.2, `src/filestore/filestore_blob_client.ts`, `src/filestore/healthcheck.ts`, `src/encoding/index.ts`;
 //! npm @aztec/blob-lib 4.1.2, `src/blob.ts` (`toJSON`).
 
+use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use alloy::primitives::{B256, Bytes, hex};
 use axum::Router;
 use axum::extract::{Path, State};
-use axum::http::{StatusCode, header};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use tokio::net::TcpListener;
+use tokio::sync::Mutex;
 use url::Url;
 
 use crate::error::DevL1Error;
@@ -23,6 +26,12 @@ use crate::rpc::AnvilRpc;
 
 /// A table that speeds up cell proofs, which nobody makes here, costs memory: none.
 const KZG_PRECOMPUTE: u64 = 0;
+
+/// Files that are remembered: every node asks for each, official ones twice.
+const KEPT_FILES: usize = 128;
+
+/// The latest files, the newest first. The lock is held for one look-up or update.
+type Files = Arc<Mutex<VecDeque<(B256, Vec<u8>)>>>;
 
 /// A bound listener, not yet serving.
 #[derive(Debug)]
@@ -48,7 +57,7 @@ impl BlobServer {
 
     /// Serves until the task is aborted; returns only with an error.
     pub(crate) async fn serve(self, rpc: AnvilRpc) -> DevL1Error {
-        let router = Router::new().route("/{*path}", get(answer)).with_state(rpc);
+        let router = Router::new().route("/{*path}", get(answer)).with_state((rpc, Files::default()));
         let ended = axum::serve(self.listener, router).await;
         let source = ended.err().unwrap_or_else(|| std::io::Error::other("it ended"));
         DevL1Error::Spawn { program: "the blob server".to_owned(), source }
@@ -83,14 +92,17 @@ impl Wanted {
     }
 }
 
-async fn answer(State(rpc): State<AnvilRpc>, Path(path): Path<String>) -> Response {
+async fn answer(State((rpc, files)): State<(AnvilRpc, Files)>, Path(path): Path<String>) -> Response {
     let hash = match Wanted::parse(&path) {
         Some(Wanted::Healthcheck) => return "ok".into_response(),
         Some(Wanted::Blob(hash)) => hash,
         None => return StatusCode::NOT_FOUND.into_response(),
     };
+    if let Some((_, content)) = files.lock().await.iter().find(|(known, _)| *known == hash) {
+        return content.clone().into_response();
+    }
     match rpc.request::<_, Option<Bytes>>("anvil_getBlobByHash", (hash,)).await {
-        Ok(Some(blob)) => file_response(blob).await,
+        Ok(Some(blob)) => file_response(&files, hash, blob).await,
         Ok(None) => StatusCode::NOT_FOUND.into_response(),
         Err(error) => {
             tracing::warn!(%hash, %error, "cannot serve a blob");
@@ -99,10 +111,15 @@ async fn answer(State(rpc): State<AnvilRpc>, Path(path): Path<String>) -> Respon
     }
 }
 
-async fn file_response(blob: Bytes) -> Response {
+async fn file_response(files: &Files, hash: B256, blob: Bytes) -> Response {
     // The commitment is some tens of milliseconds of computing.
     match tokio::task::spawn_blocking(move || file_content(&blob)).await {
-        Ok(Some(content)) => ([(header::CONTENT_TYPE, "application/octet-stream")], content).into_response(),
+        Ok(Some(content)) => {
+            let mut files = files.lock().await;
+            files.truncate(KEPT_FILES - 1);
+            files.push_front((hash, content.clone()));
+            content.into_response()
+        }
         Ok(None) | Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
 }

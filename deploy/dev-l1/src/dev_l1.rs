@@ -21,7 +21,7 @@ use crate::deployment::Deployment;
 use crate::error::DevL1Error;
 use crate::packages::Packages;
 use crate::parameters::ETHEREUM_SLOT_DURATION_S;
-use crate::profile::Profile;
+use crate::profile::{Funded, Profile};
 use crate::prover::ProvingTask;
 use crate::rpc::AnvilRpc;
 use crate::state_cache;
@@ -48,6 +48,8 @@ pub enum Prover {
 pub struct Options {
     /// The rollup.
     pub profile: Profile,
+    /// Whom its genesis funds.
+    pub funded: Funded,
     /// Address on which both ports listen: loopback, or all addresses.
     pub listen: IpAddr,
     /// Port of the L1 RPC; 0 means any free one.
@@ -63,7 +65,15 @@ pub struct Options {
 impl Options {
     /// Free ports, no prover, the default cache.
     pub fn new(profile: Profile) -> Self {
-        Self { profile, listen: Ipv4Addr::LOCALHOST.into(), port: 0, blob_port: 0, prover: Prover::Off, cache: None }
+        Self {
+            profile,
+            funded: Funded::Nobody,
+            listen: Ipv4Addr::LOCALHOST.into(),
+            port: 0,
+            blob_port: 0,
+            prover: Prover::Off,
+            cache: None,
+        }
     }
 }
 
@@ -72,6 +82,8 @@ impl Options {
 pub struct Description {
     /// Its profile.
     pub profile: Profile,
+    /// Whom its genesis funds.
+    pub funded: Funded,
     /// For `ETHEREUM_HOSTS`.
     #[serde(serialize_with = "without_final_slash")]
     pub rpc_url: Url,
@@ -130,7 +142,7 @@ pub struct DevL1 {
 pub async fn prepare(profile: Profile) -> Result<(), DevL1Error> {
     let cache = state_cache::directory(None)?;
     let packages = Packages::install(&cache).await?;
-    state_cache::load_or_deploy(&packages, profile, &cache).await.map(|_| ())
+    state_cache::load_or_deploy(&packages, profile, Funded::Nobody, &cache).await.map(|_| ())
 }
 
 /// Starts a development L1, deploying the contracts if no cached deployment fits, and returns when it is ready: blocks come every second,
@@ -142,7 +154,7 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
     let cache = state_cache::directory(options.cache.as_deref())?;
     let blobs = BlobServer::bind(SocketAddr::new(options.listen, options.blob_port)).await?;
     let packages = Packages::install(&cache).await?;
-    let deployed = state_cache::load_or_deploy(&packages, options.profile, &cache).await?;
+    let deployed = state_cache::load_or_deploy(&packages, options.profile, options.funded, &cache).await?;
 
     let anvil = Anvil::start(&packages.anvil(), SocketAddr::new(options.listen, options.port), Genesis::Now).await?;
     let rpc = anvil.rpc().clone();
@@ -151,7 +163,7 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
     clock::wait_until_aligned(&rpc).await?;
     tokio::try_join!(warm_up::send_first_blob(&rpc, CHAIN_ID), blob_server::warm_up())?;
     clock::wait_until_aligned(&rpc).await?;
-    let description = describe(options.profile, &anvil, &blobs, &deployed.deployment).await?;
+    let description = describe(&options, &anvil, &blobs, &deployed.deployment).await?;
     wait_for_committee(&rpc, &description).await?;
 
     let mining = Arc::new(Mutex::new(Mining::Running));
@@ -196,7 +208,7 @@ impl DevL1 {
 }
 
 async fn describe(
-    profile: Profile,
+    &Options { profile, funded, .. }: &Options,
     anvil: &Anvil,
     blobs: &BlobServer,
     deployment: &Deployment,
@@ -207,6 +219,7 @@ async fn describe(
     let epoch = rollup.getEpochDuration().call().await;
     Ok(Description {
         profile,
+        funded,
         rpc_url: anvil.url().clone(),
         blob_url: blobs.url().clone(),
         chain_id: CHAIN_ID,

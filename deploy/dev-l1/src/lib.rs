@@ -27,6 +27,7 @@ mod profile;
 mod prover;
 mod rpc;
 mod state_cache;
+mod transaction;
 mod validator_key;
 mod warm_up;
 
@@ -34,4 +35,5 @@ pub use account::Account;
 pub use contracts::InboxMessage;
 pub use dev_l1::{Description, DevL1, Options, Prover, prepare, start};
 pub use error::DevL1Error;
-pub use profile::Profile;
+pub use profile::{Funded, Profile};
+pub use transaction::test_transaction;

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::Parser;
-use ollin_dev_l1::{DevL1, Options, Profile, Prover, start};
+use ollin_dev_l1::{DevL1, Funded, Options, Profile, Prover, start, test_transaction};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Runs a local Ethereum with the real Aztec 4.1.2 contracts until SIGINT or SIGTERM, and prints one JSON object when it is ready.
@@ -19,6 +19,9 @@ struct Arguments {
     /// Which rollup to deploy
     #[arg(long, value_enum, default_value = "demo")]
     profile: Profile,
+    /// Who owns fee juice before the first block
+    #[arg(long, value_enum, default_value = "nobody")]
+    funded: Funded,
     /// Address on which both ports listen; another than loopback is for containers: whoever reaches it rules this chain
     #[arg(long, default_value = "127.0.0.1", value_name = "IP")]
     listen: IpAddr,
@@ -37,6 +40,21 @@ struct Arguments {
     /// Also write the JSON to this file, whole or not at all
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
+    #[command(subcommand)]
+    instead: Option<Instead>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Instead {
+    /// Start nothing; print a transaction for node_sendTx: private only, without a proof, paid by a test account
+    Transaction {
+        /// Of a rollup with --funded test-accounts
+        #[arg(long)]
+        rollup_version: u64,
+        /// Another number gives another transaction
+        #[arg(long)]
+        seed: u64,
+    },
 }
 
 #[tokio::main]
@@ -51,6 +69,9 @@ async fn main() -> ExitCode {
 }
 
 async fn run(arguments: Arguments) -> anyhow::Result<()> {
+    if let Some(Instead::Transaction { rollup_version, seed }) = arguments.instead {
+        return Ok(serde_json::to_writer(std::io::stdout().lock(), &test_transaction(rollup_version, seed))?);
+    }
     let ansi = std::io::stderr().is_terminal();
     tracing_subscriber::fmt().with_writer(std::io::stderr).with_ansi(ansi).with_target(false).init();
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot listen for SIGINT")?;
@@ -79,6 +100,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
 fn options(arguments: &Arguments) -> Options {
     Options {
         profile: arguments.profile,
+        funded: arguments.funded,
         listen: arguments.listen,
         port: arguments.port,
         blob_port: arguments.blob_port,

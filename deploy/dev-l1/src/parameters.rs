@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use alloy::primitives::{hex, keccak256};
+use ollin_protocol::tx::{PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
 use serde_json::{Value, json};
 
 use crate::account::Account;
 use crate::error::DevL1Error;
-use crate::profile::Profile;
+use crate::profile::{Funded, Profile};
 use crate::validator_key::ValidatorKey;
 
 /// Seconds of an L1 block.
@@ -17,17 +18,13 @@ pub(crate) const EPOCH_DURATION_SLOTS: u64 = 4;
 /// Raised when the way of deploying changes in a manner that the variables do not show.
 const SCHEME: u32 = 1;
 
-/// Variables that are the same in all profiles: the genesis of 4.1.2 and the official defaults of a local network.
+/// Variables that are the same in all profiles: the official defaults of a local network.
 ///
-/// Source: npm @aztec/ethereum 4.1.2, `src/generated/l1-contracts-defaults.ts`, `src/config.ts`; genesis: npm @aztec/constants,
-/// @aztec/protocol-contracts and @aztec/noir-protocol-circuits-types 4.1.2.
-const FIXED: [(&str, &str); 31] = [
+/// Source: npm @aztec/ethereum 4.1.2, `src/generated/l1-contracts-defaults.ts`, `src/config.ts`.
+const FIXED: [(&str, &str); 28] = [
     ("NETWORK", "local"),
     ("REAL_VERIFIER", "false"),
     ("FEE_JUICE_PORTAL_INITIAL_BALANCE", "0"),
-    ("VK_TREE_ROOT", "0x1dd2644a17d1ddd8831287a78c5a1033b7ae35cdf2a3db833608856c062fc2ba"),
-    ("PROTOCOL_CONTRACTS_HASH", "0x2672340d9a0107a7b81e6d10d25b854debe613f3272e8738e8df0ca2ff297141"),
-    ("GENESIS_ARCHIVE_ROOT", "0x15684c8c3d2106918d3860f777e50555b7166adff47df13cc652e2e5a50bf5c7"),
     ("AZTEC_LAG_IN_EPOCHS_FOR_VALIDATOR_SET", "1"),
     ("AZTEC_LAG_IN_EPOCHS_FOR_RANDAO", "1"),
     ("AZTEC_INBOX_LAG", "1"),
@@ -62,9 +59,12 @@ pub(crate) struct Parameters {
 }
 
 impl Parameters {
-    pub(crate) fn of(profile: Profile) -> Result<Self, DevL1Error> {
+    pub(crate) fn of(profile: Profile, funded: Funded) -> Result<Self, DevL1Error> {
         let validators: Vec<Value> = profile.validators()?.iter().map(registration).collect();
         let mut variables: BTreeMap<_, _> = FIXED.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
+        variables.insert("VK_TREE_ROOT", VK_TREE_ROOT.to_string());
+        variables.insert("PROTOCOL_CONTRACTS_HASH", PROTOCOL_CONTRACTS_HASH.to_string());
+        variables.insert("GENESIS_ARCHIVE_ROOT", funded.genesis().archive().root.to_string());
         variables.insert("INITIAL_VALIDATORS", Value::Array(validators).to_string());
         variables.insert("AZTEC_SLOT_DURATION", profile.slot_duration_s().to_string());
         variables.insert("AZTEC_EPOCH_DURATION", EPOCH_DURATION_SLOTS.to_string());
@@ -105,14 +105,16 @@ mod tests {
     fn every_profile_and_every_version_has_its_own_fingerprint() {
         let names: BTreeSet<_> = PROFILES
             .iter()
-            .flat_map(|profile| ["l1-a", "l1-b"].map(|versions| Parameters::of(*profile).unwrap().fingerprint(versions)))
+            .flat_map(|profile| {
+                ["l1-a", "l1-b"].map(|versions| Parameters::of(*profile, Funded::Nobody).unwrap().fingerprint(versions))
+            })
             .collect();
         assert_eq!(names.len(), 8);
     }
 
     #[test]
     fn the_committee_profile_registers_four_validators_with_decimal_keys() {
-        let parameters = Parameters::of(Profile::Committee).unwrap();
+        let parameters = Parameters::of(Profile::Committee, Funded::Nobody).unwrap();
         let validators: Value = serde_json::from_str(&parameters.variables["INITIAL_VALIDATORS"]).unwrap();
         let validators = validators.as_array().unwrap();
         assert_eq!(validators.len(), 4);
@@ -123,7 +125,7 @@ mod tests {
     #[test]
     fn only_the_prune_profile_prunes() {
         for profile in PROFILES {
-            let epochs = Parameters::of(profile).unwrap().variables["AZTEC_PROOF_SUBMISSION_EPOCHS"].clone();
+            let epochs = Parameters::of(profile, Funded::Nobody).unwrap().variables["AZTEC_PROOF_SUBMISSION_EPOCHS"].clone();
             assert_eq!(epochs == "1", profile == Profile::Prune, "{profile:?}");
         }
     }

@@ -1,5 +1,6 @@
 //! The four shapes of the development L1.
 
+use ollin_protocol::genesis::{Genesis, GenesisSettings};
 use serde::{Deserialize, Serialize};
 
 use crate::account::Account;
@@ -17,6 +18,25 @@ pub enum Profile {
     Committee,
     /// One validator, slots of 6 s, and one epoch's grace for proofs: unproven checkpoints are pruned after two epochs.
     Prune,
+}
+
+/// Who owns fee juice before the first block. Without any, no private-only transaction can be paid for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Funded {
+    /// As on public networks.
+    #[default]
+    Nobody,
+    /// The three test accounts; official nodes need TEST_ACCOUNTS=true.
+    TestAccounts,
+}
+
+impl Funded {
+    /// The state before the first block.
+    pub fn genesis(self) -> Genesis {
+        let settings = GenesisSettings { test_accounts: self == Self::TestAccounts, ..GenesisSettings::default() };
+        Genesis::new(&settings).expect("the test accounts are three different ones")
+    }
 }
 
 impl Profile {

@@ -8,7 +8,7 @@ use crate::deployment::{DeployedState, Deployment, deploy};
 use crate::error::DevL1Error;
 use crate::packages::Packages;
 use crate::parameters::Parameters;
-use crate::profile::Profile;
+use crate::profile::{Funded, Profile};
 
 const DEPLOYMENT_FILE: &str = "deployment.json";
 const STATE_FILE: &str = "state.hex";
@@ -22,8 +22,13 @@ pub(crate) fn directory(chosen: Option<&Path>) -> Result<PathBuf, DevL1Error> {
 }
 
 /// The deployed state of a profile: from the cache, else deployed now.
-pub(crate) async fn load_or_deploy(packages: &Packages, profile: Profile, cache: &Path) -> Result<DeployedState, DevL1Error> {
-    let parameters = Parameters::of(profile)?;
+pub(crate) async fn load_or_deploy(
+    packages: &Packages,
+    profile: Profile,
+    funded: Funded,
+    cache: &Path,
+) -> Result<DeployedState, DevL1Error> {
+    let parameters = Parameters::of(profile, funded)?;
     let states = cache.join("dev-l1");
     let entry = states.join(format!("{}-{}", profile.name(), parameters.fingerprint(&packages.versions())));
     if entry.is_dir() {

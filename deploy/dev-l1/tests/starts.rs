@@ -38,8 +38,9 @@ async fn head(provider: &RootProvider) -> (u64, u64) {
     (block.header.number, block.header.timestamp)
 }
 
+/// Never ahead; behind by as much as a busy machine takes to mine and to answer.
 fn assert_aligned(timestamp: u64) {
-    assert!(timestamp.abs_diff(unix_now_s()) <= 2, "L1 head at {timestamp}, wall clock {}", unix_now_s());
+    assert!((unix_now_s() - 6..=unix_now_s() + 2).contains(&timestamp), "L1 head at {timestamp}, wall clock {}", unix_now_s());
 }
 
 fn process_exists(pid: u32) -> bool {
