@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ollin_l1::{L1, L1Head};
+use ollin_protocol::genesis::Genesis;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -50,7 +51,7 @@ impl Archiver {
     ///
     /// # Errors
     /// [`ArchiverError`]: in use, or of another rollup. One that is damaged, or of another version of this program, is begun anew.
-    pub fn open(directory: &Path, l1: L1) -> Result<Self, ArchiverError> {
+    pub fn open(directory: &Path, l1: L1, genesis: &Genesis) -> Result<Self, ArchiverError> {
         let constants = l1.constants();
         let binding = StoreBinding {
             chain_id: constants.chain_id,
@@ -58,11 +59,11 @@ impl Archiver {
             rollup_version: constants.rollup_version,
             genesis_archive_root: constants.genesis_archive_root,
         };
-        let opened = Store::open(directory, &binding).and_then(|store| begin(&l1, store));
+        let opened = Store::open(directory, &binding, genesis).and_then(|store| begin(&l1, store));
         let (store, synchronizer) = match opened {
             Err(error) if error.is_unreadable() => {
                 tracing::warn!(%error, "the archive is begun anew: all of it is read from L1 again");
-                begin(&l1, Store::renew(directory, &binding)?)?
+                begin(&l1, Store::renew(directory, &binding, genesis)?)?
             }
             opened => opened?,
         };

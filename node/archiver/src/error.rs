@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use ollin_l1::{BlobError, L1Error};
 use ollin_protocol::units::CheckpointNumber;
+use ollin_world_state::ReadError;
 
 use crate::inbox::InboxFault;
 
@@ -14,7 +15,7 @@ pub(crate) const SCHEMA: &str = "schema";
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiverError {
     /// RocksDB refuses: no space, no rights, or another process has the directory.
-    #[error("the archiver's store at {} cannot be used", .path.display())]
+    #[error("the archiver's store at {} cannot be used: {source}", .path.display())]
     Store {
         /// The directory.
         path: PathBuf,
@@ -39,13 +40,16 @@ pub enum ArchiverError {
         expected: String,
     },
     /// Stored bytes are not what was written.
-    #[error("the archiver's store at {} is corrupt ({what}): stop the replica, remove this directory (it is rebuilt from L1), and start it again", .path.display())]
+    #[error("the archiver's store at {} is corrupt ({what}): stop the replica, remove this directory (it is rebuilt from L1; blobs older than 18 days need BLOB_FILE_STORE_URLS), and start it again", .path.display())]
     Corrupt {
         /// The directory.
         path: PathBuf,
         /// Which record.
         what: String,
     },
+    /// The state that was asked for is not there, or no longer.
+    #[error(transparent)]
+    State(ReadError),
 }
 
 impl ArchiverError {
@@ -55,6 +59,7 @@ impl ArchiverError {
             Self::Store { source, .. } => source.kind() == rocksdb::ErrorKind::Corruption,
             Self::OtherRollup { what, .. } => *what == SCHEMA,
             Self::Corrupt { .. } => true,
+            Self::State(_) => false,
         }
     }
 }

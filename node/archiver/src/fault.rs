@@ -2,7 +2,7 @@
 
 use ollin_protocol::blob::BlobError as DecodingError;
 use ollin_protocol::chain::ChainError;
-use ollin_protocol::units::{CheckpointNumber, Slot};
+use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
 
 use crate::calldata::CalldataError;
 
@@ -10,23 +10,29 @@ use crate::calldata::CalldataError;
 /// L1 drops it.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
-    /// There is no execution engine yet.
-    #[error("cannot yet verify blocks with transactions (checkpoint {checkpoint}, slot {slot})")]
-    Transactions {
+    /// A block's effects cannot enter the trees.
+    #[error("block {block} of checkpoint {checkpoint} does not follow from the state before it: {reason}")]
+    Effects {
         /// The checkpoint.
         checkpoint: CheckpointNumber,
-        /// Its slot.
-        slot: Slot,
+        /// The block.
+        block: BlockNumber,
+        /// Why.
+        reason: String,
     },
-    /// Several blocks without transactions: the protocol allows an empty block only as a checkpoint's first.
-    #[error("cannot yet verify checkpoints of {blocks} blocks (checkpoint {checkpoint}, slot {slot})")]
-    Blocks {
+    /// The blobs say of a block what its effects do not give.
+    #[error("block {block} of checkpoint {checkpoint} is wrong: {what} is {found}, its inputs give {expected}")]
+    Block {
         /// The checkpoint.
         checkpoint: CheckpointNumber,
-        /// Its slot.
-        slot: Slot,
-        /// How many blocks.
-        blocks: usize,
+        /// The block.
+        block: BlockNumber,
+        /// Which value.
+        what: &'static str,
+        /// In the blobs.
+        found: String,
+        /// Computed here.
+        expected: String,
     },
     /// The calldata is not where it can be read.
     #[error("calldata of checkpoint {checkpoint} not recovered: {source}")]
@@ -55,12 +61,6 @@ pub enum Fault {
         slot: Slot,
         /// Why.
         source: Box<ChainError>,
-    },
-    /// Judged before; L1 still has it.
-    #[error("{reason}")]
-    Known {
-        /// What was found then.
-        reason: String,
     },
     /// A value differs from the one that the inputs give.
     #[error("checkpoint {checkpoint} (slot {slot}) is wrong: {what} is {found}, its inputs give {expected}")]

@@ -11,14 +11,14 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::header::{BlockHeader, CheckpointHeader};
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::multicall::MULTICALL3;
-use ollin_protocol::units::{CheckpointNumber, L1BlockNumber, Slot};
+use ollin_protocol::units::{BlockNumber, CheckpointNumber, L1BlockNumber, Slot};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::calldata::recover_propose;
 use crate::inbox::follow;
-use crate::record::{InvalidCheckpoint, StoreBinding, StoredCheckpoint, StoredMessage, SyncPoint};
+use crate::record::{InvalidCheckpoint, StoreBinding, StoredBlock, StoredCheckpoint, StoredMessage, SyncPoint};
 
 fn fixture() -> Value {
     serde_json::from_str(include_str!("../fixtures/proposals.json")).unwrap()
@@ -71,6 +71,7 @@ fn records_that_are_accepted_are_read_as_they_are_written_and_their_trees_have_r
         number: CheckpointNumber::new(1),
         header: CheckpointHeader::default(),
         archive: ChainState::genesis().archive(),
+        first_block: BlockNumber::new(1),
         block_header: BlockHeader::default(),
         block_hash: Fr::from_u64(2),
         out_hash: Fr::from_u64(3),
@@ -108,6 +109,7 @@ fn records_that_are_accepted_are_read_as_they_are_written_and_their_trees_have_r
     let binding = StoreBinding { chain_id: 1, rollup: Address::ZERO, rollup_version: 2, genesis_archive_root: Fr::from_u64(1) };
     let seeds = [
         postcard::to_stdvec(&checkpoint).unwrap(),
+        postcard::to_stdvec(&StoredBlock::default()).unwrap(),
         postcard::to_stdvec(&message).unwrap(),
         postcard::to_stdvec(&invalid).unwrap(),
         postcard::to_stdvec(&SyncPoint { block: L1BlockNumber::new(1), hash: B256::ZERO }).unwrap(),
@@ -129,6 +131,7 @@ fn records_that_are_accepted_are_read_as_they_are_written_and_their_trees_have_r
             let _ = follow(Some(&message), &next);
         }
         check::<InvalidCheckpoint>(bytes);
+        check::<StoredBlock>(bytes);
         check::<SyncPoint>(bytes);
         check::<StoreBinding>(bytes);
     });

@@ -5,8 +5,16 @@
 
 use ollin_protocol::units::CheckpointNumber;
 
-/// Checkpoints that stay below the finalized one: eight days of slots of 72 s, some 50 MB with a committee of 48.
+/// Checkpoints that stay below the finalized one: eight days of slots of 72 s, some 50 MB with a committee of 48, and their effects.
 const KEPT: u64 = 10_000;
+
+/// Checkpoints below the finalized one whose states stay. Source: npm @aztec/world-state 4.1.2, `WS_NUM_HISTORIC_CHECKPOINTS`.
+const HISTORY: u64 = 64;
+
+/// The first checkpoint whose state stays once `finalized` is final.
+pub(crate) fn history_from(finalized: CheckpointNumber) -> CheckpointNumber {
+    finalized.saturating_sub(HISTORY)
+}
 
 /// The first checkpoint that stays once `finalized` is final.
 pub(crate) fn kept_from(finalized: CheckpointNumber) -> CheckpointNumber {
@@ -19,7 +27,7 @@ pub(crate) fn lowest(kept_from: CheckpointNumber, epoch_duration: u64) -> Option
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::path::Path;
     use std::sync::OnceLock;
     use std::time::{Duration, Instant};
@@ -28,9 +36,10 @@ mod tests {
     use ollin_protocol::attestations::CommitteeAttestations;
     use ollin_protocol::chain::ChainState;
     use ollin_protocol::field::Fr;
+    use ollin_protocol::genesis::Genesis;
     use ollin_protocol::header::{BlockHeader, CheckpointHeader, Snapshot};
     use ollin_protocol::schedule::Schedule;
-    use ollin_protocol::units::{L1BlockNumber, Slot};
+    use ollin_protocol::units::{BlockNumber, L1BlockNumber, Slot};
 
     use super::*;
     use crate::inbox::tree_start;
@@ -45,17 +54,18 @@ mod tests {
 
     fn open(place: &Path) -> Store {
         let binding = StoreBinding { chain_id: 1, rollup: Address::ZERO, rollup_version: 1, genesis_archive_root: Fr::ZERO };
-        Store::open(place, &binding).unwrap()
+        Store::open(place, &binding, &Genesis::default()).unwrap()
     }
 
     /// One of a committee of 48 of which 33 signed, in the slot of its number. No two are alike, nor can be compressed.
-    fn checkpoint(number: u64) -> StoredCheckpoint {
+    pub(crate) fn checkpoint(number: u64) -> StoredCheckpoint {
         let words = (0..306).map(|word| (number * 1_000 + word).wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let (state, archive) = GENESIS.get_or_init(|| (ChainState::genesis(), ChainState::genesis().archive()));
         StoredCheckpoint {
             number: CheckpointNumber::new(number),
             header: CheckpointHeader { slot: Slot::new(number), ..CheckpointHeader::default() },
             archive: *archive,
+            first_block: BlockNumber::new(1),
             block_header: BlockHeader::default(),
             block_hash: Fr::from_u64(number),
             out_hash: Fr::from_u64(number),
@@ -98,7 +108,7 @@ mod tests {
         let place = tempfile::tempdir().unwrap();
         let store = open(place.path());
         for number in 1..=WRITTEN {
-            store.insert_checkpoint(&checkpoint(number)).unwrap();
+            store.insert_checkpoint(&checkpoint(number), &[]).unwrap();
             store.insert_messages(&[message(number)]).unwrap();
             if number % 32 == 0 {
                 store.prune(CheckpointNumber::new(number.saturating_sub(STAY))).unwrap();
@@ -123,7 +133,7 @@ mod tests {
         let filled = |place: &Path, from: u64| {
             let store = open(place);
             for number in 1..=300 {
-                store.insert_checkpoint(&checkpoint(number)).unwrap();
+                store.insert_checkpoint(&checkpoint(number), &[]).unwrap();
             }
             store.insert_messages(&[10, 20, 250].map(message)).unwrap();
             store.prune(CheckpointNumber::new(from)).unwrap();

@@ -5,8 +5,8 @@
 //! calldata was found and matches the hashes in the log, its attestations are those of the slot's committee, its blobs decode, and
 //! every root in its header is the one that its inputs give on top of our own state.
 //!
-//! For now those inputs are known for checkpoints of one empty block only. A checkpoint with transactions stops the archiver with a
-//! fault: it is never believed unverified.
+//! Blocks are derived from the blobs and applied to the world state, which shares the store: a checkpoint, its blocks and the state
+//! after them are one atomic batch. Transactions are not executed again: their effects are what the committee attested to.
 //!
 //! - [`Archiver`]: opens the store, runs the loop.
 //! - [`ArchiverHandle`]: what the rest of the replica reads.
@@ -21,6 +21,7 @@ mod fault;
 mod fuzz;
 mod inbox;
 mod kept;
+mod published;
 mod record;
 mod store;
 mod sync;
@@ -34,7 +35,6 @@ pub use calldata::{CalldataError, recover_propose};
 pub use error::ArchiverError;
 pub use fault::Fault;
 pub use inbox::InboxFault;
-pub use record::{InSlot, InvalidCheckpoint, StoredCheckpoint, StoredMessage};
+pub use record::{InSlot, InvalidCheckpoint, MinedTx, StoredBlock, StoredCheckpoint, StoredMessage};
 pub use tip::{Tip, TipState, Tips};
-pub use verification::{VerificationInputs, foreign_content, verify_checkpoint};
 pub use view::{ArchiverHandle, ArchiverView, MessageTree};

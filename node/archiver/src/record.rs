@@ -2,11 +2,13 @@
 
 use alloy_primitives::{Address, B256, FixedBytes};
 use ollin_protocol::attestations::CommitteeAttestations;
+use ollin_protocol::blob::TxEffect;
 use ollin_protocol::chain::ChainState;
 use ollin_protocol::field::Fr;
 use ollin_protocol::header::{BlockHeader, CheckpointHeader, Snapshot};
 use ollin_protocol::invalidation::Invalidation;
-use ollin_protocol::units::{BlockNumber, CheckpointNumber, L1BlockNumber, Slot};
+use ollin_protocol::tx::TxHash;
+use ollin_protocol::units::{BlockIndex, BlockNumber, CheckpointNumber, L1BlockNumber, Slot};
 use serde::{Deserialize, Serialize};
 
 /// A verified checkpoint of the pending chain, and the state after it.
@@ -18,7 +20,9 @@ pub struct StoredCheckpoint {
     pub header: CheckpointHeader,
     /// The archive after it.
     pub archive: Snapshot,
-    /// Header of its one block.
+    /// Number of its first block.
+    pub first_block: BlockNumber,
+    /// Header of its last block.
     pub block_header: BlockHeader,
     /// Hash of that header.
     pub block_hash: Fr,
@@ -48,10 +52,50 @@ impl StoredCheckpoint {
         self.block_header.global_variables.block_number
     }
 
+    /// Numbers of all its blocks.
+    pub fn blocks(&self) -> impl Iterator<Item = BlockNumber> + use<> {
+        (self.first_block.get()..=self.block().get()).map(BlockNumber::new)
+    }
+
     /// Its slot.
     pub fn slot(&self) -> Slot {
         self.header.slot
     }
+}
+
+/// A block of the pending chain, without the effects of its transactions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredBlock {
+    /// Its header.
+    pub header: BlockHeader,
+    /// Hash of the header.
+    pub hash: Fr,
+    /// The archive after it.
+    pub archive: Snapshot,
+    /// Its checkpoint.
+    pub checkpoint: CheckpointNumber,
+    /// Its place in the checkpoint.
+    pub index: BlockIndex,
+    /// Its transactions, in order.
+    pub transactions: Vec<TxHash>,
+}
+
+impl StoredBlock {
+    /// Its height.
+    pub const fn number(&self) -> BlockNumber {
+        self.header.global_variables.block_number
+    }
+}
+
+/// A transaction of the pending chain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MinedTx {
+    /// Its block.
+    pub block: StoredBlock,
+    /// Its place there, from 0.
+    pub index: u16,
+    /// What it did.
+    pub effect: TxEffect,
 }
 
 /// What the pending chain holds for a slot.

@@ -1,20 +1,33 @@
 //! The archiver's RocksDB. Rebuildable from L1, so nothing is synced to disk on the way; batches are atomic.
 
+mod block;
+mod contract;
+mod executed;
+
 use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use ollin_protocol::field::Fr;
-use ollin_protocol::units::{CheckpointNumber, Slot};
-use rocksdb::{DB, IteratorMode, Options, ReadOptions, WriteBatch};
+use ollin_protocol::genesis::Genesis;
+use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
+use ollin_world_state::{CommitError, OpenError, ReadError, WorldState, column_families};
+use rocksdb::{
+    ColumnFamilyDescriptor, DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME, IteratorMode, Options, ReadOptions, WriteBatch,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::ArchiverError;
 use crate::inbox::{MESSAGES_PER_TREE, tree_start};
 use crate::record::{InSlot, InvalidCheckpoint, StoreBinding, StoredCheckpoint, StoredMessage, SyncPoint};
+use crate::verification::VerifiedBlock;
 
-/// Version of the records. Another one is refused: there is nothing to migrate that L1 does not hold.
-const SCHEMA: u32 = 2;
+/// Version of the records. A store of another one is begun anew: there is nothing to migrate that L1 does not hold.
+const SCHEMA: u32 = 3;
+
+/// Checkpoints, or states of blocks, that are pruned at once: after a long absence the rest goes with the next passes.
+const PRUNED_AT_ONCE: u64 = 256;
 
 /// First byte of a key: which table.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +38,12 @@ impl Table {
     const CHECKPOINT: Self = Self(b'c');
     const INVALID: Self = Self(b'i');
     const MESSAGE: Self = Self(b'm');
+    const BLOCK: Self = Self(b'b');
+    const EFFECT: Self = Self(b'e');
+    const CLASS: Self = Self(b'k');
+    const INSTANCE: Self = Self(b'a');
+    const UPDATE: Self = Self(b'u');
+    const EXECUTED: Self = Self(b'x');
 
     /// First key behind the table.
     fn end(self) -> Vec<u8> {
@@ -41,16 +60,18 @@ fn key(table: Table, rest: &[u8]) -> Vec<u8> {
     [&[table.0], rest].concat()
 }
 
-/// Checkpoints, messages, and how far L1 has been read.
+/// Checkpoints, blocks, the world state, messages, and how far L1 has been read.
 #[derive(Debug)]
 pub(crate) struct Store {
-    db: DB,
+    db: Arc<DB>,
+    state: WorldState,
+    genesis: Genesis,
     path: PathBuf,
 }
 
 impl Store {
     /// Opens or creates the store of one rollup.
-    pub(crate) fn open(path: &Path, binding: &StoreBinding) -> Result<Self, ArchiverError> {
+    pub(crate) fn open(path: &Path, binding: &StoreBinding, genesis: &Genesis) -> Result<Self, ArchiverError> {
         let mut options = Options::default();
         options.create_if_missing(true);
         options.set_max_open_files(64);
@@ -58,16 +79,39 @@ impl Store {
         // Its statistics, every ten minutes, would let RocksDB's own log grow as long as the process lives.
         options.set_stats_dump_period_sec(0);
         options.set_write_buffer_size(4 << 20);
-        let db = DB::open(&options, path).map_err(|source| ArchiverError::Store { path: path.to_owned(), source })?;
-        let store = Self { db, path: path.to_owned() };
+        options.set_compression_type(DBCompressionType::Lz4);
+        options.create_missing_column_families(true);
+        // A family that is seldom written would hold on to every log since.
+        options.set_max_total_wal_size(16 << 20);
+        let own = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options.clone());
+        let db = DB::open_cf_descriptors(&options, path, column_families().into_iter().chain([own]));
+        let db = Arc::new(db.map_err(|source| ArchiverError::Store { path: path.to_owned(), source })?);
+        let state = WorldState::open(Arc::clone(&db), genesis).map_err(|error| unopened(path, error))?;
+        let store = Self { db, state, genesis: genesis.clone(), path: path.to_owned() };
         store.bind(binding)?;
+        let (recorded, applied) = (store.last_checkpoint()?.map(|last| last.block()).unwrap_or_default(), store.height()?);
+        if recorded != applied {
+            return Err(store.corrupt(format!("checkpoints up to block {recorded}, the state up to block {applied}")));
+        }
         Ok(store)
     }
 
+    pub(crate) const fn state(&self) -> &WorldState {
+        &self.state
+    }
+
+    pub(crate) const fn genesis(&self) -> &Genesis {
+        &self.genesis
+    }
+
+    fn height(&self) -> Result<BlockNumber, ArchiverError> {
+        Ok(self.state.tip().map_err(|error| self.unread(error))?.block())
+    }
+
     /// Removes what cannot be read, and begins anew.
-    pub(crate) fn renew(path: &Path, binding: &StoreBinding) -> Result<Self, ArchiverError> {
+    pub(crate) fn renew(path: &Path, binding: &StoreBinding, genesis: &Genesis) -> Result<Self, ArchiverError> {
         DB::destroy(&Options::default(), path).map_err(|source| ArchiverError::Store { path: path.to_owned(), source })?;
-        Self::open(path, binding)
+        Self::open(path, binding, genesis)
     }
 
     /// Writes what the store is for, or compares it.
@@ -120,17 +164,51 @@ impl Store {
         Ok(if is_before_all { InSlot::Pruned } else { InSlot::Nothing })
     }
 
-    pub(crate) fn insert_checkpoint(&self, checkpoint: &StoredCheckpoint) -> Result<(), ArchiverError> {
+    /// Writes a checkpoint, its blocks and the state after them, all or nothing.
+    pub(crate) fn insert_checkpoint(&self, checkpoint: &StoredCheckpoint, blocks: &[VerifiedBlock]) -> Result<(), ArchiverError> {
         let mut batch = WriteBatch::default();
+        let states: Vec<_> = blocks.iter().map(|block| Arc::clone(&block.state)).collect();
+        self.state.commit(&states, &mut batch).map_err(|error| match error {
+            CommitError::Read(error) => self.unread(error),
+            CommitError::NotNext { .. } => self.corrupt(error.to_string()),
+        })?;
+        for block in blocks {
+            self.put_block(&mut batch, block)?;
+        }
         self.put(&mut batch, key(Table::CHECKPOINT, &checkpoint.number.get().to_be_bytes()), checkpoint)?;
         self.write(batch)
     }
 
     /// Drops every checkpoint above `last`, and the point up to which L1 has been read: numbers may come again in read blocks.
+    ///
+    /// One by one, so that a batch stays small and the store is whole after each.
     pub(crate) fn unwind_checkpoints(&self, last: CheckpointNumber) -> Result<(), ArchiverError> {
+        self.set_sync_point(None)?;
+        while let Some(checkpoint) = self.last_checkpoint()?.filter(|newest| newest.number > last) {
+            let mut batch = WriteBatch::default();
+            self.state.unwind(checkpoint.first_block.saturating_sub(1), &mut batch).map_err(|error| self.unread(error))?;
+            for block in checkpoint.blocks() {
+                self.unwind_block(&mut batch, block)?;
+            }
+            batch.delete(key(Table::CHECKPOINT, &checkpoint.number.get().to_be_bytes()));
+            self.write(batch)?;
+        }
+        Ok(())
+    }
+
+    /// The lowest checkpoint whose state is kept: the chain cannot be unwound further.
+    pub(crate) fn history_from(&self) -> Result<CheckpointNumber, ArchiverError> {
+        let oldest = self.state.oldest().map_err(|error| self.unread(error))?;
+        Ok(self.block(oldest)?.map(|block| block.checkpoint).unwrap_or_default())
+    }
+
+    /// Forgets states before the one after `checkpoint`.
+    pub(crate) fn prune_history(&self, checkpoint: CheckpointNumber) -> Result<(), ArchiverError> {
+        let Some(checkpoint) = self.checkpoint(checkpoint)? else { return Ok(()) };
         let mut batch = WriteBatch::default();
-        self.delete_from(&mut batch, Table::CHECKPOINT, last.get().checked_add(1));
-        batch.delete(key(Table::META, SYNC_POINT_KEY));
+        let oldest = self.state.oldest().map_err(|error| self.unread(error))?;
+        let next = checkpoint.block().min(oldest.saturating_add(PRUNED_AT_ONCE));
+        self.state.prune(next, &mut batch).map_err(|error| self.unread(error))?;
         self.write(batch)
     }
 
@@ -139,14 +217,20 @@ impl Store {
         Ok(self.get(&key(Table::META, KEPT_FROM_KEY), "first kept checkpoint")?.unwrap_or(CheckpointNumber::new(1)))
     }
 
-    /// Drops the checkpoints before `kept_from`, and their messages. The newest of those stays: the next message continues its hash.
+    /// Drops the checkpoints before `kept_from`, their blocks and their messages. The newest of those stays: the next message continues its hash.
     pub(crate) fn prune(&self, kept_from: CheckpointNumber) -> Result<(), ArchiverError> {
         let from = self.kept_from()?;
+        let kept_from = kept_from.min(from.saturating_add(PRUNED_AT_ONCE));
         if kept_from <= from {
             return Ok(());
         }
         let at = |number: CheckpointNumber| key(Table::CHECKPOINT, &number.get().to_be_bytes());
         let mut batch = WriteBatch::default();
+        for number in (from.get()..kept_from.get()).map(CheckpointNumber::new) {
+            for block in self.checkpoint(number)?.iter().flat_map(StoredCheckpoint::blocks) {
+                self.prune_block(&mut batch, block)?;
+            }
+        }
         batch.delete_range(at(from), at(kept_from));
         if let Some(newest) = self.message_before(tree_start(kept_from).unwrap_or(0))? {
             batch.delete_range(key(Table::MESSAGE, &[]), key(Table::MESSAGE, &newest.index.to_be_bytes()));
@@ -278,11 +362,39 @@ impl Store {
     }
 
     fn failed(&self, source: rocksdb::Error) -> ArchiverError {
+        if source.kind() == rocksdb::ErrorKind::Corruption {
+            return self.corrupt(source.into_string());
+        }
         ArchiverError::Store { path: self.path.clone(), source }
+    }
+
+    /// Damage is told with the directory and its remedy.
+    pub(crate) fn unread(&self, error: ReadError) -> ArchiverError {
+        match error {
+            ReadError::Database(source) => self.failed(source),
+            ReadError::Damaged { .. } => self.corrupt(error.to_string()),
+            ReadError::Moved { .. } | ReadError::Outside { .. } => ArchiverError::State(error),
+        }
     }
 
     fn corrupt(&self, what: String) -> ArchiverError {
         ArchiverError::Corrupt { path: self.path.clone(), what }
+    }
+}
+
+fn unopened(path: &Path, error: OpenError) -> ArchiverError {
+    let path = path.to_owned();
+    match error {
+        OpenError::Genesis { found, expected } => ArchiverError::OtherRollup {
+            path,
+            what: "genesis archive root",
+            found: found.to_string(),
+            expected: expected.to_string(),
+        },
+        OpenError::Read(ReadError::Database(source)) => ArchiverError::Store { path, source },
+        OpenError::Family(_) | OpenError::Format { .. } | OpenError::Read(_) => {
+            ArchiverError::Corrupt { path, what: error.to_string() }
+        }
     }
 }
 
@@ -291,79 +403,4 @@ fn invalid_key(invalid: &InvalidCheckpoint) -> Vec<u8> {
 }
 
 #[cfg(test)]
-mod tests {
-    use alloy_primitives::{Address, B256, FixedBytes};
-    use ollin_protocol::units::L1BlockNumber;
-
-    use super::*;
-
-    fn binding() -> StoreBinding {
-        StoreBinding { chain_id: 31337, rollup: Address::repeat_byte(1), rollup_version: 7, genesis_archive_root: Fr::ZERO }
-    }
-
-    fn message(index: u64) -> StoredMessage {
-        StoredMessage {
-            index,
-            count: index,
-            leaf: Fr::from_u64(index),
-            rolling_hash: FixedBytes::ZERO,
-            l1_block: L1BlockNumber::new(1),
-            l1_block_hash: B256::ZERO,
-        }
-    }
-
-    #[test]
-    fn a_store_of_another_rollup_chain_or_version_is_refused_with_a_remedy() {
-        let directory = tempfile::tempdir().unwrap();
-        drop(Store::open(directory.path(), &binding()).unwrap());
-        drop(Store::open(directory.path(), &binding()).unwrap());
-        let others = [
-            (StoreBinding { chain_id: 1, ..binding() }, "L1 chain id"),
-            (StoreBinding { rollup: Address::ZERO, ..binding() }, "rollup"),
-            (StoreBinding { rollup_version: 8, ..binding() }, "rollup version"),
-            (StoreBinding { genesis_archive_root: Fr::from_u64(1), ..binding() }, "genesis archive root"),
-        ];
-        for (other, expected) in others {
-            let refusal = Store::open(directory.path(), &other).unwrap_err();
-            assert!(matches!(&refusal, ArchiverError::OtherRollup { what, .. } if *what == expected), "{refusal}");
-            assert!(refusal.to_string().contains("remove this directory") && !refusal.is_unreadable());
-        }
-    }
-
-    #[test]
-    fn a_directory_in_use_is_refused() {
-        let directory = tempfile::tempdir().unwrap();
-        let _open = Store::open(directory.path(), &binding()).unwrap();
-        assert!(matches!(Store::open(directory.path(), &binding()), Err(ArchiverError::Store { .. })));
-    }
-
-    #[test]
-    fn messages_are_found_by_checkpoint_and_unwound_by_place() {
-        let directory = tempfile::tempdir().unwrap();
-        let store = Store::open(directory.path(), &binding()).unwrap();
-        assert_eq!(store.last_message().unwrap(), None);
-        store.insert_messages(&[1024, 1025, 2047, 2048, 2049].map(message)).unwrap();
-        let leaves = |checkpoint| store.messages_of(CheckpointNumber::new(checkpoint)).unwrap();
-        assert_eq!(leaves(2), [1024, 1025, 2047].map(Fr::from_u64));
-        assert_eq!(leaves(3), [2048, 2049].map(Fr::from_u64));
-        assert_eq!((leaves(0), leaves(1), leaves(4)), (vec![], vec![], vec![]));
-        assert_eq!(store.message_before(2048).unwrap(), Some(message(2047)));
-        assert_eq!(store.message_before(1024).unwrap(), None);
-        store.unwind_messages(2047).unwrap();
-        assert_eq!(store.last_message().unwrap(), Some(message(1025)));
-        assert_eq!(store.checkpoint(CheckpointNumber::new(1)).unwrap(), None, "another table");
-    }
-
-    #[test]
-    fn a_damaged_record_is_reported_with_a_remedy() {
-        let directory = tempfile::tempdir().unwrap();
-        let store = Store::open(directory.path(), &binding()).unwrap();
-        let good = postcard::to_stdvec(&message(1024)).unwrap();
-        let long = [good.as_slice(), &[0]].concat();
-        for damaged in [&good[..good.len() - 1], &[], &long] {
-            store.db.put(key(Table::MESSAGE, &1024_u64.to_be_bytes()), damaged).unwrap();
-            let refusal = store.last_message().unwrap_err();
-            assert!(matches!(refusal, ArchiverError::Corrupt { .. }) && refusal.to_string().contains("rebuilt from L1"));
-        }
-    }
-}
+mod tests;

@@ -3,28 +3,34 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use alloy_primitives::{Address, B256};
-use ollin_l1::{CheckpointProposed, L1, L1Block, L1Head, RollupStatus};
-use ollin_protocol::attestations::AttestationFault;
+use alloy_primitives::B256;
+use futures::{StreamExt, stream};
+use ollin_l1::{CheckpointProposed, L1, L1Head, RollupStatus};
+use ollin_protocol::blob::{Blob, decode_blob_input};
+use ollin_protocol::chain::CheckpointInputs;
 use ollin_protocol::field::Fr;
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::propose::ProposeCall;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{CheckpointNumber, Epoch, L1BlockNumber, Slot};
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
-use crate::calldata::recover_propose;
 use crate::error::{ArchiverError, SyncError};
 use crate::fault::Fault;
 use crate::inbox::follow;
 use crate::kept;
+use crate::published::{self, Attested, Published};
 use crate::record::{InvalidCheckpoint, StoredCheckpoint, StoredMessage, SyncPoint};
 use crate::store::Store;
 use crate::tip::{Tip, TipState, Tips};
-use crate::verification::{VerificationInputs, foreign_content, verify_checkpoint};
+use crate::verification::{Unverified, Verification, Verified};
 
 /// Checkpoints' worth of L1 blocks in one request for logs. Source: npm @aztec/archiver 4.1.2, `ARCHIVER_BATCH_SIZE`.
 const BATCH_CHECKPOINTS: u64 = 100;
+/// Checkpoints that are fetched at once, while earlier ones are verified.
+const FETCHED_AHEAD: usize = 4;
 /// How far before the tip's L1 block logs are read again when the sync point is lost: a reorg may have moved the tip's own
 /// transaction to an earlier block. Source: npm @aztec/archiver 4.1.2, `src/modules/l1_synchronizer.ts`.
 const REWIND_BLOCKS: u64 = 64;
@@ -38,18 +44,6 @@ pub(crate) struct Passed {
     pub(crate) inbox_in_progress: CheckpointNumber,
     pub(crate) invalid: Vec<InvalidCheckpoint>,
     pub(crate) fault: Option<String>,
-}
-
-/// How a logged checkpoint was judged.
-enum Judged {
-    /// Ours now.
-    Stored,
-    /// Not part of the chain at this L1 block, or known already.
-    Ignored,
-    /// Attestations that do not hold.
-    Invalid,
-    /// The archiver stands still.
-    Faulty(Fault),
 }
 
 /// Brings the store in line with one L1 block after another.
@@ -192,7 +186,7 @@ impl Synchronizer {
             number = number.previous().ok_or(SyncError::Genesis)?;
             let expected = match self.store.checkpoint(number)? {
                 Some(checkpoint) => checkpoint.archive.root,
-                None => TipState::genesis().archive_root(),
+                None => self.store.genesis().archive().root,
             };
             if self.l1.archive_at(head.hash, number).await? == expected {
                 break;
@@ -206,23 +200,29 @@ impl Synchronizer {
     /// Where L1 has nothing of what is kept here, nothing is unwound: most likely an endpoint is days behind, and what is dropped could not be
     /// read again once its blobs are gone.
     async fn require_common(&self, head: &L1Head) -> Result<(), SyncError> {
-        let kept_from = self.store.kept_from()?;
-        let Some(checkpoint) = kept::lowest(kept_from, self.schedule.epoch_duration) else { return Ok(()) };
+        let checkpoint = self.lowest()?;
         let Some(kept) = self.store.checkpoint(checkpoint)? else { return Ok(()) };
         if self.l1.archive_at(head.hash, checkpoint).await? == kept.archive.root {
             return Ok(());
         }
-        Err(SyncError::Pruned { checkpoint, kept_from })
+        Err(SyncError::Pruned { checkpoint, kept_from: checkpoint })
+    }
+
+    /// The lowest checkpoint to which the chain can be unwound.
+    fn lowest(&self) -> Result<CheckpointNumber, ArchiverError> {
+        let of_records = kept::lowest(self.store.kept_from()?, self.schedule.epoch_duration);
+        Ok(self.store.history_from()?.max(of_records.unwrap_or_default()))
     }
 
     fn unwind(&mut self, to: CheckpointNumber) -> Result<(), SyncError> {
-        let kept_from = self.store.kept_from()?;
-        if kept::lowest(kept_from, self.schedule.epoch_duration).is_some_and(|lowest| to < lowest) {
+        let kept_from = self.lowest()?;
+        if to < kept_from {
             return Err(SyncError::Pruned { checkpoint: to, kept_from });
         }
-        self.store.unwind_checkpoints(to)?;
-        self.tip = tip_state(&self.store, &self.schedule, self.store.checkpoint(to)?)?;
-        Ok(())
+        let unwound = self.store.unwind_checkpoints(to);
+        // Also if only some of them went.
+        self.tip = tip_state(&self.store, &self.schedule, self.store.last_checkpoint()?)?;
+        Ok(unwound?)
     }
 
     /// Reads the logs that have not been read yet and judges each checkpoint up to `target`.
@@ -230,13 +230,16 @@ impl Synchronizer {
         let mut from = self.scan_start().await?;
         while from <= head.number {
             let to = self.batch_end(from, head.number);
-            for event in self.l1.checkpoints_proposed(from, to).await? {
-                if event.checkpoint > target {
-                    continue;
-                }
-                if let Judged::Faulty(fault) = self.judge(head, &event).await? {
-                    return Ok(Some(self.stand_still(&event, &fault)));
-                }
+            let mut events = self.l1.checkpoints_proposed(from, to).await?;
+            events.retain(|event| self.tip.checkpoint < event.checkpoint && event.checkpoint <= target);
+            if let Some(fault) = self.judge_all(head, events).await? {
+                return Ok(Some(fault));
+            }
+            // A first pass over a long chain would else keep the state after every block until its end.
+            if to < head.number
+                && let Ok(finalized) = self.l1.proven_at_finalized().await
+            {
+                self.store.prune_history(kept::history_from(finalized.min(self.tip.checkpoint)))?;
             }
             from = to.saturating_add(1);
         }
@@ -263,85 +266,70 @@ impl Synchronizer {
         from.saturating_add(BATCH_CHECKPOINTS.saturating_mul(per_checkpoint) - 1).min(head)
     }
 
-    async fn judge(&mut self, head: &L1Head, event: &CheckpointProposed) -> Result<Judged, SyncError> {
-        if event.checkpoint <= self.tip.checkpoint || self.l1.archive_at(head.hash, event.checkpoint).await? != event.archive {
-            return Ok(Judged::Ignored);
-        }
+    /// Judges checkpoints in order while later ones are fetched; tells why the archiver stands still, if it does.
+    async fn judge_all(&mut self, head: &L1Head, events: Vec<CheckpointProposed>) -> Result<Option<String>, SyncError> {
         // By payload, not by archive: a right checkpoint may claim the same archive as a wrong one.
         if let Some((payload_digest, reason)) = &self.faulty
-            && *payload_digest == event.payload_digest
+            && let Some(event) = events.iter().find(|event| event.payload_digest == *payload_digest)
+            && self.tip.checkpoint.next() == Some(event.checkpoint)
+            && self.l1.archive_at(head.hash, event.checkpoint).await? == event.archive
         {
-            return Ok(Judged::Faulty(Fault::Known { reason: reason.clone() }));
+            return Ok(Some(reason.clone()));
         }
-        if self.tip.checkpoint.next() != Some(event.checkpoint) {
-            return self.skip_descendant(event);
-        }
-        let checkpoint = event.checkpoint;
-        let transaction = self.l1.transaction_by_hash(event.transaction).await?;
-        let transaction = transaction.ok_or(SyncError::TransactionMissing { checkpoint, transaction: event.transaction })?;
-        let call = match recover_propose(&transaction, self.l1.contracts().rollup, event) {
-            Ok(call) => call,
-            Err(source) => return Ok(Judged::Faulty(Fault::Calldata { checkpoint, source })),
+        let (l1, store) = (&self.l1.clone(), &Arc::clone(&self.store));
+        let (send, mut fetched) = mpsc::channel(FETCHED_AHEAD);
+        let fetching = async move {
+            let fetch = |event| async move { (published::fetch(l1, store, head.hash, &event).await, event) };
+            let mut ahead = stream::iter(events).map(fetch).buffered(FETCHED_AHEAD);
+            while let Some(next) = ahead.next().await
+                && send.send(next).await.is_ok()
+            {}
         };
-        if let Some((fault, committee)) = self.attestation_fault(head.hash, &call).await? {
-            let slot = call.args.header.slot;
-            tracing::warn!(%checkpoint, %slot, %fault, "checkpoint skipped: its attestations are not valid");
-            let invalidation = Invalidation::of(&fault, checkpoint, call.attestations, committee);
-            self.remember_invalid(event, Some(slot), fault.to_string(), invalidation)?;
-            return Ok(Judged::Invalid);
-        }
-        self.verify(event, call).await
-    }
-
-    /// What is wrong with a checkpoint's attestations, if anything, and whose they should be.
-    ///
-    /// Source: npm @aztec/archiver 4.1.2, `src/modules/validation.ts`.
-    async fn attestation_fault(
-        &self,
-        block: B256,
-        call: &ProposeCall,
-    ) -> Result<Option<(AttestationFault, Vec<Address>)>, SyncError> {
-        let slot = call.args.header.slot;
-        if self.l1.escape_hatch_open(block, self.schedule.epoch_of(slot)).await? {
-            return Ok(None);
-        }
-        let committee = self.l1.committee(slot).await?;
-        let fault = call.attestations.validate(&committee, &call.args.attestation_root()).err();
-        Ok(fault.map(|fault| (fault, committee)))
-    }
-
-    /// Executes the checkpoint on our state, compares, stores.
-    async fn verify(&mut self, event: &CheckpointProposed, call: ProposeCall) -> Result<Judged, SyncError> {
-        let (checkpoint, slot) = (event.checkpoint, call.args.header.slot);
-        let block = self.l1.block_at(event.l1_block).await?.filter(|block| block.hash == event.l1_block_hash);
-        let block: L1Block = block.ok_or(SyncError::BlockGone { checkpoint, block: event.l1_block })?;
-        let constants = self.l1.constants();
-        let epoch = self.schedule.epoch_of(slot);
-        let inputs = VerificationInputs {
-            checkpoint,
-            block: self.tip.block.saturating_add(1),
-            chain_id: constants.chain_id,
-            rollup_version: constants.rollup_version,
-            slot_start: self.schedule.slot_start(slot),
-            args: call.args,
-            versioned_blob_hashes: event.versioned_blob_hashes.clone(),
-            parent: self.tip.chain.clone(),
-            messages: self.store.messages_of(checkpoint)?,
-            previous_out_hashes: self.tip.previous_out_hashes(epoch),
-        };
-        // Trees and commitments take some 20 ms, far more in an unoptimised build: not on the runtime's threads.
-        let executed = tokio::task::spawn_blocking(move || verify_checkpoint(&inputs)).await;
-        let built = match executed.map_err(|_| SyncError::Interrupted { checkpoint })? {
-            Ok(built) => built,
-            Err(fault) => {
-                let blobs = self.l1.blobs(&block, &event.versioned_blob_hashes).await?;
-                return Ok(Judged::Faulty(foreign_content(checkpoint, slot, &blobs).unwrap_or(fault)));
+        let judging = async move {
+            while let Some((published, event)) = fetched.recv().await {
+                let Some(published) = published? else { continue };
+                if let Some(fault) = self.judge(&event, published).await? {
+                    return Ok(Some(self.stand_still(&event, &fault)));
+                }
             }
+            Ok(None)
+        };
+        tokio::join!(fetching, judging).1
+    }
+
+    async fn judge(&mut self, event: &CheckpointProposed, published: Published) -> Result<Option<Fault>, SyncError> {
+        let checkpoint = event.checkpoint;
+        match published {
+            _ if checkpoint <= self.tip.checkpoint => {}
+            _ if self.tip.checkpoint.next() != Some(checkpoint) => self.skip_descendant(event)?,
+            Published::Unreadable(source) => return Ok(Some(Fault::Calldata { checkpoint, source })),
+            Published::Unattested { slot, reason, invalidation } => {
+                tracing::warn!(%checkpoint, %slot, fault = reason, "checkpoint skipped: its attestations are not valid");
+                self.remember_invalid(event, Some(slot), reason, invalidation)?;
+            }
+            Published::Attested(attested) => return self.take(event, *attested).await,
+        }
+        Ok(None)
+    }
+
+    /// Applies the checkpoint to our state, compares, stores.
+    async fn take(&mut self, event: &CheckpointProposed, attested: Attested) -> Result<Option<Fault>, SyncError> {
+        let Attested { call, block, blobs } = attested;
+        let (checkpoint, slot, is_guess) = (event.checkpoint, call.args.header.slot, blobs.is_none());
+        let mut verified = self.verify(event, &call, blobs.transpose()?).await?;
+        if is_guess && verified.is_err() {
+            let blobs = self.l1.blobs(&block, &event.versioned_blob_hashes).await?;
+            verified = self.verify(event, &call, Some(blobs)).await?;
+        }
+        let Verified { built, blocks } = match verified {
+            Ok(verified) => verified,
+            Err(fault) => return Ok(Some(fault)),
         };
         let stored = StoredCheckpoint {
             number: checkpoint,
             header: built.header,
             archive: built.last_block.archive,
+            first_block: self.tip.block.saturating_add(1),
             block_header: built.last_block.header,
             block_hash: built.last_block.hash,
             out_hash: built.out_hash,
@@ -354,10 +342,51 @@ impl Synchronizer {
             transaction: event.transaction,
             state: built.state,
         };
-        self.store.insert_checkpoint(&stored)?;
-        self.advance(&stored, epoch);
-        tracing::info!(%checkpoint, %slot, l1_block = %block.number, block_hash = %stored.block_hash, "checkpoint verified");
-        Ok(Judged::Stored)
+        let transactions: usize = blocks.iter().map(|block| block.effects.len()).sum();
+        let store = Arc::clone(&self.store);
+        let written = spawn_blocking(move || store.insert_checkpoint(&stored, &blocks).map(|()| stored)).await;
+        let stored = written.map_err(|_| SyncError::Interrupted { checkpoint })??;
+        self.advance(&stored, self.schedule.epoch_of(slot));
+        tracing::info!(%checkpoint, %slot, l1_block = %block.number, block_hash = %stored.block_hash, transactions, "checkpoint verified");
+        Ok(None)
+    }
+
+    async fn verify(
+        &self,
+        event: &CheckpointProposed,
+        call: &ProposeCall,
+        blobs: Option<Vec<Blob>>,
+    ) -> Result<Result<Verified, Fault>, SyncError> {
+        let (checkpoint, header, constants) = (event.checkpoint, &call.args.header, self.l1.constants());
+        let inputs = CheckpointInputs {
+            chain_id: constants.chain_id,
+            rollup_version: constants.rollup_version,
+            checkpoint,
+            first_block: self.tip.block.saturating_add(1),
+            slot: header.slot,
+            timestamp: self.schedule.slot_start(header.slot),
+            coinbase: header.coinbase,
+            fee_recipient: header.fee_recipient,
+            gas_fees: header.gas_fees,
+            mana_limit: None,
+            messages: self.store.messages_of(checkpoint)?,
+            previous_out_hashes: self.tip.previous_out_hashes(self.schedule.epoch_of(header.slot)),
+        };
+        let verification = Verification {
+            inputs,
+            args: call.args,
+            versioned_blob_hashes: event.versioned_blob_hashes.clone(),
+            commitments: decode_blob_input(&call.blob_input).unwrap_or_default(),
+            parent: self.tip.chain.clone(),
+            state: self.store.state().tip().map_err(|error| self.store.unread(error))?,
+        };
+        // Not on the runtime's threads, which the log's heartbeats share.
+        let verified = spawn_blocking(move || verification.verify(blobs.as_deref())).await;
+        match verified.map_err(|_| SyncError::Interrupted { checkpoint })? {
+            Ok(verified) => Ok(Ok(verified)),
+            Err(Unverified::Fault(fault)) => Ok(Err(fault)),
+            Err(Unverified::State(error)) => Err(self.store.unread(error).into()),
+        }
     }
 
     fn advance(&mut self, stored: &StoredCheckpoint, epoch: Epoch) {
@@ -375,14 +404,13 @@ impl Synchronizer {
     }
 
     /// A checkpoint that does not follow ours stands on one that was skipped, or logs are missing.
-    fn skip_descendant(&self, event: &CheckpointProposed) -> Result<Judged, SyncError> {
+    fn skip_descendant(&self, event: &CheckpointProposed) -> Result<(), SyncError> {
         let skipped = self.store.invalid_checkpoints()?;
         let Some(ancestor) = skipped.iter().find(|invalid| invalid.number < event.checkpoint) else {
             return Err(SyncError::CheckpointsMissing { expected: event.checkpoint, found: self.tip.checkpoint });
         };
         let reason = format!("stands on checkpoint {}, which is invalid", ancestor.number);
-        self.remember_invalid(event, None, reason, None)?;
-        Ok(Judged::Invalid)
+        self.remember_invalid(event, None, reason, None)
     }
 
     fn remember_invalid(
@@ -459,6 +487,7 @@ impl Synchronizer {
         };
         if let Some(finalized) = self.tip_at(finalized, None)? {
             self.finalized = finalized;
+            self.store.prune_history(kept::history_from(finalized.checkpoint))?;
             self.store.prune(kept::kept_from(finalized.checkpoint))?;
         }
         Ok(())
@@ -486,7 +515,7 @@ pub(crate) fn tip_state(
     checkpoint: Option<StoredCheckpoint>,
 ) -> Result<TipState, ArchiverError> {
     let Some(checkpoint) = checkpoint else {
-        return Ok(TipState::genesis());
+        return Ok(TipState::genesis(store.genesis()));
     };
     let epoch = schedule.epoch_of(checkpoint.slot());
     let mut epoch_out_hashes = vec![checkpoint.out_hash];

@@ -2,6 +2,7 @@
 
 use ollin_protocol::chain::ChainState;
 use ollin_protocol::field::Fr;
+use ollin_protocol::genesis::Genesis;
 use ollin_protocol::header::CheckpointHeader;
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, Epoch, Slot};
 
@@ -24,7 +25,7 @@ pub struct Tip {
 }
 
 impl Tip {
-    /// Before the first block.
+    /// Before the first block. Official nodes name the hash of the unfunded genesis here, whoever is funded.
     ///
     /// Source: npm @aztec/stdlib 4.1.2, `src/block/l2_block_source.ts`.
     pub fn genesis() -> Self {
@@ -87,12 +88,12 @@ pub struct TipState {
 
 impl TipState {
     /// Before the first checkpoint.
-    pub fn genesis() -> Self {
+    pub fn genesis(genesis: &Genesis) -> Self {
         Self {
             checkpoint: CheckpointNumber::new(0),
             block: BlockNumber::new(0),
             slot: None,
-            chain: ChainState::genesis(),
+            chain: ChainState::genesis_with(genesis.state().partial),
             epoch_out_hashes: Vec::new(),
             epoch: None,
         }
@@ -121,9 +122,13 @@ mod tests {
 
     #[test]
     fn out_hashes_of_another_epoch_do_not_precede() {
-        let tip = TipState { epoch: Some(Epoch::new(3)), epoch_out_hashes: vec![Fr::ZERO; 2], ..TipState::genesis() };
+        let tip = TipState {
+            epoch: Some(Epoch::new(3)),
+            epoch_out_hashes: vec![Fr::ZERO; 2],
+            ..TipState::genesis(&Genesis::default())
+        };
         assert_eq!(tip.previous_out_hashes(Epoch::new(3)).len(), 2);
         assert_eq!(tip.previous_out_hashes(Epoch::new(4)), []);
-        assert_eq!(TipState::genesis().previous_out_hashes(Epoch::new(0)), []);
+        assert_eq!(TipState::genesis(&Genesis::default()).previous_out_hashes(Epoch::new(0)), []);
     }
 }

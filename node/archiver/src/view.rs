@@ -3,13 +3,18 @@
 use std::sync::Arc;
 
 use ollin_l1::L1Head;
+use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
+use ollin_protocol::genesis::Genesis;
+use ollin_protocol::header::CheckpointHeader;
 use ollin_protocol::invalidation::Invalidation;
-use ollin_protocol::units::{CheckpointNumber, Slot};
+use ollin_protocol::tx::{ContractClass, ContractInstance, ContractUpdate, TxHash};
+use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
+use ollin_world_state::WorldState;
 use tokio::sync::{Notify, watch};
 
 use crate::error::ArchiverError;
-use crate::record::{InSlot, InvalidCheckpoint, StoredCheckpoint};
+use crate::record::{InSlot, InvalidCheckpoint, MinedTx, StoredBlock, StoredCheckpoint};
 use crate::store::Store;
 use crate::tip::{TipState, Tips};
 
@@ -115,5 +120,87 @@ impl ArchiverHandle {
     /// [`ArchiverError`] if the store cannot be read.
     pub fn checkpoint(&self, number: CheckpointNumber) -> Result<Option<StoredCheckpoint>, ArchiverError> {
         self.store.checkpoint(number)
+    }
+
+    /// The five trees after each block that is kept. They may be ahead of the view while L1 is being read.
+    pub fn state(&self) -> &WorldState {
+        self.store.state()
+    }
+
+    /// The state before the first block.
+    pub fn genesis(&self) -> &Genesis {
+        self.store.genesis()
+    }
+
+    /// A block of the pending chain, from 1 on.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn block(&self, number: BlockNumber) -> Result<Option<StoredBlock>, ArchiverError> {
+        self.store.block(number)
+    }
+
+    /// What a block's transactions did; `None` if it has left the chain since.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn effects(&self, block: &StoredBlock) -> Result<Option<Vec<TxEffect>>, ArchiverError> {
+        self.store.effects(block)
+    }
+
+    /// The block that holds a transaction.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn block_of(&self, hash: TxHash) -> Result<Option<BlockNumber>, ArchiverError> {
+        self.store.block_of(hash)
+    }
+
+    /// A transaction of the pending chain.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn transaction(&self, hash: TxHash) -> Result<Option<MinedTx>, ArchiverError> {
+        self.store.transaction(hash)
+    }
+
+    /// A class that a transaction has published.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn contract_class(&self, id: Fr) -> Result<Option<ContractClass>, ArchiverError> {
+        self.store.contract_class(id)
+    }
+
+    /// An instance that a transaction has published.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn contract_instance(&self, address: Fr) -> Result<Option<ContractInstance>, ArchiverError> {
+        self.store.contract_instance(address)
+    }
+
+    /// The latest upgrade that was announced for a contract.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn contract_update(&self, address: Fr) -> Result<Option<ContractUpdate>, ArchiverError> {
+        self.store.contract_update(address)
+    }
+
+    /// Keeps the blob fields of a checkpoint that was executed here, and blocks until they are on the disk.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn keep_executed(&self, header: &CheckpointHeader, fields: &[Fr]) -> Result<(), ArchiverError> {
+        self.store.keep_executed(header, fields)
+    }
+
+    /// The blob fields of the checkpoint with this header, if it was executed here in one of the latest slots.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn executed(&self, header: &CheckpointHeader) -> Result<Option<Vec<Fr>>, ArchiverError> {
+        self.store.executed(header)
     }
 }

@@ -11,6 +11,7 @@ use alloy::rpc::client::RpcClient;
 use alloy::rpc::types::{Block, TransactionRequest};
 use alloy::sol_types::SolCall;
 use alloy::transports::TransportResult;
+use ollin_protocol::genesis::Genesis;
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::L1BlockNumber;
@@ -122,8 +123,8 @@ impl L1 {
     ///
     /// # Errors
     /// [`Incompatible`] with every property that differs.
-    pub fn check_compatibility(&self) -> Result<(), Incompatible> {
-        check_compatibility(&self.inner.constants, self.inner.config.expected_chain_id)
+    pub fn check_compatibility(&self, genesis: &Genesis) -> Result<(), Incompatible> {
+        check_compatibility(&self.inner.constants, genesis, self.inner.config.expected_chain_id)
     }
 
     /// The rollup's slots.

@@ -1,117 +1,211 @@
-//! Verification of checkpoints that were changed in one place each.
+//! Official chains from their blobs, and checkpoints that were changed in one place each.
+
+#[allow(
+    dead_code,
+    unreachable_pub,
+    clippy::wildcard_enum_match_arm,
+    reason = "shared by the vector tests, none of which needs all of it"
+)]
+#[path = "../../../protocol/tests/fixture/mod.rs"]
+mod fixture;
 
 use alloy_primitives::Address;
-use ollin_protocol::blob::{blobs_from_fields, blobs_hash};
-use ollin_protocol::header::GasFees;
+use fixture::{Fixture, bytes, checkpoint_header, fr, frs, genesis_settings, list, number, snapshot};
+use ollin_protocol::blob::{blobs_from_fields, checkpoint_fields, decode_blob_input};
+use ollin_protocol::field::Fr;
+use ollin_protocol::genesis::Genesis;
+use ollin_protocol::tx::{ContractClass, ContractInstance};
+use ollin_protocol::units::CheckpointNumber;
+use serde_json::Value;
+use tempfile::TempDir;
 
 use super::*;
+use crate::kept::tests::checkpoint;
+use crate::record::{StoreBinding, StoredCheckpoint};
+use crate::store::Store;
+use crate::tip::TipState;
 
-fn inputs() -> VerificationInputs {
-    let parent = ChainState::genesis();
-    let checkpoint_inputs = CheckpointInputs {
-        chain_id: 31337,
-        rollup_version: 7,
-        checkpoint: CheckpointNumber::new(1),
-        first_block: BlockNumber::new(1),
-        slot: Slot::new(9),
-        timestamp: 1_000,
-        coinbase: Address::repeat_byte(3),
-        fee_recipient: Fr::from_u64(4),
-        gas_fees: GasFees { fee_per_da_gas: 0, fee_per_l2_gas: 10_200_000 },
-        mana_limit: None,
-        messages: Vec::new(),
-        previous_out_hashes: vec![Fr::ZERO],
-    };
-    let block = BlockContent::empty(*parent.partial());
-    let built = build_checkpoint(&parent, checkpoint_inputs.clone(), &[block]).unwrap();
-    VerificationInputs {
-        checkpoint: checkpoint_inputs.checkpoint,
-        block: checkpoint_inputs.first_block,
-        chain_id: checkpoint_inputs.chain_id,
-        rollup_version: checkpoint_inputs.rollup_version,
-        slot_start: checkpoint_inputs.timestamp,
-        args: ProposeArgs { archive: built.last_block.archive.root, fee_asset_price_modifier: 0, header: built.header },
-        versioned_blob_hashes: built.commitments.iter().map(|commitment| commitment.versioned_hash()).collect(),
-        parent,
-        messages: checkpoint_inputs.messages,
-        previous_out_hashes: checkpoint_inputs.previous_out_hashes,
+/// One chain of the vectors, and a store that follows it.
+struct Followed {
+    chain: Value,
+    store: Store,
+    _directory: TempDir,
+}
+
+impl Followed {
+    fn begin(name: &str) -> Self {
+        let chain =
+            list(&Fixture::open("state-chain.json").at("chains")).iter().find(|chain| chain["name"] == name).unwrap().clone();
+        let known = Fixture::open("state.json").at("genesis");
+        let funded = list(&known).iter().find(|genesis| genesis["archive"] == chain["genesis"]["archive"]).unwrap();
+        let genesis = Genesis::new(&genesis_settings(&frs(&funded["fundedAddresses"]))).unwrap();
+        let binding = StoreBinding { chain_id: 1, rollup: Address::ZERO, rollup_version: 1, genesis_archive_root: Fr::ZERO };
+        let directory = tempfile::tempdir().unwrap();
+        Self { chain, store: Store::open(directory.path(), &binding, &genesis).unwrap(), _directory: directory }
+    }
+
+    /// The next checkpoint, as L1 would have it.
+    fn next(&self) -> Option<(Verification, Vec<Blob>)> {
+        let last = self.store.last_checkpoint().unwrap();
+        let next = last.as_ref().map_or(1, |last| last.number.get() + 1);
+        let published = list(&self.chain["checkpoints"]).iter().find(|one| number(&one["checkpointNumber"]) == next)?;
+        let parent = last.map_or_else(|| TipState::genesis(self.store.genesis()).chain, |last| last.state);
+        let header = checkpoint_header(&published["header"]);
+        let commitments = decode_blob_input(&bytes(&published["blobsInput"])).unwrap();
+        let verification = Verification {
+            inputs: CheckpointInputs {
+                chain_id: fr(&self.chain["chainId"]).to_u64().unwrap(),
+                rollup_version: fr(&self.chain["version"]).to_u64().unwrap(),
+                checkpoint: CheckpointNumber::new(next),
+                first_block: parent.next_block(),
+                messages: frs(&published["l1ToL2Messages"]),
+                previous_out_hashes: frs(&published["previousCheckpointOutHashesInEpoch"]),
+                mana_limit: None,
+                slot: header.slot,
+                timestamp: header.timestamp,
+                coinbase: header.coinbase,
+                fee_recipient: header.fee_recipient,
+                gas_fees: header.gas_fees,
+            },
+            args: ProposeArgs { archive: snapshot(&published["archive"]).root, fee_asset_price_modifier: 0, header },
+            versioned_blob_hashes: commitments.iter().map(BlobCommitment::versioned_hash).collect(),
+            commitments,
+            parent,
+            state: self.store.state().tip().unwrap(),
+        };
+        Some((verification, blobs(list(&published["blocks"]).iter().flat_map(|block| frs(&block["blobFields"])).collect())))
+    }
+
+    fn follow(&self) -> Vec<VerifiedBlock> {
+        let mut all = Vec::new();
+        while let Some((verification, blobs)) = self.next() {
+            let Verified { built, blocks } = verification.verify(Some(&blobs)).unwrap();
+            let is_empty = blocks.iter().all(|block| block.effects.is_empty());
+            assert_eq!(verification.verify(None).is_ok(), is_empty, "only an empty one needs no blobs");
+            let CheckpointInputs { checkpoint: number, first_block, .. } = verification.inputs;
+            let stored = StoredCheckpoint {
+                first_block,
+                block_header: built.last_block.header,
+                state: built.state,
+                ..checkpoint(number.get())
+            };
+            self.store.insert_checkpoint(&stored, &blocks).unwrap();
+            all.extend(blocks);
+        }
+        assert_eq!(self.store.state().tip().unwrap().state().archive, snapshot(&self.chain["finalArchive"]));
+        all
+    }
+
+    fn holds(&self, block: &VerifiedBlock) -> bool {
+        let is_there = self.store.block(block.record.number()).unwrap().as_ref() == Some(&block.record);
+        for (effect, index) in block.effects.iter().zip(0..) {
+            let found = self.store.transaction(TxHash::new(effect.tx_hash)).unwrap();
+            assert_eq!(found.map(|mined| (mined.index, mined.effect)), is_there.then(|| (index, effect.clone())));
+            assert_eq!(self.store.block_of(TxHash::new(effect.tx_hash)).unwrap().is_some(), is_there);
+        }
+        is_there
+    }
+
+    /// How many of the classes and of the instances that the blocks publish are found.
+    fn contracts(&self, blocks: &[VerifiedBlock]) -> [usize; 2] {
+        let effects = || blocks.iter().flat_map(|block| &block.effects);
+        let logs = effects().flat_map(|effect| &effect.contract_class_logs);
+        let classes = logs.filter_map(|log| ContractClass::from_log(log.contract_address, &log.fields).unwrap());
+        let instances =
+            effects().flat_map(|effect| &effect.private_logs).filter_map(|log| ContractInstance::from_log(log).unwrap());
+        [
+            classes.filter(|class| self.store.contract_class(class.id).unwrap().as_ref() == Some(class)).count(),
+            instances.filter(|instance| self.store.contract_instance(instance.address).unwrap() == Some(*instance)).count(),
+        ]
     }
 }
 
-fn mismatch(inputs: &VerificationInputs) -> &'static str {
-    match verify_checkpoint(inputs) {
-        Err(Fault::Mismatch { what, .. }) => what,
-        other => panic!("{other:?}"),
+fn blobs(block_fields: Vec<Fr>) -> Vec<Blob> {
+    blobs_from_fields(&checkpoint_fields(block_fields).unwrap()).unwrap()
+}
+
+#[test]
+fn official_chains_are_followed_unwound_and_followed_again() {
+    for name in ["default-genesis", "local-network-genesis", "official-local-network"] {
+        let followed = Followed::begin(name);
+        let blocks = followed.follow();
+        assert!(blocks.iter().all(|block| followed.holds(block)));
+        followed.store.unwind_checkpoints(CheckpointNumber::new(0)).unwrap();
+        assert!(!blocks.iter().any(|block| followed.holds(block)));
+        assert_eq!((followed.contracts(&blocks), followed.follow().len()), ([0, 0], blocks.len()));
     }
 }
 
 #[test]
-fn a_checkpoint_that_its_inputs_give_is_verified() {
-    let inputs = inputs();
-    let built = verify_checkpoint(&inputs).unwrap();
-    assert_eq!(built.header, inputs.args.header);
-    assert_eq!(built.last_block.archive.root, inputs.args.archive);
+fn contracts_outlive_the_blocks_that_published_them() {
+    let followed = Followed::begin("official-local-network");
+    let (blocks, store) = (followed.follow(), &followed.store);
+    let (published, last) = (followed.contracts(&blocks), store.last_checkpoint().unwrap().unwrap().number);
+    assert!(!published.contains(&0), "{published:?}");
+    store.prune_history(last).and_then(|()| store.prune(last)).unwrap();
+    assert!(blocks.iter().all(|block| followed.holds(block) == (block.record.checkpoint == last)));
+    assert_eq!((followed.contracts(&blocks), store.history_from().unwrap()), (published, last));
 }
 
 #[test]
-fn every_changed_value_is_named() {
-    let one = Fr::from_u64(1);
-    let changed = |change: fn(&mut VerificationInputs)| {
-        let mut inputs = inputs();
-        change(&mut inputs);
-        inputs
+fn every_changed_value_of_a_header_is_named() {
+    let followed = Followed::begin("official-local-network");
+    let (verification, blobs) = followed.next().unwrap();
+    let named = |change: fn(&mut Verification)| {
+        let mut changed = verification.clone();
+        change(&mut changed);
+        match changed.verify(Some(&blobs)).map(drop) {
+            Err(Unverified::Fault(Fault::Mismatch { what, .. })) => what,
+            other => panic!("{other:?}"),
+        }
     };
-    assert_eq!(mismatch(&changed(|inputs| inputs.args.archive = Fr::from_u64(1))), "the archive after it");
-    assert_eq!(mismatch(&changed(|inputs| inputs.args.header.last_archive_root = Fr::ZERO)), "the archive before it");
-    assert_eq!(mismatch(&changed(|inputs| inputs.args.header.block_headers_hash = Fr::ZERO)), "the hash of its block headers");
-    assert_eq!(mismatch(&changed(|inputs| inputs.args.header.blobs_hash = Fr::ZERO)), "the hash of its blobs");
-    assert_eq!(mismatch(&changed(|inputs| inputs.args.header.in_hash = Fr::ZERO)), "the hash of its messages");
-    assert_eq!(mismatch(&changed(|inputs| inputs.args.header.epoch_out_hash = Fr::ZERO)), "the epoch's out hash");
-    assert_eq!(mismatch(&changed(|inputs| inputs.args.header.timestamp = 1_001)), "its timestamp");
-    assert_eq!(mismatch(&changed(|inputs| inputs.args.header.total_mana_used = Fr::from_u64(1))), "its mana");
-    // These enter the block's header: the hashes that cover it differ.
+    assert_eq!(named(|changed| changed.args.archive = Fr::from_u64(1)), "the archive after it");
+    assert_eq!(named(|changed| changed.args.header.last_archive_root = Fr::ZERO), "the archive before it");
+    assert_eq!(named(|changed| changed.args.header.blobs_hash = Fr::ZERO), "the hash of its blobs");
+    assert_eq!(named(|changed| changed.args.header.in_hash = Fr::ZERO), "the hash of its messages");
+    assert_eq!(named(|changed| changed.args.header.epoch_out_hash = Fr::ZERO), "the epoch's out hash");
+    assert_eq!(named(|changed| changed.args.header.timestamp += 1), "its timestamp");
+    assert_eq!(named(|changed| changed.args.header.total_mana_used = Fr::from_u64(1)), "its mana");
+    assert_eq!(named(|changed| changed.versioned_blob_hashes[0].0[9] ^= 1), "its blobs");
+    // These enter the block's header: the hash that covers it differs.
     let covering = "the hash of its block headers";
-    assert_eq!(mismatch(&changed(|inputs| inputs.args.header.coinbase = Address::ZERO)), covering);
-    assert_eq!(mismatch(&changed(|inputs| inputs.args.header.fee_recipient = Fr::ZERO)), covering);
-    assert_eq!(mismatch(&changed(|inputs| inputs.args.header.gas_fees.fee_per_l2_gas += 1)), covering);
-    assert_eq!(mismatch(&changed(|inputs| inputs.chain_id = 1)), covering);
+    assert_eq!(named(|changed| changed.args.header.block_headers_hash = Fr::ZERO), covering);
+    assert_eq!(named(|changed| changed.inputs.coinbase = Address::ZERO), covering);
+    assert_eq!(named(|changed| changed.inputs.gas_fees.fee_per_l2_gas += 1), covering);
+    assert_eq!(named(|changed| changed.inputs.chain_id = 1), covering);
     // What the inbox has decides, not the header.
-    assert_eq!(mismatch(&VerificationInputs { messages: vec![one], ..inputs() }), "the hash of its messages");
+    assert_eq!(named(|changed| changed.inputs.messages = vec![Fr::from_u64(1)]), "the hash of its messages");
+    let inputs = CheckpointInputs { checkpoint: CheckpointNumber::new(2), ..verification.inputs.clone() };
+    assert!(matches!(Verification { inputs, ..verification }.verify(None), Err(Unverified::Fault(Fault::Execution { .. }))));
 }
 
 #[test]
-fn blobs_of_another_block_are_a_mismatch_and_noise_does_not_decode() {
-    let inputs = inputs();
-    let other = CheckpointInputs {
-        chain_id: 31337,
-        rollup_version: 7,
-        checkpoint: CheckpointNumber::new(1),
-        first_block: BlockNumber::new(1),
-        slot: Slot::new(9),
-        timestamp: 1_001,
-        coinbase: Address::ZERO,
-        fee_recipient: Fr::ZERO,
-        gas_fees: GasFees::default(),
-        mana_limit: None,
-        messages: Vec::new(),
-        previous_out_hashes: Vec::new(),
+fn every_changed_value_of_a_block_is_named() {
+    const OTHER: Fr = Fr::from_u64(999);
+    let followed = Followed::begin("official-local-network");
+    let (verification, published) = followed.next().unwrap();
+    let says = |words: &str, change: fn(&mut Vec<DecodedBlock>)| {
+        let mut blocks = verification.decode(&published).unwrap();
+        change(&mut blocks);
+        let changed = blobs(blocks.iter().flat_map(|block| block.to_fields().unwrap()).collect());
+        let fault = verification.verify(Some(&changed)).map(drop).unwrap_err().to_string();
+        assert!(fault.contains(words), "{words}: {fault}");
     };
-    let other = build_checkpoint(&inputs.parent, other, &[BlockContent::empty(*inputs.parent.partial())]).unwrap();
-    let hashes: Vec<B256> = other.commitments.iter().map(|commitment| commitment.versioned_hash()).collect();
-    let mut header = inputs.args.header;
-    header.blobs_hash = blobs_hash(&hashes);
-    let swapped =
-        VerificationInputs { versioned_blob_hashes: hashes, args: ProposeArgs { header, ..inputs.args }, ..inputs.clone() };
-    assert_eq!(mismatch(&swapped), "its blobs");
-    let content = |blobs: &[Blob]| foreign_content(inputs.checkpoint, Slot::new(9), blobs);
-    assert!(content(&other.blobs).is_none());
-    let noise = blobs_from_fields(&[Fr::from_u64(7)]).unwrap();
-    assert!(matches!(content(&noise), Some(Fault::Blobs { .. })));
-    assert!(matches!(content(&[]), Some(Fault::Blobs { .. })));
-}
-
-#[test]
-fn a_checkpoint_that_does_not_follow_our_state_cannot_be_executed() {
-    let later = VerificationInputs { checkpoint: CheckpointNumber::new(2), ..inputs() };
-    assert!(matches!(verify_checkpoint(&later), Err(Fault::Execution { .. })));
+    says("block 1 of checkpoint 1 is wrong: the note hash tree is", |blocks| blocks[0].end.note_hash_root = OTHER);
+    says("the nullifier tree", |blocks| blocks[0].transactions[0].nullifiers[0] = OTHER);
+    says("is already present", |blocks| blocks[0].transactions[0].nullifiers[0] = Fr::from_u64(1));
+    says("the public data tree", |blocks| blocks[0].transactions[0].public_data_writes[0].value = OTHER);
+    says("the hash of its block headers", |blocks| blocks[0].transactions[0].transaction_fee = OTHER);
+    says("its number is 7", |blocks| blocks[0].end.marker.block_number = BlockNumber::new(7));
+    says("its timestamp is 7", |blocks| blocks[0].end.marker.timestamp = 7);
+    says("the archive before it", |blocks| blocks[0].end.last_archive_root = OTHER);
+    says("the size of the message tree", |blocks| blocks[0].end.state.l1_to_l2_message_size = 0);
+    says("the root of the message tree", |blocks| blocks[0].end.l1_to_l2_message_root = Some(OTHER));
+    says("its mana", |blocks| blocks[0].end.state.total_mana_used += 1);
+    says("do not decode", Vec::clear);
+    says("only the first one of a checkpoint may be empty", |blocks| {
+        let mut end = BlockEnd { l1_to_l2_message_root: None, ..blocks[0].end };
+        end.marker.num_txs = 0;
+        blocks.push(DecodedBlock { transactions: Vec::new(), end });
+    });
 }

@@ -14,6 +14,7 @@ use alloy::primitives::{Address, B256};
 use ollin_archiver::{Archiver, ArchiverHandle, ArchiverView, keys_at_work};
 use ollin_dev_l1::{DevL1, Options, Profile, Prover};
 use ollin_l1::{L1, L1Config, L1Error, SendError, SimulationError, SimulationMethod};
+use ollin_protocol::genesis::Genesis;
 use ollin_protocol::units::CheckpointNumber;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -32,7 +33,7 @@ struct Running {
 
 impl Running {
     fn start(directory: &Path, l1: &L1) -> Self {
-        let archiver = Archiver::open(directory, l1.clone()).unwrap();
+        let archiver = Archiver::open(directory, l1.clone(), &Genesis::default()).unwrap();
         let (handle, shutdown) = (archiver.handle(), CancellationToken::new());
         let task = tokio::spawn(archiver.run(shutdown.clone()));
         Self { handle, shutdown, task }
@@ -75,7 +76,7 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     let blob_store = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let blob_url = format!("http://{}", blob_store.local_addr().unwrap()).parse().unwrap();
     let l1 = L1::connect(L1Config { blob_file_store_urls: vec![blob_url], ..l1_config(&dev) }).await.unwrap();
-    l1.check_compatibility().unwrap();
+    l1.check_compatibility(&Genesis::default()).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let archiver = Running::start(directory.path(), &l1);
     archiver.at_checkpoint(0).await;
@@ -144,7 +145,7 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     // A restart goes on from the store; an empty store comes to the same state.
     drop(proposer);
     archiver.stop().await;
-    let restarted = Archiver::open(directory.path(), l1.clone()).unwrap();
+    let restarted = Archiver::open(directory.path(), l1.clone(), &Genesis::default()).unwrap();
     assert_eq!(restarted.handle().view().borrow().tip, view.tip);
     drop(restarted);
     let other_directory = tempfile::tempdir().unwrap();
@@ -163,7 +164,7 @@ async fn what_cannot_be_verified_stops_the_archiver_until_l1_drops_it() {
     archiver.at_checkpoint(0).await;
     let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
     for (manner, expected) in [
-        (Manner::WithTransaction, "cannot yet verify blocks with transactions (checkpoint 1, slot "),
+        (Manner::WithTransaction, "block 1 of checkpoint 1 is wrong: the note hash tree is "),
         (Manner::WrongHeaders, "is wrong: the hash of its block headers is "),
     ] {
         let published = proposer.publish(manner).await;

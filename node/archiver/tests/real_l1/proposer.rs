@@ -31,7 +31,7 @@ pub(crate) enum Manner {
     Honest,
     /// Calling the rollup itself.
     Direct,
-    /// With a transaction in its blobs.
+    /// With a transaction in its blobs that is not in its trees.
     WithTransaction,
     /// With a hash of block headers that is not theirs. L1 cannot see that.
     WrongHeaders,
@@ -259,7 +259,7 @@ fn signer(account: &Account) -> PrivateKeySigner {
 fn blobs_with_transaction(built: &BuiltCheckpoint) -> (Vec<blob::Blob>, Vec<BlobCommitment>) {
     let decoded = blob::decode_checkpoint(&built.blob_fields).unwrap();
     let mut block = decoded.blocks.into_iter().next().unwrap();
-    let effect = TxEffect { tx_hash: Fr::from_u64(1), nullifiers: vec![Fr::from_u64(2)], ..TxEffect::default() };
+    let effect = TxEffect { tx_hash: Fr::from_u64(1), nullifiers: vec![Fr::from_u64(200)], ..TxEffect::default() };
     block.transactions = vec![effect.to_fields().unwrap()];
     block.end.marker.num_txs = 1;
     let fields = blob::checkpoint_fields(block.to_fields().unwrap()).unwrap();

@@ -1,0 +1,119 @@
+//! Blocks by number, and the effects of their transactions by hash.
+
+use ollin_protocol::blob::{TxEffect, decode_transaction};
+use ollin_protocol::field::{Fr, fields_from_bytes, fields_to_bytes};
+use ollin_protocol::tx::TxHash;
+use ollin_protocol::units::BlockNumber;
+use rocksdb::{IteratorMode, PrefixRange, ReadOptions, WriteBatch};
+
+use super::{Store, Table, key};
+use crate::error::ArchiverError;
+use crate::record::{MinedTx, StoredBlock};
+use crate::verification::VerifiedBlock;
+
+/// Where a transaction is in the chain. It ends the key of all that the transaction brought: what a hostile history brings twice has
+/// two rows, and unwinding the later one leaves the earlier.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Place {
+    pub(super) block: BlockNumber,
+    pub(super) index: u16,
+}
+
+/// What was found under a name.
+pub(super) struct Found {
+    place: Place,
+    pub(super) value: Box<[u8]>,
+}
+
+impl Place {
+    pub(super) fn key(self, table: Table, name: Fr) -> Vec<u8> {
+        key(table, &[&name.to_be_bytes()[..], &self.block.get().to_be_bytes(), &self.index.to_be_bytes()].concat())
+    }
+
+    fn of_key(key: &[u8]) -> Option<Self> {
+        let (rest, index) = key.split_last_chunk()?;
+        Some(Self { block: BlockNumber::new(u64::from_be_bytes(*rest.last_chunk()?)), index: u16::from_be_bytes(*index) })
+    }
+
+    fn all_in(block: BlockNumber) -> impl Iterator<Item = Self> {
+        (0..=u16::MAX).map(move |index| Self { block, index })
+    }
+}
+
+impl Store {
+    pub(crate) fn block(&self, number: BlockNumber) -> Result<Option<StoredBlock>, ArchiverError> {
+        self.get(&block_key(number), "block")
+    }
+
+    /// `None` if the block has left the chain since it was read.
+    pub(crate) fn effects(&self, block: &StoredBlock) -> Result<Option<Vec<TxEffect>>, ArchiverError> {
+        let effect = |key| {
+            let value = self.db.get_pinned(key).map_err(|source| self.failed(source))?;
+            value.map(|value| self.decode_effect(&value)).transpose()
+        };
+        effect_keys(block).map(effect).collect()
+    }
+
+    pub(crate) fn block_of(&self, hash: TxHash) -> Result<Option<BlockNumber>, ArchiverError> {
+        Ok(self.find(Table::EFFECT, hash.get(), IteratorMode::Start)?.map(|found| found.place.block))
+    }
+
+    pub(crate) fn transaction(&self, hash: TxHash) -> Result<Option<MinedTx>, ArchiverError> {
+        let Some(Found { place, value }) = self.find(Table::EFFECT, hash.get(), IteratorMode::Start)? else { return Ok(None) };
+        let effect = self.decode_effect(&value)?;
+        // Another block may have taken the number between the two reads.
+        let block = self.block(place.block)?.filter(|block| block.transactions.get(usize::from(place.index)) == Some(&hash));
+        Ok(block.map(|block| MinedTx { block, index: place.index, effect }))
+    }
+
+    pub(super) fn put_block(&self, batch: &mut WriteBatch, block: &VerifiedBlock) -> Result<(), ArchiverError> {
+        let number = block.record.number();
+        for (effect, place) in block.effects.iter().zip(Place::all_in(number)) {
+            // As in a blob: the official bytes pad every log to its full width.
+            let fields = effect.to_fields().map_err(|error| self.corrupt(format!("effect not written: {error}")))?;
+            batch.put(place.key(Table::EFFECT, effect.tx_hash), fields_to_bytes(&fields.to_fields()));
+            for (key, value) in super::contract::rows(effect, place) {
+                batch.put(key, value);
+            }
+        }
+        self.put(batch, block_key(number), &block.record)
+    }
+
+    /// Deletes a block with all that it brought.
+    pub(super) fn unwind_block(&self, batch: &mut WriteBatch, number: BlockNumber) -> Result<(), ArchiverError> {
+        let missing = || self.corrupt(format!("block {number} is not whole"));
+        let effects = self.effects(&self.block(number)?.ok_or_else(missing)?)?.ok_or_else(missing)?;
+        for (effect, place) in effects.iter().zip(Place::all_in(number)) {
+            super::contract::rows(effect, place).for_each(|(key, _)| batch.delete(key));
+        }
+        self.prune_block(batch, number)
+    }
+
+    /// Deletes a block and its effects. The contracts that it published stay.
+    pub(super) fn prune_block(&self, batch: &mut WriteBatch, number: BlockNumber) -> Result<(), ArchiverError> {
+        self.block(number)?.iter().flat_map(effect_keys).for_each(|key| batch.delete(key));
+        batch.delete(block_key(number));
+        Ok(())
+    }
+
+    /// The earliest or the latest row of a name.
+    pub(super) fn find(&self, table: Table, name: Fr, which: IteratorMode<'_>) -> Result<Option<Found>, ArchiverError> {
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(PrefixRange(key(table, &name.to_be_bytes())));
+        let row = self.db.iterator_opt(which, options).next().transpose().map_err(|source| self.failed(source))?;
+        Ok(row.and_then(|(key, value)| Some(Found { place: Place::of_key(&key)?, value })))
+    }
+
+    fn decode_effect(&self, bytes: &[u8]) -> Result<TxEffect, ArchiverError> {
+        let fields = fields_from_bytes(bytes).ok().and_then(|fields| decode_transaction(&fields).ok());
+        fields.and_then(|fields| fields.try_into().ok()).ok_or_else(|| self.corrupt("the effect of a transaction".to_owned()))
+    }
+}
+
+fn block_key(number: BlockNumber) -> Vec<u8> {
+    key(Table::BLOCK, &number.get().to_be_bytes())
+}
+
+fn effect_keys(block: &StoredBlock) -> impl Iterator<Item = Vec<u8>> {
+    block.transactions.iter().zip(Place::all_in(block.number())).map(|(hash, place)| place.key(Table::EFFECT, hash.get()))
+}
