@@ -1,0 +1,142 @@
+//! Blocks on a real world state: those of an official local network, and made ones at each limit.
+
+#![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "tests, helpers included")]
+#![allow(dead_code, unreachable_pub, missing_docs, reason = "helpers of other crates' tests, of which not all is needed")]
+
+#[path = "../../protocol/tests/fixture/compact.rs"]
+mod compact;
+#[path = "../../world-state/tests/database/mod.rs"]
+mod database;
+#[path = "../../protocol/tests/fixture/mod.rs"]
+mod fixture;
+
+use compact::spelled_out;
+use database::Database;
+use fixture::{Fixture, bytes, frs, genesis_settings, list};
+use ollin_dev_l1::{Funded, test_transaction};
+use ollin_execution::{Block, Conditions, Invalid, Left};
+use ollin_protocol::chain::{ChainState, CheckpointBuilder, CheckpointInputs};
+use ollin_protocol::field::Fr;
+use ollin_protocol::genesis::Genesis;
+use ollin_protocol::header::{BlockHeader, GasFees};
+use ollin_protocol::tx::{
+    CONTRACT_CLASS_REGISTRY, ContractClassLogHash, Expiry, KernelEnd, KernelOutput, Padded, PrivateLog, SideEffects, Tx,
+};
+use ollin_protocol::units::{BlockNumber, CheckpointNumber};
+
+const CONDITIONS: Conditions = Conditions {
+    block: BlockNumber::new(2),
+    timestamp: 1_000,
+    gas_fees: GasFees { fee_per_da_gas: 0, fee_per_l2_gas: 10 },
+    mana_limit: 200_000_000,
+};
+
+fn begin(conditions: Conditions) -> (Block, Database) {
+    let database = Database::begin(&Funded::TestAccounts.genesis());
+    (Block::new(database.state().fork().unwrap(), conditions), database)
+}
+
+fn changed(seed: u64, change: impl FnOnce(&mut KernelOutput)) -> Tx {
+    let mut tx = test_transaction(7, seed);
+    change(&mut tx.data);
+    tx
+}
+
+fn end(tx: &mut KernelOutput) -> &mut SideEffects {
+    let KernelEnd::Rollup(end) = &mut tx.end else { panic!("it has public calls") };
+    end
+}
+
+fn logs(count: usize, emitted_length: u32) -> Padded<PrivateLog, 64> {
+    Padded::new(vec![PrivateLog { fields: [Fr::from_u64(1); 16], emitted_length }; count]).unwrap()
+}
+
+#[test]
+fn the_transactions_of_an_official_network_have_its_effects_and_roots() {
+    let (mut vectors, bodies) = (Fixture::open("execution.json"), Fixture::open("tx.json").at("transactions"));
+    let database = Database::begin(&Genesis::new(&genesis_settings(&frs(&vectors.at("fundedAddresses")))).unwrap());
+    vectors.each("blocks", |expected| {
+        let header = BlockHeader::from_bytes(&bytes(&expected["header"])).unwrap();
+        let (globals, mut fork) = (header.global_variables, database.state().fork().unwrap());
+        let conditions =
+            Conditions { block: globals.block_number, timestamp: globals.timestamp, gas_fees: globals.gas_fees, ..CONDITIONS };
+        let (mut block, mut effects) = (Block::new(fork.clone(), conditions), Vec::new());
+        for entry in list(&expected["txs"]) {
+            let body = list(&bodies).iter().find(|body| body["name"] == entry["name"]).unwrap();
+            match (block.offer(&Tx::from_bytes(&spelled_out(&body["bytes"])).unwrap()), entry.get("effect")) {
+                (Ok(()), Some(effect)) => effects.push(spelled_out(effect)),
+                (Err(Left::Invalid(reasons)), None) => return assert_eq!(reasons.all(), [Invalid::PublicCalls]),
+                other => panic!("{other:?}"),
+            }
+        }
+        let content = block.seal().unwrap();
+        assert_eq!(content.effects.iter().map(|effect| effect.to_bytes()).collect::<Vec<_>>(), effects);
+        assert_eq!((content.state, Fr::from_u64(content.mana)), (header.state.partial, header.total_mana_used));
+        content.effects.iter().for_each(|effect| fork.apply(effect).unwrap());
+        database.commit(&[fork.seal().unwrap().close(header.hash()).unwrap()]);
+    });
+    assert_eq!(database.state().tip().unwrap().block(), BlockNumber::new(3));
+    vectors.finish(&["fundedAddresses"]);
+}
+
+#[test]
+fn what_is_left_out_says_why_and_leaves_no_trace() {
+    let ((mut block, _one), (mut clean, _other)) = (begin(CONDITIONS), begin(CONDITIONS));
+    let first = test_transaction(7, 0);
+    block.offer(&first).and_then(|()| clean.add(&first)).unwrap();
+    let of_registry = ContractClassLogHash { value: Fr::from_u64(1), length: 1, contract_address: CONTRACT_CLASS_REGISTRY };
+    let mut broadcast = changed(1, |tx| end(tx).contract_class_logs = Padded::new(vec![of_registry]).unwrap());
+    broadcast.contract_class_logs.push(Padded::default());
+    let cases = [
+        (first, "Existing nullifier"),
+        (changed(1, |tx| tx.expiry = Expiry::new(999)), "Invalid expiration timestamp"),
+        (changed(1, |tx| tx.constants.anchor.total_fees = Fr::from_u64(1)), "Block header not found"),
+        (changed(1, |tx| tx.fee_payer = Fr::from_u64(9)), "Insufficient fee payer balance"),
+        (changed(1, |tx| tx.constants.gas_settings.max_fees_per_gas.fee_per_l2_gas = 9), "Insufficient fee per gas"),
+        (changed(1, |tx| tx.gas_used.l2_gas += 1), "more than its limit"),
+        (changed(1, |tx| tx.gas_used.l2_gas = 0), "less gas than the fixed cost"),
+        (
+            changed(1, |tx| (tx.gas_used.da_gas, tx.constants.gas_settings.gas_limits.da_gas) = (700_000, 700_000)),
+            "more data gas",
+        ),
+        (broadcast, "Broadcasts of functions"),
+        (changed(1, |tx| end(tx).nullifiers = Padded::default()), "it has no nullifier"),
+        (changed(1, |tx| end(tx).private_logs = logs(1, 17)), "not as long as it says"),
+    ];
+    for (tx, words) in cases {
+        let left = block.offer(&tx).unwrap_err().to_string();
+        assert!(left.contains(words), "{left}");
+    }
+    let in_time = changed(1, |tx| tx.expiry = Expiry::new(1_000));
+    block.offer(&in_time).and_then(|()| clean.add(&in_time)).unwrap();
+    assert_eq!(block.seal().unwrap(), clean.seal().unwrap());
+}
+
+#[test]
+fn a_proposer_goes_by_the_gas_that_is_allowed_and_whoever_repeats_by_the_gas_that_is_used() {
+    let (mut block, _database) = begin(Conditions { mana_limit: 1_200_000, ..CONDITIONS });
+    let generous = |seed| changed(seed, |tx| tx.constants.gas_settings.gas_limits.l2_gas = 1_000_000);
+    block.offer(&generous(1)).unwrap();
+    assert!(matches!(block.offer(&generous(2)), Err(Left::NoRoom)));
+    block.add(&generous(2)).unwrap();
+    assert!(matches!(block.add(&generous(3)), Err(Left::NoRoom)));
+}
+
+#[test]
+fn a_block_ends_where_the_blobs_do_whatever_gas_its_transactions_admit_to() {
+    let (mut block, _database) = begin(CONDITIONS);
+    let taken = (0..30).filter(|seed| block.offer(&changed(*seed, |tx| end(tx).private_logs = logs(64, 16))).is_ok()).count();
+    assert_eq!(taken, 22, "1,098 fields each");
+    // 412 fields are left, of which 10 go to all but the logs.
+    assert!(matches!(block.offer(&changed(30, |tx| end(tx).private_logs = logs(31, 12))), Err(Left::NoRoom)));
+    block.offer(&changed(31, |tx| end(tx).private_logs = logs(39, 9))).unwrap();
+    block.offer(&changed(32, |tx| end(tx).private_logs = logs(1, 1))).unwrap();
+    let inputs = CheckpointInputs {
+        checkpoint: CheckpointNumber::new(1),
+        first_block: BlockNumber::new(1),
+        ..CheckpointInputs::default()
+    };
+    let mut builder = CheckpointBuilder::begin(&ChainState::genesis(), inputs).unwrap();
+    builder.add(&block.seal().unwrap()).unwrap();
+    assert_eq!(builder.finish().unwrap().blob_fields.len(), 24_576);
+}
