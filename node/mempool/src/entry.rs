@@ -1,0 +1,50 @@
+//! What the pool's rules need to know of a transaction. Its body, a thousand times larger, stays on disk.
+
+use ollin_protocol::field::Fr;
+use ollin_protocol::tx::{Expiry, Tx, TxHash};
+use ollin_protocol::units::Slot;
+use serde::{Deserialize, Serialize};
+
+/// One transaction.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    pub(crate) hash: TxHash,
+    pub(crate) priority_fee: u128,
+    /// The most that it pays for a unit of L2 gas.
+    pub(crate) max_fee: u128,
+    pub(crate) payer: Fr,
+    /// The most that it can cost.
+    pub(crate) fee_limit: Fr,
+    pub(crate) nullifiers: Vec<Fr>,
+    /// Hash of the block whose state it has read.
+    pub(crate) anchor: Fr,
+    pub(crate) anchor_slot: Slot,
+    pub(crate) expiry: Expiry,
+    pub(crate) bytes: usize,
+    /// When it came here, in milliseconds since the Unix epoch.
+    pub(crate) received_ms: u64,
+}
+
+impl Entry {
+    pub(crate) fn of(tx: &Tx, received_ms: u64) -> Self {
+        let settings = &tx.data.constants.gas_settings;
+        Self {
+            hash: tx.hash,
+            priority_fee: settings.max_priority_fees_per_gas.fee_per_l2_gas.min(settings.max_fees_per_gas.fee_per_l2_gas),
+            max_fee: settings.max_fees_per_gas.fee_per_l2_gas,
+            payer: tx.data.fee_payer,
+            fee_limit: settings.fee_limit(),
+            nullifiers: tx.data.nullifiers().collect(),
+            anchor: tx.data.constants.anchor.hash(),
+            anchor_slot: tx.data.constants.anchor.global_variables.slot,
+            expiry: tx.data.expiry,
+            bytes: tx.size(),
+            received_ms,
+        }
+    }
+
+    /// The greater comes first. The hash makes the order the same on every replica.
+    pub(crate) const fn priority(&self) -> (u128, TxHash) {
+        (self.priority_fee, self.hash)
+    }
+}

@@ -1,0 +1,112 @@
+//! The validators that need no state: whether a transaction is for this chain, and its parts belong together.
+//!
+//! Source: npm @aztec/p2p 4.1.2, `src/msg_validators/tx_validator`.
+
+use ollin_execution::{Invalid, Reasons, private_effect};
+use ollin_protocol::field::Fr;
+use ollin_protocol::tx::{
+    Calldata, ContractClass, ContractInstance, KernelEnd, MAX_TX_BYTES, PROTOCOL_CONTRACTS_HASH, Tx, TxError, VK_TREE_ROOT,
+};
+
+/// Fields of calldata over all public calls (`MAX_FR_CALLDATA_TO_ALL_ENQUEUED_CALLS`).
+const MAX_CALLDATA_FIELDS: usize = 16_000;
+
+/// The chain that transactions must be made for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+pub(crate) struct Form {
+    pub(crate) chain_id: u64,
+    pub(crate) rollup_version: u64,
+}
+
+/// Why another replica's bytes are no body.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BadBody {
+    #[error(transparent)]
+    Bytes(#[from] TxError),
+    #[error("{0}")]
+    Invalid(Reasons),
+}
+
+impl Form {
+    /// What is wrong with a transaction whose hash was computed here.
+    pub(crate) fn check(self, tx: &Tx) -> Reasons {
+        let constants = &tx.data.constants;
+        let reasons = [
+            (tx.size() > MAX_TX_BYTES).then_some(Invalid::TooLarge),
+            (constants.chain_id != Fr::from_u64(self.chain_id)).then_some(Invalid::ChainId),
+            (constants.rollup_version != Fr::from_u64(self.rollup_version)).then_some(Invalid::RollupVersion),
+            (constants.vk_tree_root.to_word() != VK_TREE_ROOT).then_some(Invalid::VkTreeRoot),
+            (constants.protocol_contracts_hash.to_word() != PROTOCOL_CONTRACTS_HASH).then_some(Invalid::ProtocolContracts),
+            matches!(tx.data.end, KernelEnd::Public(_)).then_some(Invalid::PublicCalls),
+            publishes_unreadable(tx).then_some(Invalid::Publication),
+            calldata(tx).or_else(|| class_logs(tx)),
+            tx.data.private_logs().find_map(|log| instance(&log.fields)),
+        ];
+        reasons.into_iter().flatten().collect()
+    }
+
+    /// Reads what another replica sent, whose hash is only claimed.
+    pub(crate) fn read(self, bytes: &[u8]) -> Result<Tx, BadBody> {
+        let invalid = |reason: Invalid| BadBody::Invalid(reason.into());
+        if bytes.len() > MAX_TX_BYTES {
+            return Err(invalid(Invalid::TooLarge));
+        }
+        let tx = Tx::from_bytes(bytes)?;
+        if tx.data.tx_hash() != tx.hash {
+            return Err(invalid(Invalid::Hash));
+        }
+        let reasons = self.check(&tx);
+        if !reasons.is_empty() {
+            return Err(BadBody::Invalid(reasons));
+        }
+        private_effect(&tx).map_err(invalid)?;
+        Ok(tx)
+    }
+}
+
+fn publishes_unreadable(tx: &Tx) -> bool {
+    let mut classes = tx.data.contract_class_logs().zip(&tx.contract_class_logs);
+    classes.any(|(hash, fields)| ContractClass::from_log(hash.contract_address, fields.items()).is_err())
+        || tx.data.private_logs().any(|log| ContractInstance::from_log(&log.fields).is_err())
+}
+
+fn calldata(tx: &Tx) -> Option<Invalid> {
+    let mut hashes: Vec<Fr> = match &tx.data.end {
+        KernelEnd::Rollup(_) => Vec::new(),
+        KernelEnd::Public(part) => part.calls().map(|call| call.calldata_hash).collect(),
+    };
+    if hashes.len() != tx.calldata.len() {
+        return Some(Invalid::CalldataCount);
+    }
+    if tx.calldata.iter().map(|calldata| calldata.values.len()).sum::<usize>() > MAX_CALLDATA_FIELDS {
+        return Some(Invalid::CalldataTooLarge);
+    }
+    // Each once: 65 calls may all name the longest.
+    hashes.sort_unstable();
+    hashes.dedup();
+    hashes.into_iter().any(|hash| Calldata::new(tx.calldata_of(hash).to_vec()).hash != hash).then_some(Invalid::Calldata)
+}
+
+fn class_logs(tx: &Tx) -> Option<Invalid> {
+    if tx.data.contract_class_logs().count() != tx.contract_class_logs.len() {
+        return Some(Invalid::ClassLogCount);
+    }
+    let hashes: Vec<Fr> = tx.contract_class_logs.iter().map(|fields| fields.hash()).collect();
+    tx.data.contract_class_logs().zip(&tx.contract_class_logs).zip(&hashes).find_map(|((claimed, fields), hash)| {
+        if claimed.value != *hash {
+            return Some(if hashes.contains(&claimed.value) { Invalid::ClassLogOrder } else { Invalid::ClassLog });
+        }
+        usize::try_from(claimed.length).is_ok_and(|length| length < fields.items().len()).then_some(Invalid::ClassLogLength)
+    })
+}
+
+fn instance(log: &[Fr]) -> Option<Invalid> {
+    let Ok(instance) = ContractInstance::from_log(log).transpose()? else { return Some(Invalid::InstanceLog) };
+    match instance.derive_address() {
+        Some(address) => (address != instance.address).then_some(Invalid::InstanceAddress),
+        None => Some(Invalid::InstanceLog),
+    }
+}
+
+#[cfg(test)]
+mod tests;

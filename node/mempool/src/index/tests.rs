@@ -1,0 +1,109 @@
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use super::*;
+
+/// Every payer owns this, and a transaction costs 1.
+const BALANCE: u64 = 3;
+const ROOM: usize = 5;
+
+fn hash(number: u64) -> TxHash {
+    TxHash::new(Fr::from_u64(number))
+}
+
+/// With a payer and a nullifier of its own.
+fn entry(number: u64, priority_fee: u128) -> Entry {
+    let own = Fr::from_u64(number);
+    Entry { hash: hash(number), priority_fee, payer: own, fee_limit: Fr::from_u64(1), nullifiers: vec![own], ..Entry::default() }
+}
+
+fn rival(number: u64, priority_fee: u128) -> Entry {
+    Entry { nullifiers: vec![Fr::ZERO], ..entry(number, priority_fee) }
+}
+
+fn add(index: &mut Index, entry: Entry, source: Source) -> Result<(), Refusal> {
+    let config = PoolConfig { max_pending: ROOM, ..PoolConfig::default() };
+    index.admit(entry, source, Fr::from_u64(BALANCE), &config)?.into_iter().for_each(|change| index.apply(change));
+    Ok(())
+}
+
+fn pool(entries: impl IntoIterator<Item = Entry>) -> Index {
+    let mut index = Index::default();
+    entries.into_iter().for_each(|entry| add(&mut index, entry, Source::Wallet).unwrap());
+    index
+}
+
+#[test]
+fn a_wallet_replaces_by_a_tenth_more_and_a_replica_by_priority() {
+    let mut index = pool([rival(1, 100)]);
+    assert_eq!(
+        add(&mut index, rival(2, 109), Source::Wallet),
+        Err(Refusal::Conflict { rival: hash(1), required: 110, offered: 109 })
+    );
+    add(&mut index, rival(3, 110), Source::Wallet).unwrap();
+    assert_eq!(index.standing(hash(1)), Standing::Dropped(format!("Replaced by tx {}", hash(3))));
+    assert!(add(&mut index, rival(2, 110), Source::Replica).is_err());
+    add(&mut index, rival(4, 110), Source::Replica).unwrap();
+    assert_eq!(index.best(|_| true), [hash(4)]);
+    assert!(add(&mut pool([rival(1, 0)]), rival(2, 0), Source::Wallet).is_err(), "at least 1 more");
+}
+
+#[test]
+fn a_full_pool_and_an_empty_purse_drop_the_worst() {
+    let mut index = pool((1..=5).map(|number| entry(number, 10)));
+    assert_eq!(add(&mut index, entry(6, 10), Source::Wallet), Err(Refusal::Full { required: 11, offered: 10 }));
+    add(&mut index, entry(0, 11), Source::Wallet).unwrap();
+    assert_eq!(index.best(|_| true), [0, 5, 4, 3, 2].map(hash));
+
+    let of_one = |number, fee| Entry { payer: Fr::ZERO, ..entry(number, fee) };
+    let mut index = pool((1..=3).map(|number| of_one(number, 10)));
+    assert!(matches!(add(&mut index, of_one(4, 9), Source::Wallet), Err(Refusal::Balance { .. })));
+    add(&mut index, of_one(4, 11), Source::Wallet).unwrap();
+    assert_eq!(index.best(|_| true), [4, 3, 2].map(hash));
+}
+
+#[test]
+fn nothing_pushes_out_a_drafted_transaction_before_its_slot_is_over() {
+    let mut index = pool([rival(1, 0)]);
+    index.protect(hash(1), Slot::new(7));
+    index.begin_slot(Slot::new(7));
+    assert_eq!(add(&mut index, rival(2, 999), Source::Replica), Err(Refusal::Drafted(hash(1))));
+    for number in 10..40 {
+        let better = Entry { payer: Fr::from_u64(if number < 20 { 1 } else { number }), ..entry(number, 1) };
+        add(&mut index, better, Source::Replica).unwrap();
+    }
+    assert!(index.is_pending(hash(1)));
+    index.begin_slot(Slot::new(8));
+    add(&mut index, rival(2, 999), Source::Replica).unwrap();
+    assert!(!index.holds(hash(1)));
+}
+
+#[test]
+fn what_is_kept_of_mined_and_dropped_ones_is_bounded() {
+    let mut index = Index::default();
+    for number in 1..=5_000 {
+        index.apply(Change::Pending(entry(number, 0)));
+        index.apply(Change::Mined(hash(number), BlockNumber::new(number)));
+        index.apply(Change::Dropped(hash(10_000 + number), String::new()));
+    }
+    assert_eq!((index.settled(BlockNumber::new(0)).len(), index.dropped.len()), (5_000 - MAX_MINED, MAX_DROPPED));
+    assert_eq!(index.settled(BlockNumber::new(2_000)).last(), Some(&Change::Settled(hash(2_000))));
+}
+
+#[test]
+fn pools_that_compare_come_to_hold_the_same_whatever_wallets_sent_to_whom() {
+    for seed in 0..300 {
+        let (mut random, mut pools) = (StdRng::seed_from_u64(seed), [pool([]), pool([]), pool([])]);
+        for number in 0..30 {
+            let [payer, one, other] = [3, 20, 20].map(|count| Fr::from_u64(random.random_range(0..count)));
+            let sent = Entry { payer, nullifiers: vec![one, other], ..entry(number, random.random_range(95..115)) };
+            drop(add(&mut pools[random.random_range(0..3)], sent, Source::Wallet));
+        }
+        for (from, to) in [(0, 1), (1, 2), (2, 0), (1, 0), (2, 1), (0, 2)].repeat(5) {
+            let lacking: Vec<Entry> = pools[from].pending().filter(|entry| !pools[to].holds(entry.hash)).cloned().collect();
+            lacking.into_iter().for_each(|entry| drop(add(&mut pools[to], entry, Source::Replica)));
+        }
+        let [first, second, third] = pools.map(|pool| pool.best(|_| true));
+        assert!(first == second && second == third && (1..=ROOM).contains(&first.len()), "seed {seed}");
+    }
+}

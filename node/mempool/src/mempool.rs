@@ -1,0 +1,224 @@
+//! The pool as part of a cluster.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use alloy_primitives::B256;
+use futures::stream::FuturesUnordered;
+use futures::{Stream, StreamExt, stream};
+use ollin_consensus::{Link, Role, Service, SigningLog};
+use ollin_execution::{MAX_TRANSACTIONS, Reasons};
+use ollin_protocol::header::GasFees;
+use ollin_protocol::tx::{Tx, TxHash};
+use ollin_protocol::units::ReplicaId;
+use serde::de::DeserializeOwned;
+use tokio::sync::{Mutex, Semaphore, mpsc, watch};
+use tokio::time::timeout;
+
+use crate::error::{PoolError, Refusal};
+use crate::exchange::Exchange;
+use crate::message::{self, BODIES_AT_ONCE, Bodies, Request};
+use crate::pool::Pool;
+
+/// How long a wallet's answer waits for further replicas once one has the transaction. Who takes longer fetches it by itself.
+const STRAGGLERS: Duration = Duration::from_millis(100);
+/// How long another replica may take for an answer.
+const ANSWER: Duration = Duration::from_secs(5);
+/// How long a transaction waits for its anchor: the node that the wallet reads from may have seen L1 a moment sooner.
+const ANCHOR: Duration = Duration::from_secs(2);
+
+/// Takes transactions for the whole cluster. Clones are the same one.
+#[derive(Clone)]
+pub struct Mempool {
+    pool: Arc<Pool>,
+    pub(crate) link: Link,
+    role: watch::Receiver<Role>,
+    failed: mpsc::Sender<Vec<(TxHash, String)>>,
+    /// The price of gas, and the L1 block that it was read at. Held while L1 is asked, so that many wallets cost one request.
+    fees: Arc<Mutex<Option<(B256, GasFees)>>>,
+    /// Wallets are judged one at a time: a flood leaves the other cores to the slot.
+    wallets: Arc<Semaphore>,
+}
+
+impl Mempool {
+    /// Connects a pool to those of the other replicas. Nothing moves between them unless the [`Exchange`] runs.
+    pub fn new(pool: Pool, log: &SigningLog) -> (Self, Exchange) {
+        let ((link, questions), (failed, failures)) = (log.link(Service::Pool), mpsc::channel(4));
+        let mempool = Self {
+            pool: Arc::new(pool),
+            link,
+            role: log.role(),
+            failed,
+            fees: Arc::default(),
+            wallets: Arc::new(Semaphore::new(1)),
+        };
+        (mempool.clone(), Exchange { mempool, questions, failures })
+    }
+
+    /// This replica's own.
+    pub fn pool(&self) -> &Pool {
+        &self.pool
+    }
+
+    /// Takes a wallet's transaction, whose hash was computed here, and hands it to the other replicas: whichever of them the wallet asks
+    /// next knows it. The same one twice is no error.
+    ///
+    /// # Errors
+    /// [`PoolError`] if it could not be judged.
+    pub async fn send(&self, tx: Tx) -> Result<Result<(), Refusal>, PoolError> {
+        let submit = |pool: &Pool, tx: &Tx, fees| {
+            let is_mined = pool.archiver.block_of(tx.hash)?.is_some();
+            Ok(pool.submit(tx, fees)?.map(|()| (!is_mined).then(|| message::encode(&Request::Offer(tx.to_bytes().into())))))
+        };
+        let taken = self.judge(tx, submit).await?;
+        metrics::counter!("ollin_pool_sent_total", "result" => if taken.is_ok() { "accepted" } else { "refused" }).increment(1);
+        // A leader may be the last full replica, and needs nobody to land it.
+        if let Ok(Some(offer)) = &taken
+            && !self.hand_over(offer).await
+            && self.role.borrow().active_term().is_none()
+        {
+            return Err(PoolError::NotHandedOver);
+        }
+        Ok(taken.map(drop))
+    }
+
+    /// Whether no other full replica was heard a moment ago.
+    pub fn is_alone(&self) -> bool {
+        self.link.replicas().is_empty()
+    }
+
+    /// What the official validators find wrong with a wallet's transaction.
+    ///
+    /// # Errors
+    /// [`PoolError`] if it could not be judged.
+    pub async fn check(&self, tx: Tx) -> Result<Reasons, PoolError> {
+        self.judge(tx, Pool::check).await
+    }
+
+    /// The least that gas costs in the next checkpoint.
+    ///
+    /// # Errors
+    /// [`PoolError`] if L1 does not tell.
+    ///
+    /// Source: npm @aztec/sequencer-client 4.1.2, `src/global_variable_builder/global_builder.ts`.
+    pub async fn min_fees(&self) -> Result<GasFees, PoolError> {
+        let read = async {
+            let mut known = self.fees.lock().await;
+            let (view, schedule) = (self.pool.archiver.view().borrow().clone(), self.pool.l1.schedule());
+            let head = view.synced_at.ok_or(PoolError::NotSynced)?;
+            if let Some((_, fees)) = known.filter(|(block, _)| *block == head.hash) {
+                return Ok(fees);
+            }
+            let next_slot = schedule.slot_end(view.tip.slot.unwrap_or_default());
+            let timestamp = next_slot.max(head.timestamp.saturating_add(schedule.ethereum_slot_duration));
+            let fee_per_l2_gas = self.pool.l1.mana_min_fee(head.hash, timestamp, view.invalidation()).await?;
+            Ok(known.insert((head.hash, GasFees { fee_per_da_gas: 0, fee_per_l2_gas })).1)
+        };
+        timeout(ANSWER, read).await.unwrap_or(Err(PoolError::NotSynced))
+    }
+
+    /// The bodies of a block, in its order. Those that are not here are asked of all other replicas at once: a dead one costs no time.
+    ///
+    /// # Errors
+    /// [`PoolError::Missing`].
+    pub async fn bodies(&self, hashes: &[TxHash]) -> Result<Vec<Tx>, PoolError> {
+        let wanted = hashes.to_vec();
+        let own = move |pool: &Pool| Ok(wanted.into_iter().filter_map(|hash| Some((hash, pool.body(hash)?))).collect());
+        let mut found: BTreeMap<TxHash, Tx> = self.blocking(own).await?;
+        let lacking: Vec<TxHash> = hashes.iter().copied().filter(|hash| !found.contains_key(hash)).collect();
+        let mut fetches = Vec::new();
+        for replica in self.link.replicas() {
+            fetches.push(self.fetch(replica, lacking.clone()).boxed());
+        }
+        let mut fetched = pin!(stream::select_all(fetches));
+        while found.len() < hashes.len()
+            && let Some(tx) = fetched.next().await
+        {
+            found.insert(tx.hash, tx);
+        }
+        hashes.iter().map(|hash| found.remove(hash).ok_or(PoolError::Missing(*hash))).collect()
+    }
+
+    /// Has transactions that failed in a block dropped on every replica, so that a wallet hears the same from each. Returns at once.
+    pub fn fail(&self, mut failed: Vec<(TxHash, String)>) {
+        failed.truncate(MAX_TRANSACTIONS);
+        // What finds no room fails again in the next block.
+        if !failed.is_empty() {
+            drop(self.failed.try_send(failed));
+        }
+    }
+
+    /// Bodies from one replica, checked. It ends where an answer is missing.
+    pub(crate) fn fetch(&self, replica: ReplicaId, hashes: Vec<TxHash>) -> impl Stream<Item = Tx> + Send {
+        let next = move |mut asked: Vec<TxHash>| async move {
+            asked.first()?;
+            let rest = asked.split_off(asked.len().min(BODIES_AT_ONCE));
+            let bodies: Bodies = self.ask(replica, &Request::Bodies(asked.clone())).await?;
+            let read = move |pool: &Pool| {
+                let read = bodies.into_iter().flatten().filter_map(|bytes| read_body(pool, replica, &bytes));
+                Ok(read.filter(|tx| asked.contains(&tx.hash)).collect::<Vec<_>>())
+            };
+            Some((stream::iter(self.blocking(read).await.ok()?), rest))
+        };
+        stream::unfold(hashes, next).flatten()
+    }
+
+    pub(crate) async fn ask<T: DeserializeOwned>(&self, replica: ReplicaId, request: &Request) -> Option<T> {
+        let answer = self.link.ask(replica, &message::encode(request), ANSWER).await;
+        message::decode(&answer.inspect_err(|error| tracing::debug!(%replica, %error, "another pool does not answer")).ok()?)
+    }
+
+    /// Whether another replica has taken it.
+    async fn hand_over(&self, offer: &[u8]) -> bool {
+        let mut answers: FuturesUnordered<_> =
+            self.link.replicas().into_iter().map(|replica| self.link.ask(replica, offer, ANSWER)).collect();
+        while let Some(answer) = answers.next().await {
+            if answer.is_ok_and(|bytes| message::decode(&bytes) == Some(true)) {
+                drop(timeout(STRAGGLERS, answers.count()).await);
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Waits a moment if the anchor is later than the tip.
+    pub(crate) async fn await_anchor(&self, tx: &Tx) {
+        let (anchor, mut view) = (tx.data.constants.anchor.global_variables.block_number, self.pool.archiver.view());
+        drop(timeout(ANCHOR, view.wait_for(|view| view.tip.block >= anchor)).await);
+    }
+
+    /// Hashes and disks stay off the runtime's threads, which the log's heartbeats share.
+    pub(crate) async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Pool) -> Result<T, PoolError> + Send + 'static,
+    ) -> Result<T, PoolError> {
+        let pool = Arc::clone(&self.pool);
+        tokio::task::spawn_blocking(move || work(&pool)).await?
+    }
+
+    async fn judge<T: Send + 'static>(
+        &self,
+        tx: Tx,
+        judge: fn(&Pool, &Tx, GasFees) -> Result<T, PoolError>,
+    ) -> Result<T, PoolError> {
+        self.await_anchor(&tx).await;
+        let fees = self.min_fees().await?;
+        let turn = Arc::clone(&self.wallets).acquire_owned().await;
+        self.blocking(move |pool| {
+            let _turn = turn;
+            judge(pool, &tx, fees)
+        })
+        .await
+    }
+}
+
+/// A replica checks what it hands on, so that a bad body tells of a fault there.
+pub(crate) fn read_body(pool: &Pool, replica: ReplicaId, bytes: &[u8]) -> Option<Tx> {
+    let read = pool.form.read(bytes).inspect_err(|error| {
+        metrics::counter!("ollin_pool_bad_bodies_total").increment(1);
+        tracing::warn!(%replica, %error, "a body from another replica is dropped");
+    });
+    read.ok()
+}

@@ -1,0 +1,161 @@
+//! Bodies and entries on disk. Nothing is synced: they outlive the process, and after a power cut the other replicas have them.
+
+use std::path::{Path, PathBuf};
+
+use ollin_protocol::tx::{Tx, TxHash};
+use rocksdb::{BlockBasedOptions, DB, DBCompressionType, ErrorKind, IteratorMode, Options, PrefixRange, ReadOptions, WriteBatch};
+
+use crate::entry::Entry;
+use crate::error::PoolError;
+use crate::form::Form;
+use crate::index::Change;
+
+/// Version of the records.
+const FORMAT: u8 = 1;
+
+/// Holds the format and the chain.
+const BINDING_KEY: &[u8] = b"0";
+const BODY: u8 = b'b';
+const ENTRY: u8 = b'e';
+
+/// The pool's RocksDB.
+#[derive(Debug)]
+pub(crate) struct Store {
+    db: DB,
+    path: PathBuf,
+}
+
+impl Store {
+    /// Opens the store and reads its entries. One that is damaged, or of another format or chain, is begun anew.
+    pub(crate) fn open(path: &Path, form: Form) -> Result<(Self, Vec<Entry>), PoolError> {
+        let failed = |source| PoolError::Store { path: path.to_owned(), source };
+        let binding = postcard::to_stdvec(&(FORMAT, form)).expect("numbers can be written");
+        match DB::open(&options(), path).and_then(|db| Ok((entries(&db, &binding)?, db))) {
+            Ok((Some(entries), db)) => return Ok((Self { db, path: path.to_owned() }, entries)),
+            Err(error) if error.kind() != ErrorKind::Corruption => return Err(failed(error)),
+            Ok((None, _)) | Err(_) => {}
+        }
+        tracing::warn!(path = %path.display(), "the pool is damaged or of another chain: it is fetched anew from the other replicas");
+        let db = DB::destroy(&options(), path).and_then(|()| DB::open(&options(), path)).map_err(failed)?;
+        db.put(BINDING_KEY, binding).map_err(failed)?;
+        Ok((Self { db, path: path.to_owned() }, Vec::new()))
+    }
+
+    /// The official bytes of a transaction; `None` if they are not there as they were written.
+    pub(crate) fn body(&self, hash: TxHash) -> Option<Vec<u8>> {
+        let stored =
+            self.db.get_pinned(key(BODY, hash)).inspect_err(|error| tracing::warn!(%hash, %error, "a body cannot be read"));
+        unsealed(&stored.ok()??).map(<[u8]>::to_vec)
+    }
+
+    /// Writes changes and the bodies that are new with them, all or nothing.
+    pub(crate) fn write(&self, changes: &[Change], bodies: &[&Tx]) -> Result<(), PoolError> {
+        let mut batch = WriteBatch::default();
+        for tx in bodies {
+            batch.put(key(BODY, tx.hash), sealed(tx.to_bytes()));
+        }
+        for change in changes {
+            match change {
+                Change::Pending(entry) => {
+                    batch.put(key(ENTRY, entry.hash), sealed(postcard::to_stdvec(entry).expect("numbers can be written")));
+                }
+                // After a start the chain tells it again.
+                Change::Mined(..) => {}
+                Change::Dropped(hash, _) | Change::Settled(hash) => {
+                    batch.delete(key(ENTRY, *hash));
+                    batch.delete(key(BODY, *hash));
+                }
+            }
+        }
+        if batch.is_empty() {
+            return Ok(());
+        }
+        self.db.write(batch).map_err(|source| PoolError::Store { path: self.path.clone(), source })
+    }
+}
+
+fn options() -> Options {
+    let mut options = Options::default();
+    options.create_if_missing(true);
+    options.set_max_open_files(64);
+    options.set_keep_log_file_num(2);
+    options.set_stats_dump_period_sec(0);
+    options.set_write_buffer_size(8 << 20);
+    // Half of a body is padding.
+    options.set_compression_type(DBCompressionType::Lz4);
+    // A body is read once or twice.
+    let mut blocks = BlockBasedOptions::default();
+    blocks.disable_cache();
+    options.set_block_based_table_factory(&blocks);
+    options
+}
+
+/// `None` if they are of no use.
+fn entries(db: &DB, binding: &[u8]) -> Result<Option<Vec<Entry>>, rocksdb::Error> {
+    match db.get(BINDING_KEY)? {
+        None => db.put(BINDING_KEY, binding)?,
+        Some(found) if found != binding => return Ok(None),
+        Some(_) => {}
+    }
+    let mut options = ReadOptions::default();
+    options.set_iterate_range(PrefixRange([ENTRY]));
+    let rows = db.iterator_opt(IteratorMode::Start, options);
+    rows.map(|row| Ok(unsealed(&row?.1).and_then(|bytes| postcard::from_bytes::<Entry>(bytes).ok()))).collect()
+}
+
+fn key(kind: u8, hash: TxHash) -> Vec<u8> {
+    [&[kind][..], &hash.get().to_be_bytes()].concat()
+}
+
+fn sealed(mut bytes: Vec<u8>) -> Vec<u8> {
+    bytes.extend(crc32fast::hash(&bytes).to_be_bytes());
+    bytes
+}
+
+fn unsealed(stored: &[u8]) -> Option<&[u8]> {
+    let (bytes, sum) = stored.split_last_chunk()?;
+    (crc32fast::hash(bytes).to_be_bytes() == *sum).then_some(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_dev_l1::test_transaction;
+
+    use super::*;
+
+    const FORM: Form = Form { chain_id: 31_337, rollup_version: 7 };
+
+    fn filled(path: &Path) -> (Store, Tx) {
+        let (tx, (store, _)) = (test_transaction(7, 1), Store::open(path, FORM).unwrap());
+        store.write(&[Change::Pending(Entry::of(&tx, 5))], &[&tx]).unwrap();
+        (store, tx)
+    }
+
+    fn damage(store: &Store, key: &[u8]) {
+        let mut value = store.db.get(key).unwrap().unwrap();
+        value[40] ^= 1;
+        store.db.put(key, value).unwrap();
+    }
+
+    #[test]
+    fn a_pool_outlives_its_process_and_not_its_chain() {
+        let directory = tempfile::tempdir().unwrap();
+        let (_, tx) = filled(directory.path());
+        let (store, entries) = Store::open(directory.path(), FORM).unwrap();
+        assert_eq!((entries, store.body(tx.hash)), (vec![Entry::of(&tx, 5)], Some(tx.to_bytes())));
+        drop(store);
+        let (store, entries) = Store::open(directory.path(), Form { rollup_version: 8, ..FORM }).unwrap();
+        assert_eq!((entries, store.body(tx.hash)), (Vec::new(), None));
+    }
+
+    #[test]
+    fn a_changed_byte_is_never_read_as_a_body_or_an_entry() {
+        let directory = tempfile::tempdir().unwrap();
+        let (store, tx) = filled(directory.path());
+        damage(&store, &key(BODY, tx.hash));
+        assert_eq!(store.body(tx.hash), None);
+        damage(&store, &key(ENTRY, tx.hash));
+        drop(store);
+        assert_eq!(Store::open(directory.path(), FORM).unwrap().1, []);
+    }
+}
