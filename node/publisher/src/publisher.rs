@@ -373,8 +373,10 @@ impl Publisher {
         };
         let publisher = self.publisher_for(&duty).ok_or(StepError::NoPublisher { attester: duty.attester })?;
         let (proofs, material) = (self.proofs(), self.material(duty).await?);
+        let archiver = self.archiver.clone();
+        let make = move || sidecar::of_checkpoint(&checkpoint, archiver.executed(&checkpoint.header)?, proofs);
         // Not on the runtime's threads: the log's heartbeats share them.
-        let blobs = tokio::task::spawn_blocking(move || sidecar::of_checkpoint(&checkpoint, proofs)).await??;
+        let blobs = tokio::task::spawn_blocking(make).await??;
         Ok(Job::new(publisher, material, blobs))
     }
 

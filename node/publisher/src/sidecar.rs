@@ -4,17 +4,21 @@ use alloy::consensus::BlobTransactionSidecar;
 use alloy::eips::eip4844::{Blob as WireBlob, Bytes48};
 use alloy::eips::eip7594::{BlobTransactionSidecarEip7594, BlobTransactionSidecarVariant, CELLS_PER_EXT_BLOB};
 use ollin_protocol::blob::{self, BlobCommitment, BlobError, BlockEnd};
+use ollin_protocol::field::Fr;
 use ollin_protocol::payload::CheckpointPayload;
 
 /// Why no sidecar could be made.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SidecarError {
-    /// The claimed block holds transactions, and their effects are not in the log.
-    #[error("the claimed block holds {count} transactions and this version executes none")]
-    HasTransactions {
-        /// How many.
-        count: usize,
-    },
+    /// The effects of transactions are not in the log.
+    #[error("the claimed block has not been executed here yet")]
+    NotExecuted,
+    /// What was executed cannot be read.
+    #[error(transparent)]
+    Store(#[from] ollin_archiver::ArchiverError),
+    /// L1 would refuse them, at our cost.
+    #[error("the blobs have the hash {found}, the claimed header says {claimed}")]
+    NotClaimed { found: Fr, claimed: Fr },
     /// The header's values fit no blob.
     #[error(transparent)]
     Blob(#[from] BlobError),
@@ -44,23 +48,28 @@ impl Proofs {
     }
 }
 
-/// The sidecar of a checkpoint of one empty block: everything in it follows from the block's header. Takes tens of milliseconds, with proofs
-/// of cells hundreds.
+/// The sidecar of a claimed checkpoint, from the fields that its execution has left; those of one empty block follow from its header. Takes
+/// tens of milliseconds a blob, with proofs of cells hundreds.
 ///
 /// # Errors
 /// [`SidecarError`].
 pub(crate) fn of_checkpoint(
     checkpoint: &CheckpointPayload,
+    executed: Option<Vec<Fr>>,
     proofs: Proofs,
 ) -> Result<BlobTransactionSidecarVariant, SidecarError> {
     let block = &checkpoint.last_block;
-    let count = block.tx_hashes.len();
-    if count > 0 || checkpoint.block_count != 1 {
-        return Err(SidecarError::HasTransactions { count });
-    }
-    let end = BlockEnd::of(&block.header, block.index, 0)?;
-    let blobs = blob::blobs_from_fields(&blob::checkpoint_fields(blob::block_end_fields(&end)?)?)?;
-    of_blobs(blobs.iter().map(|blob| WireBlob::from_slice(blob.as_bytes())).collect(), proofs)
+    let fields = match executed {
+        Some(fields) => fields,
+        None if block.tx_hashes.is_empty() && checkpoint.block_count == 1 => {
+            blob::checkpoint_fields(blob::block_end_fields(&BlockEnd::of(&block.header, block.index, 0)?)?)?
+        }
+        None => return Err(SidecarError::NotExecuted),
+    };
+    let blobs = blob::blobs_from_fields(&fields)?;
+    let sidecar = of_blobs(blobs.iter().map(|blob| WireBlob::from_slice(blob.as_bytes())).collect(), proofs)?;
+    let (found, claimed) = (blob::blobs_hash(&sidecar.versioned_hashes().collect::<Vec<_>>()), checkpoint.header.blobs_hash);
+    if found == claimed { Ok(sidecar) } else { Err(SidecarError::NotClaimed { found, claimed }) }
 }
 
 fn of_blobs(blobs: Vec<WireBlob>, proofs: Proofs) -> Result<BlobTransactionSidecarVariant, SidecarError> {
@@ -86,7 +95,6 @@ pub(crate) fn of_zeros(proofs: Proofs) -> BlobTransactionSidecarVariant {
 mod tests {
     use alloy::primitives::{Address, B256};
     use ollin_protocol::chain::{BlockContent, ChainState, CheckpointInputs, build_checkpoint};
-    use ollin_protocol::field::Fr;
     use ollin_protocol::header::GasFees;
     use ollin_protocol::payload::BlockPayload;
     use ollin_protocol::units::{BlockIndex, BlockNumber, CheckpointNumber, Slot};
@@ -125,10 +133,14 @@ mod tests {
         let header = built.header;
         let claimed = CheckpointPayload { header, archive, fee_asset_price_modifier: 0, block_count: 1, last_block, checkpoint };
         let hashes: Vec<B256> = built.commitments.iter().map(BlobCommitment::versioned_hash).collect();
-        let sidecar = of_checkpoint(&claimed, Proofs::OfBlob).unwrap();
+        let sidecar = of_checkpoint(&claimed, None, Proofs::OfBlob).unwrap();
         assert!(sidecar.versioned_hashes().eq(hashes));
         let two = CheckpointPayload { block_count: 2, ..claimed };
-        assert!(matches!(of_checkpoint(&two, Proofs::OfBlob), Err(SidecarError::HasTransactions { count: 0 })));
+        assert!(matches!(of_checkpoint(&two, None, Proofs::OfBlob), Err(SidecarError::NotExecuted)));
+        let mut fields = built.blob_fields;
+        assert_eq!(of_checkpoint(&two, Some(fields.clone()), Proofs::OfBlob).unwrap(), sidecar);
+        fields[2] = Fr::from_u64(1);
+        assert!(matches!(of_checkpoint(&two, Some(fields), Proofs::OfBlob), Err(SidecarError::NotClaimed { .. })));
     }
 
     #[test]

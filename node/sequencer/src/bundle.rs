@@ -138,7 +138,7 @@ mod tests {
 
     fn of(attestations: &[(Address, Signature)]) -> Result<BundlePayload, BundleError> {
         let attestations = attestations.iter().copied().collect();
-        let proposal = Proposal { checkpoint: claimed(), blob_input: Vec::new(), invalidation: None };
+        let proposal = Proposal { checkpoint: claimed(), blob_input: Vec::new(), blob_fields: Vec::new(), invalidation: None };
         assemble(&proposal, &ROOT, &committee(), address(3), &attestations)
     }
 

@@ -17,8 +17,8 @@ pub struct SlotFacts {
     pub slot_end: Duration,
     /// The proposer of the slot is one of our attesters.
     pub ours: bool,
-    /// An empty checkpoint may be built.
-    pub build_if_empty: bool,
+    /// Enough transactions wait for a block, or it needs none.
+    pub has_enough: bool,
     /// The log binds a block or checkpoint proposal for the slot.
     pub claimed: bool,
     /// The log binds the slot's bundle.
@@ -47,6 +47,8 @@ pub enum Decision {
 pub enum WaitReason {
     /// L1 is not read up to the start of the slot.
     NotSynced,
+    /// Too few transactions wait, and more may come.
+    Transactions,
 }
 
 /// Why a slot is left.
@@ -62,7 +64,7 @@ pub enum LeaveReason {
     TooLateToStart,
     /// The slot is over.
     SlotOver,
-    /// There are no transactions and empty checkpoints are switched off.
+    /// Too few transactions came, and empty checkpoints are switched off.
     NothingToBuild,
 }
 
@@ -83,10 +85,10 @@ pub fn decide(facts: &SlotFacts) -> Decision {
         return Decision::Leave(LeaveReason::BundleClaimed);
     }
     if !facts.claimed && facts.elapsed >= facts.initialize_deadline {
-        return Decision::Leave(LeaveReason::TooLateToStart);
+        return Decision::Leave(if facts.has_enough { LeaveReason::TooLateToStart } else { LeaveReason::NothingToBuild });
     }
-    if !facts.claimed && !facts.build_if_empty {
-        return Decision::Leave(LeaveReason::NothingToBuild);
+    if !facts.claimed && !facts.has_enough {
+        return Decision::Wait(WaitReason::Transactions);
     }
     if !facts.synced {
         return Decision::Wait(WaitReason::NotSynced);
@@ -105,7 +107,7 @@ mod tests {
             initialize_deadline: Duration::from_secs(8),
             slot_end: Duration::from_secs(13),
             ours: true,
-            build_if_empty: true,
+            has_enough: true,
             claimed: false,
             bundle_claimed: false,
             tip_slot: Some(Slot::new(8)),
@@ -128,8 +130,12 @@ mod tests {
 
     #[test]
     fn without_transactions_a_slot_needs_leave_to_be_empty() {
-        let switched_off = SlotFacts { build_if_empty: false, ..facts() };
-        assert_eq!(decide(&switched_off), Decision::Leave(LeaveReason::NothingToBuild));
+        let switched_off = SlotFacts { has_enough: false, ..facts() };
+        assert_eq!(decide(&switched_off), Decision::Wait(WaitReason::Transactions));
+        assert_eq!(
+            decide(&SlotFacts { elapsed: Duration::from_secs(8), ..switched_off }),
+            Decision::Leave(LeaveReason::NothingToBuild)
+        );
         assert_eq!(decide(&SlotFacts { claimed: true, ..switched_off }), Decision::Finish);
     }
 

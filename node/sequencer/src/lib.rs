@@ -7,21 +7,24 @@
 //! - [`decide`]: whether to start, finish or leave a slot. Pure.
 //! - [`proposal`]: building the checkpoint of a slot and re-executing a claimed one. Pure.
 //! - [`bundle`]: admission of attestations and the bundle for L1. Pure.
+//! - [`Executor`]: fills the block from the pool, or repeats it, and keeps its effects on disk.
 //! - [`Sequencer`]: the loop that reads L1, claims, signs.
 //! - [`Rehearsal`]: executes what another replica is about to claim.
 //!
-//! For now a checkpoint is one empty block: transactions need an execution engine.
+//! A checkpoint has one block.
 
 pub mod bundle;
 pub mod decide;
+mod executor;
 mod l1_view;
-mod present;
 pub mod proposal;
 mod rehearsal;
 mod report;
 mod sequencer;
+mod slot_clock;
 
-pub use present::{begun_slot, latest_slot};
+pub use executor::{BlockPolicy, ExecutedBlock, Executor};
 pub use rehearsal::Rehearsal;
 pub use report::{Hindrance, SlotReport};
 pub use sequencer::{Sequencer, SequencerConfig, SlotOutcome};
+pub use slot_clock::{begun_slot, latest_slot};

@@ -2,10 +2,11 @@
 
 use alloy_primitives::{Address, B256};
 use ollin_consensus::{BoundDuty, Fault, Ready, planted};
+use ollin_execution::{Conditions, MAX_TRANSACTIONS};
 use ollin_protocol::blob::{self, BlobCommitment};
 use ollin_protocol::chain::{BlockContent, BuiltCheckpoint, ChainError, ChainState, CheckpointInputs, build_checkpoint};
 use ollin_protocol::field::Fr;
-use ollin_protocol::header::GasFees;
+use ollin_protocol::header::{CheckpointHeader, GasFees};
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::payload::{BlockPayload, CheckpointPayload, CheckpointStart, DutyPayload};
 use ollin_protocol::units::{BlockIndex, BlockNumber, CheckpointNumber, L1BlockNumber, Slot};
@@ -41,6 +42,15 @@ pub struct L1Inputs {
     pub invalidation: Option<Invalidation>,
 }
 
+/// Whom a checkpoint pays: the proposer's choice.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Recipients {
+    /// Of rewards, on L1.
+    pub coinbase: Address,
+    /// Of fees, on L2.
+    pub fee_recipient: Fr,
+}
+
 /// An executed checkpoint with its blob commitments in the form of L1's `propose` argument.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Proposal {
@@ -48,8 +58,23 @@ pub struct Proposal {
     pub checkpoint: CheckpointPayload,
     /// One byte with the number of blobs, then 48 bytes of commitment each.
     pub blob_input: Vec<u8>,
+    /// What the blobs hold.
+    pub blob_fields: Vec<Fr>,
     /// What goes before it in its transaction. Whether it is still needed then does not matter.
     pub invalidation: Option<Invalidation>,
+}
+
+impl L1Inputs {
+    /// What transactions are judged by.
+    pub(crate) const fn conditions(&self) -> Conditions {
+        let gas_fees = GasFees { fee_per_da_gas: 0, fee_per_l2_gas: self.fee_per_l2_gas };
+        Conditions { block: self.block, timestamp: self.timestamp, gas_fees, mana_limit: self.mana_limit }
+    }
+
+    /// The block without transactions.
+    pub(crate) const fn empty_block(&self) -> BlockContent {
+        BlockContent::empty(*self.parent.partial())
+    }
 }
 
 impl Proposal {
@@ -106,11 +131,15 @@ pub enum AbandonReason {
         /// Hash of the one computed here.
         found: Fr,
     },
-    /// The claimed block holds transactions.
-    #[error("the claimed block holds {count} transactions and this version executes none")]
-    HasTransactions {
-        /// How many.
-        count: usize,
+    /// The claimed checkpoint is a later version's.
+    #[error(
+        "the claimed checkpoint has {blocks} blocks, the last of {transactions} transactions: more than this version executes"
+    )]
+    TooLarge {
+        /// Its blocks.
+        blocks: u64,
+        /// Transactions of the last one.
+        transactions: usize,
     },
     /// The state cannot be extended.
     #[error("the checkpoint cannot be executed: {0}")]
@@ -155,13 +184,13 @@ pub fn origin(slot: Slot, bound: Option<BoundDuty>, draft: Option<&(Slot, Propos
     }
 }
 
-/// Builds the empty checkpoint of `slot` for a proposer.
+/// Builds the checkpoint of `slot` around an executed block.
 ///
 /// # Errors
 /// [`BuildError`] if the state cannot take it (a full tree, too many messages) or no blob can carry it.
-pub fn build(slot: Slot, coinbase: Address, fee_recipient: Fr, inputs: &L1Inputs) -> Result<Proposal, BuildError> {
-    let gas_fees = GasFees { fee_per_da_gas: 0, fee_per_l2_gas: inputs.fee_per_l2_gas };
-    let built = execute(slot, coinbase, fee_recipient, gas_fees, inputs)?;
+pub fn build(slot: Slot, recipients: Recipients, inputs: &L1Inputs, block: &BlockContent) -> Result<Proposal, BuildError> {
+    let built = assemble(slot, recipients, inputs, block)?;
+    let CheckpointHeader { coinbase, fee_recipient, gas_fees, .. } = built.header;
     let start = CheckpointStart {
         parent_archive: inputs.parent.archive().root,
         l1_block: inputs.l1_block,
@@ -176,7 +205,7 @@ pub fn build(slot: Slot, coinbase: Address, fee_recipient: Fr, inputs: &L1Inputs
         index: BlockIndex::new(0),
         in_hash: built.header.in_hash,
         archive: built.last_block.archive.root,
-        tx_hashes: Vec::new(),
+        tx_hashes: tx_hashes(block),
         is_last: true,
         checkpoint: inputs.checkpoint,
         start: Some(start),
@@ -190,23 +219,42 @@ pub fn build(slot: Slot, coinbase: Address, fee_recipient: Fr, inputs: &L1Inputs
         checkpoint: inputs.checkpoint,
     };
     let blob_input = blob::encode_blob_input(&built.commitments)?;
-    Ok(Proposal { checkpoint, blob_input, invalidation: inputs.invalidation.clone() })
+    Ok(Proposal { checkpoint, blob_input, blob_fields: built.blob_fields, invalidation: inputs.invalidation.clone() })
 }
 
-/// Executes a claimed checkpoint again on what L1 says now; `Ok` means that every byte is as claimed.
+/// Makes a claimed checkpoint again, of its block as executed here and of what L1 says now; `Ok` means that every byte is as claimed.
 ///
 /// Coinbase and fee recipient are the claimed ones: they are the proposer's choice and not L1's.
 ///
 /// # Errors
 /// [`AbandonReason`], in the order in which L1 would refuse.
-pub fn reexecute(claimed: CheckpointPayload, inputs: &L1Inputs) -> Result<Proposal, AbandonReason> {
+pub fn reexecute(claimed: CheckpointPayload, inputs: &L1Inputs, block: &BlockContent) -> Result<Proposal, AbandonReason> {
     if planted(Fault::ResumeWithoutReexecution) {
-        return Ok(Proposal { checkpoint: claimed, blob_input: Vec::new(), invalidation: None });
+        return Ok(Proposal { checkpoint: claimed, blob_input: Vec::new(), blob_fields: Vec::new(), invalidation: None });
     }
     let header = claimed.header;
-    let transactions = claimed.last_block.tx_hashes.len();
-    if transactions > 0 || claimed.block_count != 1 {
-        return Err(AbandonReason::HasTransactions { count: transactions });
+    check_inputs(&claimed, inputs)?;
+    let recipients = Recipients { coinbase: header.coinbase, fee_recipient: header.fee_recipient };
+    let built = assemble(header.slot, recipients, inputs, block).map_err(|error| AbandonReason::Execution(error.to_string()))?;
+    if built.header.in_hash != header.in_hash {
+        return Err(AbandonReason::InboxChanged { claimed: header.in_hash, found: built.header.in_hash });
+    }
+    let archive = built.last_block.archive.root;
+    let same_block = built.last_block.header == claimed.last_block.header
+        && archive == claimed.last_block.archive
+        && tx_hashes(block) == claimed.last_block.tx_hashes;
+    if built.header != claimed.header || archive != claimed.archive || !same_block {
+        return Err(AbandonReason::HeaderDiffers { claimed: header.hash(), found: built.header.hash() });
+    }
+    let blob_input = blob::encode_blob_input(&built.commitments).map_err(|error| AbandonReason::Execution(error.to_string()))?;
+    Ok(Proposal { checkpoint: claimed, blob_input, blob_fields: built.blob_fields, invalidation: inputs.invalidation.clone() })
+}
+
+/// Whether a claimed checkpoint still stands on what L1 says, as far as that shows before its transactions are executed.
+pub(crate) fn check_inputs(claimed: &CheckpointPayload, inputs: &L1Inputs) -> Result<(), AbandonReason> {
+    let (header, transactions) = (&claimed.header, claimed.last_block.tx_hashes.len());
+    if claimed.block_count != 1 || transactions > MAX_TRANSACTIONS {
+        return Err(AbandonReason::TooLarge { blocks: claimed.block_count.into(), transactions });
     }
     let parent = inputs.parent.archive().root;
     if header.last_archive_root != parent {
@@ -218,28 +266,15 @@ pub fn reexecute(claimed: CheckpointPayload, inputs: &L1Inputs) -> Result<Propos
     if header.gas_fees.fee_per_l2_gas != inputs.fee_per_l2_gas {
         return Err(AbandonReason::FeeChanged { claimed: header.gas_fees.fee_per_l2_gas, found: inputs.fee_per_l2_gas });
     }
-    let built = execute(header.slot, header.coinbase, header.fee_recipient, header.gas_fees, inputs)
-        .map_err(|error| AbandonReason::Execution(error.to_string()))?;
-    if built.header.in_hash != header.in_hash {
-        return Err(AbandonReason::InboxChanged { claimed: header.in_hash, found: built.header.in_hash });
-    }
-    let archive = built.last_block.archive.root;
-    let same_block = built.last_block.header == claimed.last_block.header && archive == claimed.last_block.archive;
-    if built.header != claimed.header || archive != claimed.archive || !same_block {
-        return Err(AbandonReason::HeaderDiffers { claimed: header.hash(), found: built.header.hash() });
-    }
-    let blob_input = blob::encode_blob_input(&built.commitments).map_err(|error| AbandonReason::Execution(error.to_string()))?;
-    Ok(Proposal { checkpoint: claimed, blob_input, invalidation: inputs.invalidation.clone() })
+    Ok(())
 }
 
-/// The slot's checkpoint: one block without transactions.
-fn execute(
-    slot: Slot,
-    coinbase: Address,
-    fee_recipient: Fr,
-    gas_fees: GasFees,
-    inputs: &L1Inputs,
-) -> Result<BuiltCheckpoint, ChainError> {
+fn tx_hashes(block: &BlockContent) -> Vec<Fr> {
+    block.effects.iter().map(|effect| effect.tx_hash).collect()
+}
+
+fn assemble(slot: Slot, recipients: Recipients, inputs: &L1Inputs, block: &BlockContent) -> Result<BuiltCheckpoint, ChainError> {
+    let Recipients { coinbase, fee_recipient } = recipients;
     let checkpoint = CheckpointInputs {
         chain_id: inputs.chain_id,
         rollup_version: inputs.rollup_version,
@@ -249,12 +284,12 @@ fn execute(
         timestamp: inputs.timestamp,
         coinbase,
         fee_recipient,
-        gas_fees,
+        gas_fees: inputs.conditions().gas_fees,
         mana_limit: Some(inputs.mana_limit),
         messages: inputs.messages.clone(),
         previous_out_hashes: inputs.previous_out_hashes.clone(),
     };
-    build_checkpoint(&inputs.parent, checkpoint, &[BlockContent::empty(*inputs.parent.partial())])
+    build_checkpoint(&inputs.parent, checkpoint, std::slice::from_ref(block))
 }
 
 #[cfg(test)]
@@ -280,7 +315,24 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn claimed() -> CheckpointPayload {
-        build(Slot::new(9), Address::repeat_byte(1), Fr::from_u64(5), &inputs()).unwrap().checkpoint
+        drafted(1).checkpoint
+    }
+
+    /// The empty checkpoint of slot 9.
+    pub(crate) fn drafted(coinbase: u8) -> Proposal {
+        let recipients = Recipients { coinbase: Address::repeat_byte(coinbase), fee_recipient: Fr::from_u64(5) };
+        build(Slot::new(9), recipients, &inputs(), &inputs().empty_block()).unwrap()
+    }
+
+    pub(crate) fn reexecute(claimed: CheckpointPayload, inputs: &L1Inputs) -> Result<Proposal, AbandonReason> {
+        super::reexecute(claimed, inputs, &inputs.empty_block())
+    }
+
+    #[test]
+    fn a_block_that_names_other_transactions_than_it_holds_is_never_sent() {
+        let mut forged = claimed();
+        forged.last_block.tx_hashes.push(Fr::from_u64(1));
+        assert!(matches!(reexecute(forged, &inputs()), Err(AbandonReason::HeaderDiffers { .. })));
     }
 
     #[test]
@@ -291,7 +343,7 @@ pub(crate) mod tests {
     #[test]
     fn what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again() {
         let (slot, other) = (Slot::new(9), Slot::new(8));
-        let draft = build(slot, Address::repeat_byte(2), Fr::from_u64(6), &inputs()).unwrap();
+        let draft = drafted(2);
         assert_ne!(draft.checkpoint, claimed(), "two proposals, each with a root of its own");
         let root = DutyPayload::Checkpoint(claimed()).signing_root();
         let bound = BoundDuty { root, payload: Some(DutyPayload::Checkpoint(claimed())) };
@@ -320,7 +372,7 @@ pub(crate) mod tests {
 
     #[test]
     fn a_changed_parent_gives_the_slot_up() {
-        let built = execute(Slot::new(8), Address::ZERO, Fr::ZERO, GasFees::default(), &inputs()).unwrap();
+        let built = assemble(Slot::new(8), Recipients::default(), &inputs(), &inputs().empty_block()).unwrap();
         let changed = L1Inputs { parent: built.state, ..inputs() };
         assert!(matches!(reexecute(claimed(), &changed), Err(AbandonReason::ParentChanged { .. })));
     }

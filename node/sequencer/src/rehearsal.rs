@@ -3,26 +3,29 @@
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_archiver::ArchiverHandle;
-use ollin_consensus::{Draft, DraftAsked, NotReady, Ready, SigningLog};
+use ollin_consensus::{Draft, DraftAsked, DutyKind, NotReady, Ready, SigningLog};
 use ollin_l1::L1;
-use ollin_protocol::payload::CheckpointPayload;
+use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::executor::Executor;
 use crate::l1_view::L1View;
-use crate::proposal::{self, L1Inputs};
-use crate::sequencer::Retry;
+use crate::proposal::{L1Inputs, Proposal};
+use crate::sequencer::{Pass, Retry};
+use crate::slot_clock::slot_to_build;
 
 /// How long a replica may take to read L1 as far as the leader has.
 const READ: Duration = Duration::from_millis(250);
-/// And to execute a checkpoint.
+/// And to execute a checkpoint without transactions.
 const EXECUTE: Duration = Duration::from_millis(200);
 /// Pause between looks at an L1 that is behind.
 const LOOK: Duration = Duration::from_millis(50);
+/// Pause between looks at what the log binds.
+const CLAIMS: Duration = Duration::from_millis(100);
 /// The most that a leader waits, however far away the others are.
 const PATIENCE: Duration = Duration::from_millis(600);
 
@@ -35,45 +38,68 @@ pub(crate) fn patience(schedule: &Schedule, round_trip: Duration) -> Duration {
 /// Executes the leader's drafts on this replica's own view of L1. Nothing is claimed or signed.
 pub struct Rehearsal {
     drafts: mpsc::Receiver<DraftAsked>,
+    log: SigningLog,
     view: L1View,
+    executor: Executor,
 }
 
 impl Rehearsal {
     /// Takes the log's drafts; [`Self::run`] executes them. `None` if they were taken before.
-    pub fn new(log: &SigningLog, l1: L1, archiver: ArchiverHandle) -> Option<Self> {
-        Some(Self { drafts: log.drafts()?, view: L1View { l1, archiver } })
+    pub fn new(log: &SigningLog, l1: L1, executor: Executor) -> Option<Self> {
+        Some(Self { drafts: log.drafts()?, log: log.clone(), view: L1View { l1, archiver: executor.archiver.clone() }, executor })
     }
 
     /// Works until `shutdown`.
-    pub async fn run(mut self, shutdown: CancellationToken) {
-        loop {
-            let asked = tokio::select! {
-                () = shutdown.cancelled() => return,
-                asked = self.drafts.recv() => asked,
-            };
-            let Some(DraftAsked { draft, mut reply }) = asked else { return };
-            let slot = draft.checkpoint.header.slot;
-            let answer = tokio::select! {
-                () = shutdown.cancelled() => return,
-                // The leader has gone on without this replica.
-                () = reply.closed() => continue,
-                answer = execute(&self.view, draft) => answer,
-            };
-            if let Err(refusal) = &answer {
-                tracing::debug!(%slot, %refusal, "not ready to finish the leader's slot");
-            }
-            drop(reply.send(answer));
+    pub async fn run(self, shutdown: CancellationToken) {
+        let Self { drafts, log, view, executor } = self;
+        tokio::select! {
+            () = shutdown.cancelled() => {}
+            () = answer_drafts(drafts, &view, &executor) => {}
+            () = follow_claims(&log, &view, &executor) => {}
         }
     }
 }
 
-async fn execute(view: &L1View, draft: Draft) -> Result<Ready, NotReady> {
-    let Draft { proposer, checkpoint } = draft;
-    let inputs = inputs(view, checkpoint.header.slot, proposer).await;
-    let inputs = inputs.map_err(|waits| NotReady::Unable { reason: waits.to_string() })?;
-    // Apart from the threads on which the log answers the leader.
-    let executed = tokio::task::spawn_blocking(move || rehearse(checkpoint, &inputs)).await;
-    executed.unwrap_or_else(|error| Err(NotReady::Unable { reason: error.to_string() }))
+async fn answer_drafts(mut drafts: mpsc::Receiver<DraftAsked>, view: &L1View, executor: &Executor) {
+    while let Some(DraftAsked { draft, mut reply }) = drafts.recv().await {
+        tokio::select! {
+            // The leader has gone on without this replica.
+            () = reply.closed() => {}
+            answer = rehearse(view, executor, draft) => drop(reply.send(answer)),
+        }
+    }
+}
+
+/// Executes a block that was claimed without this replica. The leader waits for one follower, and either may succeed it, also when
+/// nothing is left to do but to publish the blobs.
+async fn follow_claims(log: &SigningLog, view: &L1View, executor: &Executor) {
+    let mut done = None;
+    loop {
+        tokio::time::sleep(CLAIMS).await;
+        let landed = view.archiver.view().borrow().tip.slot;
+        let slot = slot_to_build(&view.l1.schedule());
+        let Some(draft) = slot.filter(|_| slot != done && slot > landed).and_then(|slot| claimed(log, slot)) else { continue };
+        let CheckpointPayload { header, last_block, .. } = &draft.checkpoint;
+        let is_known = last_block.tx_hashes.is_empty() || matches!(view.archiver.executed(header), Ok(Some(_)));
+        if is_known || rehearse(view, executor, draft).await.is_ok() {
+            done = slot;
+        } else {
+            tokio::time::sleep(READ).await;
+        }
+    }
+}
+
+fn claimed(log: &SigningLog, slot: Slot) -> Option<Draft> {
+    let duty = log.duties_in_slot(slot).into_iter().find(|duty| duty.kind == DutyKind::CheckpointProposal)?;
+    let DutyPayload::Checkpoint(checkpoint) = log.bound(&duty)?.payload? else { return None };
+    Some(Draft { proposer: duty.attester, checkpoint })
+}
+
+/// What this replica would do as successor.
+async fn rehearse(view: &L1View, executor: &Executor, Draft { proposer, checkpoint }: Draft) -> Result<Ready, NotReady> {
+    let slot = checkpoint.header.slot;
+    let repeated = async { executor.repeat(checkpoint, inputs(view, slot, proposer).await?).await };
+    readiness(repeated.await).inspect_err(|refusal| tracing::debug!(%slot, %refusal, "not ready to finish the leader's slot"))
 }
 
 /// The leader has seen the L1 block that this replica may still wait for: it looks at once.
@@ -92,23 +118,26 @@ async fn inputs(view: &L1View, slot: Slot, proposer: Address) -> Result<L1Inputs
     }
 }
 
-/// What this replica would do as successor, had the draft been claimed.
-fn rehearse(draft: CheckpointPayload, inputs: &L1Inputs) -> Result<Ready, NotReady> {
-    let executed = proposal::reexecute(draft, inputs).map_err(|reason| NotReady::GivesUp { reason: reason.to_string() })?;
-    Ok(executed.ready())
+fn readiness(repeated: Result<Proposal, Pass>) -> Result<Ready, NotReady> {
+    match repeated {
+        Ok(proposal) => Ok(proposal.ready()),
+        Err(Pass::Again(retry)) => Err(NotReady::Unable { reason: retry.to_string() }),
+        Err(Pass::Concluded(outcome)) => Err(NotReady::GivesUp { reason: outcome.to_string() }),
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use alloy_primitives::Address;
-    use ollin_protocol::field::Fr;
-
     use super::*;
-    use crate::proposal::tests::inputs;
+    use crate::proposal::tests::{drafted, inputs, reexecute};
+
+    fn rehearse(draft: CheckpointPayload, inputs: &L1Inputs) -> Result<Ready, NotReady> {
+        readiness(reexecute(draft, inputs).map_err(Pass::concluded))
+    }
 
     #[test]
     fn a_replica_is_ready_for_what_it_would_finish_and_for_nothing_else() {
-        let drafted = proposal::build(Slot::new(9), Address::repeat_byte(1), Fr::from_u64(5), &inputs()).unwrap();
+        let drafted = drafted(1);
         let elsewhere = L1Inputs { fee_per_l2_gas: 11, ..inputs() };
         let refused = rehearse(drafted.checkpoint.clone(), &elsewhere);
         let says_why = matches!(&refused, Err(NotReady::GivesUp { reason }) if reason.contains("now 11"));

@@ -59,7 +59,8 @@ impl SlotReport {
             Retry::L1(_) => Hindrance::L1Down,
             Retry::Claim(ClaimError::NotLeader { .. } | ClaimError::Unknown { .. }) => Hindrance::NoQuorum,
             Retry::Claim(ClaimError::Halted { .. }) => Hindrance::Halted,
-            Retry::Claim(_) | Retry::Interrupted(_) => Hindrance::NotBuilt,
+            Retry::Claim(_) | Retry::Interrupted(_) | Retry::State(_) | Retry::Pool(_) => Hindrance::NotBuilt,
+            Retry::TooFewTransactions => Hindrance::NothingToBuild,
             // Adopted, it is a step that is merely taken again; if it cannot be, this is what the slot was lost for.
             Retry::Adopt(conflict) => Hindrance::Refused(Refusal::clone(conflict)),
             Retry::Signer(_) => Hindrance::SignerFailed,

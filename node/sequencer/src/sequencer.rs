@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_archiver::ArchiverHandle;
 use ollin_consensus::{ClaimError, ClaimRequest, Draft, Grant, Role, SigningLog, failpoint};
 use ollin_guard::{Duty, DutyKind, Refusal};
 use ollin_keystore::{Keystore, SignError};
@@ -22,11 +21,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::bundle::{self, BundleError};
 use crate::decide::{Decision, LeaveReason, SlotFacts, WaitReason, decide};
+use crate::executor::Executor;
 use crate::l1_view::L1View;
-use crate::present::latest_slot;
-use crate::proposal::{self, AbandonReason, BuildError, L1Inputs, Origin, Proposal};
+use crate::proposal::{self, AbandonReason, BuildError, L1Inputs, Origin, Proposal, Recipients};
 use crate::rehearsal::patience;
 use crate::report::SlotReport;
+use crate::slot_clock::{SlotClock, since_build_start, slot_to_build};
 
 /// Pause between looks at a slot when nothing else wakes the loop.
 const TICK: Duration = Duration::from_millis(50);
@@ -40,8 +40,6 @@ pub struct SequencerConfig {
     pub timetable: Timetable,
     /// How long one claim may take before its outcome counts as unknown.
     pub claim_timeout: Duration,
-    /// Whether a slot without transactions gets a checkpoint (`SEQ_BUILD_CHECKPOINT_IF_EMPTY`, or no transaction is asked for).
-    pub build_if_empty: bool,
 }
 
 /// How a slot ended for this replica.
@@ -83,6 +81,12 @@ pub(crate) enum Retry {
     Claim(#[from] ClaimError),
     #[error("the archiver cannot be read: {0}")]
     Archiver(#[from] ollin_archiver::ArchiverError),
+    #[error("the world state: {0}")]
+    State(#[from] ollin_world_state::SealError),
+    #[error("the pool: {0}")]
+    Pool(#[from] ollin_mempool::PoolError),
+    #[error("fewer transactions wait than SEQ_MIN_TX_PER_BLOCK, and SEQ_BUILD_CHECKPOINT_IF_EMPTY is off")]
+    TooFewTransactions,
     #[error("leadership is about to go over: the next leader starts the slot")]
     HandingOver,
     #[error("another payload is bound, and is adopted if it is one for this slot: {0}")]
@@ -96,20 +100,29 @@ pub(crate) enum Retry {
 }
 
 impl Retry {
-    /// Whether L1 or a signer would only be asked the same again at once.
+    /// Whether L1, a signer, the pool or the disk would only be asked the same again at once.
     const fn is_refusal(&self) -> bool {
-        matches!(self, Self::NotProposable(_) | Self::L1(_) | Self::Signer(_))
+        matches!(
+            self,
+            Self::NotProposable(_)
+                | Self::L1(_)
+                | Self::Signer(_)
+                | Self::Pool(_)
+                | Self::State(_)
+                | Self::Archiver(_)
+                | Self::TooFewTransactions
+        )
     }
 }
 
 /// How one pass over a slot ended.
-enum Pass {
+pub(crate) enum Pass {
     Again(Retry),
     Concluded(Box<SlotOutcome>),
 }
 
 impl Pass {
-    fn concluded(outcome: impl Into<SlotOutcome>) -> Self {
+    pub(crate) fn concluded(outcome: impl Into<SlotOutcome>) -> Self {
         Self::Concluded(Box::new(outcome.into()))
     }
 }
@@ -125,11 +138,14 @@ pub struct Sequencer {
     log: SigningLog,
     keystore: Arc<Keystore>,
     view: L1View,
+    executor: Executor,
     config: SequencerConfig,
     schedule: Schedule,
     reports: mpsc::Sender<SlotReport>,
     /// A proposal whose claim has an unknown outcome: the same root must be claimed again, never another one.
     draft: Option<(Slot, Proposal)>,
+    /// The last block that was built here was left for an empty one.
+    has_left_block: bool,
     turn: Option<Turn>,
 }
 
@@ -153,16 +169,35 @@ impl Sequencer {
         log: SigningLog,
         keystore: Arc<Keystore>,
         l1: L1,
-        archiver: ArchiverHandle,
+        executor: Executor,
         config: SequencerConfig,
         reports: mpsc::Sender<SlotReport>,
     ) -> Self {
         let schedule = l1.schedule();
-        Self { log, keystore, view: L1View { l1, archiver }, config, schedule, reports, draft: None, turn: None }
+        Self {
+            log,
+            keystore,
+            view: L1View { l1, archiver: executor.archiver.clone() },
+            executor,
+            config,
+            schedule,
+            reports,
+            draft: None,
+            has_left_block: false,
+            turn: None,
+        }
     }
 
     /// Works until `shutdown`. A step that was begun ends by itself: every wait in it has a deadline.
-    pub async fn run(mut self, shutdown: CancellationToken) {
+    pub async fn run(self, shutdown: CancellationToken) {
+        let clock = SlotClock { log: self.log.clone(), archiver: self.view.archiver.clone(), schedule: self.schedule };
+        tokio::select! {
+            () = clock.clone().run() => {}
+            () = self.work_slots(&clock, shutdown) => {}
+        }
+    }
+
+    async fn work_slots(mut self, clock: &SlotClock, shutdown: CancellationToken) {
         let mut role = self.log.role();
         let mut view = self.view.archiver.view();
         let mut tick = tokio::time::interval(TICK);
@@ -178,19 +213,15 @@ impl Sequencer {
                 // A slot that was left may be ours to finish in another term.
                 changed = role.changed() => if changed.is_err() { return } else { (concluded, refused) = (None, None) },
             }
-            // The one look at the clock that admits claims: no slot later than that of the next L1 block (rule R7). Also where this
-            // replica does not act: a new leader may have to close the slots that have begun.
-            let head = view.borrow().l1_head.as_ref().map(|head| head.timestamp);
-            if let Some(latest) = head.and_then(|head| latest_slot(&self.schedule, now_ms() / 1000, head)) {
-                self.log.set_slot_horizon(latest);
-            }
             if !matches!(*role.borrow(), Role::Active { .. }) {
                 continue;
             }
-            let Some(slot) = self.slot_to_build() else { continue };
+            let Some(slot) = slot_to_build(&self.schedule) else { continue };
             if concluded == Some(slot) || refused.is_some_and(|at| at.elapsed() < REFUSED) {
                 continue;
             }
+            // The slot may have begun since the clock's last tick.
+            clock.advance();
             let outcome = match self.work(slot).await {
                 Ok(outcome) => outcome,
                 Err(Pass::Concluded(outcome)) => *outcome,
@@ -220,12 +251,6 @@ impl Sequencer {
         }
     }
 
-    /// The slot whose building time it is: the one of the next L1 block.
-    fn slot_to_build(&self) -> Option<Slot> {
-        let next_l1_block = now_ms() / 1000 + self.schedule.ethereum_slot_duration;
-        self.schedule.slot_at(next_l1_block)
-    }
-
     async fn work(&mut self, slot: Slot) -> Result<SlotOutcome, Pass> {
         let turn = self.turn(slot).await?;
         let ours = turn.proposer.filter(|address| self.keystore.holds(address));
@@ -233,6 +258,7 @@ impl Sequencer {
         match (decide(&facts), ours) {
             (Decision::Leave(reason), _) => Ok(SlotOutcome::Left(reason)),
             (Decision::Wait(WaitReason::NotSynced), _) => Err(Retry::NotSynced.into()),
+            (Decision::Wait(WaitReason::Transactions), _) => Err(Retry::TooFewTransactions.into()),
             (Decision::Start, Some(_)) if !*self.log.starts().borrow() => Err(Retry::HandingOver.into()),
             (Decision::Start | Decision::Finish, Some(proposer)) => {
                 self.finish(slot, proposer, &turn.committee, facts.claimed).await
@@ -256,16 +282,15 @@ impl Sequencer {
     }
 
     fn facts(&self, slot: Slot, ours: Option<Address>) -> SlotFacts {
-        let build_start_ms = self.schedule.build_start(slot).saturating_mul(1000);
         let view = self.view.archiver.view().borrow().clone();
         let bound = |kind| ours.is_some_and(|attester| self.log.bound(&Duty { attester, slot, kind }).is_some());
         SlotFacts {
             slot,
-            elapsed: Duration::from_millis(now_ms().saturating_sub(build_start_ms)),
+            elapsed: since_build_start(&self.schedule, slot),
             initialize_deadline: self.config.timetable.initialize_deadline,
             slot_end: Duration::from_secs(self.schedule.slot_duration),
             ours: ours.is_some(),
-            build_if_empty: self.config.build_if_empty,
+            has_enough: self.executor.has_enough(),
             claimed: bound(DutyKind::CheckpointProposal) || bound(DutyKind::BlockProposal { index: BlockIndex::new(0) }),
             bundle_claimed: bound(DutyKind::AttestationsAndSigners),
             tip_slot: view.tip.slot,
@@ -277,7 +302,6 @@ impl Sequencer {
     async fn finish(&mut self, slot: Slot, proposer: Address, committee: &[Address], claimed: bool) -> Result<SlotOutcome, Pass> {
         let inputs = self.view.inputs(slot, proposer).await?;
         let proposal = self.proposal(slot, proposer, inputs).await?;
-        self.make_ready(proposer, &proposal).await;
         if !claimed {
             failpoint::reach("before-first-claim", slot).await;
         }
@@ -289,14 +313,10 @@ impl Sequencer {
     }
 
     /// The slot's proposal: the bound one re-executed, else the one whose claim is unknown, else a new one.
-    ///
-    /// Trees and commitments take tens of milliseconds: not on the runtime's threads, which the log's heartbeats share.
     async fn proposal(&mut self, slot: Slot, proposer: Address, inputs: L1Inputs) -> Result<Proposal, Pass> {
         let duty = Duty { attester: proposer, slot, kind: DutyKind::CheckpointProposal };
         match proposal::origin(slot, self.log.bound(&duty), self.draft.as_ref()) {
-            Origin::Bound(Some(claimed)) => {
-                return spawn_blocking(move || proposal::reexecute(claimed, &inputs)).await?.map_err(Pass::concluded);
-            }
+            Origin::Bound(Some(claimed)) => return self.executor.repeat(claimed, inputs).await,
             Origin::Bound(None) => return Err(Pass::concluded(SlotOutcome::Left(LeaveReason::Landed))),
             Origin::Draft(proposal) => return Ok(proposal),
             Origin::New => {}
@@ -304,18 +324,33 @@ impl Sequencer {
         let Some(entry) = self.keystore.attester(&proposer) else {
             return Err(Pass::concluded(SlotOutcome::Left(LeaveReason::NotOurs)));
         };
-        let (coinbase, fee_recipient) = (entry.coinbase, entry.fee_recipient);
-        let built =
-            spawn_blocking(move || proposal::build(slot, coinbase, fee_recipient, &inputs)).await?.map_err(Pass::concluded)?;
+        let recipients = Recipients { coinbase: entry.coinbase, fee_recipient: entry.fee_recipient };
+        let built = self.rehearsed(slot, proposer, recipients, inputs).await?;
         self.draft = Some((slot, built.clone()));
         Ok(built)
     }
 
-    /// Ready before risk (rule R17): the log has another replica execute what is not bound yet.
-    async fn make_ready(&self, proposer: Address, proposal: &Proposal) {
-        let draft = Draft { proposer, checkpoint: proposal.checkpoint.clone() };
-        let round_trip = self.log.timings().round_trip.unwrap_or_default();
-        self.log.make_ready(draft, &proposal.ready(), patience(&self.schedule, round_trip)).await;
+    /// Ready before risk (rule R17): builds, and has another replica execute it. A block that none could is left for the empty one,
+    /// which any successor can finish, and its transactions stay pending. Not twice in a row: slow followers must not stop them for good.
+    async fn rehearsed(
+        &mut self,
+        slot: Slot,
+        proposer: Address,
+        recipients: Recipients,
+        inputs: L1Inputs,
+    ) -> Result<Proposal, Pass> {
+        let built = self.executor.build(slot, recipients, inputs.clone()).await?;
+        let wait = patience(&self.schedule, self.log.timings().round_trip.unwrap_or_default()) + self.executor.allowance(&built);
+        let ready = self.log.make_ready(Draft { proposer, checkpoint: built.checkpoint.clone() }, &built.ready(), wait).await;
+        if let Some(replica) = ready {
+            self.executor.note_rehearsal(slot, replica);
+        }
+        self.has_left_block = ready.is_none() && !self.has_left_block && self.executor.should_leave(&built);
+        if !self.has_left_block {
+            return Ok(built);
+        }
+        tracing::warn!(%slot, "no other replica has executed the block: its transactions wait for the next slot");
+        spawn_blocking(move || proposal::build(slot, recipients, &inputs, &inputs.empty_block())).await?.map_err(Pass::concluded)
     }
 
     /// Claims block and checkpoint in one entry, then signs both. Returns the checkpoint's signature.
@@ -449,10 +484,4 @@ fn report(slot: Slot, outcome: &SlotOutcome) {
         | SlotOutcome::NotBuilt(_)
         | SlotOutcome::NotSigned(_) => tracing::warn!(%slot, reason = %outcome, "slot missed"),
     }
-}
-
-/// Wall clock, milliseconds since the Unix epoch. It decides when to begin, never whether a root may be signed.
-fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

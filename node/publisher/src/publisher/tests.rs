@@ -12,6 +12,7 @@ use ollin_keystore::UnboundKeystore;
 use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::{BlobCommitment, encode_blob_input};
 use ollin_protocol::field::Fr;
+use ollin_protocol::genesis::Genesis;
 use ollin_protocol::header::CheckpointHeader;
 use ollin_protocol::payload::BundlePayload;
 use ollin_protocol::propose::ProposeArgs;
@@ -58,7 +59,7 @@ impl Bound {
             log.claim(vec![request], deadline()).await.unwrap().remove(0).unwrap();
         }
 
-        let archiver = Archiver::open(&directory.path().join("archiver"), l1.clone()).unwrap().handle();
+        let archiver = Archiver::open(&directory.path().join("archiver"), l1.clone(), &Genesis::default()).unwrap().handle();
         let keystore = Arc::new(keystore.bind(ReplicaId::new(1), 1, l1.contracts().rollup, None));
         let config =
             PublisherConfig { caps: FeeCaps::default(), stall: 3, max_attempts: 4, claim_timeout: Duration::from_secs(20) };

@@ -43,7 +43,7 @@ async fn what_stands_in_the_way_is_stated_by_whom_it_stops() {
         told(Manner { first_publisher: Some(NOBODYS_ETHER), has_funds: false, ..manner() }),
     );
     let of_sequencer = [
-        (empty, Hindrance::NothingToBuild, "NothingToBuild"),
+        (empty, Hindrance::NothingToBuild, "SEQ_MIN_TX_PER_BLOCK"),
         (late, Hindrance::Late, "TooLateToStart"),
         (handing_over, Hindrance::HandingOver, "leadership"),
         (unsigned, Hindrance::SignerFailed, "outlet record"),

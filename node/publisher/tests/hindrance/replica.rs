@@ -13,11 +13,13 @@ use ollin_consensus::{Binding, ConsensusConfig, SigningLog, certificates};
 use ollin_dev_l1::{Account, DevL1};
 use ollin_keystore::{Keystore, OutletRecord};
 use ollin_l1::L1;
+use ollin_mempool::{Mempool, Pool, PoolConfig};
+use ollin_protocol::genesis::Genesis;
 use ollin_protocol::schedule::Timetable;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::fees::{FeeCaps, Market, next_fees};
 use ollin_publisher::{PublishReport, Publisher, PublisherConfig};
-use ollin_sequencer::{Hindrance, Sequencer, SequencerConfig, SlotReport};
+use ollin_sequencer::{BlockPolicy, Executor, Hindrance, Sequencer, SequencerConfig, SlotReport};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -93,7 +95,7 @@ impl Replica {
     pub(crate) async fn start(dev: &DevL1, manner: Manner) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let l1 = L1::connect(l1_config(dev)).await.unwrap();
-        let archiver = Archiver::open(&directory.path().join("archiver"), l1.clone()).unwrap();
+        let archiver = Archiver::open(&directory.path().join("archiver"), l1.clone(), &Genesis::default()).unwrap();
         let (view, shutdown) = (archiver.handle(), CancellationToken::new());
         tokio::spawn(archiver.run(shutdown.clone()));
         let keystore = Arc::new(keystore(directory.path(), dev, manner));
@@ -110,12 +112,12 @@ impl Replica {
         let timetable = Timetable::new(&l1.schedule(), Duration::from_secs(1), Duration::ZERO, None).unwrap();
         let whole = Duration::from_secs(l1.schedule().slot_duration);
         let initialize_deadline = if manner.always_late { Duration::ZERO } else { whole };
-        let config = SequencerConfig {
-            timetable: Timetable { initialize_deadline, ..timetable },
-            claim_timeout: Duration::from_secs(2),
-            build_if_empty: manner.build_if_empty,
-        };
-        let engine = Sequencer::new(log.clone(), Arc::clone(&keystore), l1.clone(), view.clone(), config, to_sequencer);
+        let config =
+            SequencerConfig { timetable: Timetable { initialize_deadline, ..timetable }, claim_timeout: Duration::from_secs(2) };
+        let pool = Pool::open(&directory.path().join("pool"), l1.clone(), view.clone(), PoolConfig::default()).unwrap();
+        let policy = BlockPolicy { min_transactions: usize::from(!manner.build_if_empty), max_transactions: 1, time: whole };
+        let executor = Executor::new(view.clone(), Mempool::new(pool, &log).0, policy);
+        let engine = Sequencer::new(log.clone(), Arc::clone(&keystore), l1.clone(), executor, config, to_sequencer);
         tokio::spawn(engine.run(shutdown.clone()));
         let config = PublisherConfig { caps: manner.caps, stall: 3, max_attempts: 4, claim_timeout: Duration::from_secs(2) };
         let engine = Publisher::new(log, keystore, l1.clone(), view.clone(), config, to_publisher);

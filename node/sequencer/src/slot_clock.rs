@@ -1,8 +1,55 @@
 //! Which slot it is, for the rules of safety that have to know (R7).
 
-use ollin_consensus::{Fault, planted};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use ollin_archiver::ArchiverHandle;
+use ollin_consensus::{Fault, SigningLog, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
+
+/// Pause between two looks at the clock.
+const TICK: Duration = Duration::from_millis(50);
+
+/// Tells the log up to which slot claims are admitted.
+#[derive(Clone)]
+pub(crate) struct SlotClock {
+    pub(crate) log: SigningLog,
+    pub(crate) archiver: ArchiverHandle,
+    pub(crate) schedule: Schedule,
+}
+
+impl SlotClock {
+    /// Keeps the horizon moving, however long a slot's work takes, and also where this replica does not act: a new leader may have to
+    /// close the slots that have begun.
+    pub(crate) async fn run(self) {
+        loop {
+            self.advance();
+            tokio::time::sleep(TICK).await;
+        }
+    }
+
+    /// The one look at the clock that admits claims: no slot later than that of the next L1 block (rule R7).
+    pub(crate) fn advance(&self) {
+        let head = self.archiver.view().borrow().l1_head;
+        if let Some(latest) = head.and_then(|head| latest_slot(&self.schedule, now().as_secs(), head.timestamp)) {
+            self.log.set_slot_horizon(latest);
+        }
+    }
+}
+
+/// The slot whose building time it is: the one of the next L1 block.
+pub(crate) fn slot_to_build(schedule: &Schedule) -> Option<Slot> {
+    schedule.slot_at(now().as_secs().saturating_add(schedule.ethereum_slot_duration))
+}
+
+/// How long ago a slot's building time began.
+pub(crate) fn since_build_start(schedule: &Schedule, slot: Slot) -> Duration {
+    now().saturating_sub(Duration::from_secs(schedule.build_start(slot)))
+}
+
+fn now() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}
 
 /// The slot of now and one L1 slot, where now is the later of the clock and L1's head, both in seconds; `None` if they are more than
 /// a slot apart: one of them is wrong, and nothing is to be decided by either. `None` also before genesis.
