@@ -1,7 +1,6 @@
 //! The `nodeAdmin_*` methods that make sense on a replica.
 
-use serde_json::{Value, to_value};
-
+use crate::call::{Outcome, Params, result};
 use crate::envelope::Api;
 use crate::server::AdminViews;
 
@@ -25,9 +24,9 @@ impl Api for AdminApi<'_> {
         }
     }
 
-    fn call(&self, method: AdminMethod) -> Result<Option<Value>, serde_json::Error> {
+    async fn call(&self, method: AdminMethod, _: Params) -> Outcome {
         match method {
-            AdminMethod::Config => to_value(&self.0.config).map(Some),
+            AdminMethod::Config => result(&self.0.config),
         }
     }
 }

@@ -3,7 +3,11 @@
 //! Source: npm @aztec/foundation 4.1.2, `src/json-rpc/server/safe_json_rpc_server.ts`; every case below was observed on that server.
 
 use serde::Serialize;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
+
+use crate::budget::Share;
+use crate::call::{CallError, MAX_RESULT_BYTES, Outcome, Params};
 
 /// A served namespace: which methods there are, and what they answer.
 pub(crate) trait Api {
@@ -13,8 +17,8 @@ pub(crate) trait Api {
     /// The method of that name, or `None`: then the answer is `Method not found`.
     fn find(&self, namespace: &str, name: &str) -> Option<Self::Method>;
 
-    /// Runs it. `None` is a void result: the answer then has no `result` key.
-    fn call(&self, method: Self::Method) -> Result<Option<Value>, serde_json::Error>;
+    /// Runs it.
+    async fn call(&self, method: Self::Method, params: Params) -> Outcome;
 }
 
 /// One answer object.
@@ -24,7 +28,7 @@ pub(crate) struct Answer {
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    result: Option<Value>,
+    result: Option<Box<RawValue>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<Fault>,
 }
@@ -78,29 +82,47 @@ impl Answer {
 }
 
 /// Answers a decoded body. `None` stands for a body that was not JSON by its content type, which the official server reads as `{}`.
-pub(crate) fn answer<A: Api>(api: &A, body: Option<Value>, batch_size: usize) -> Reply {
+pub(crate) async fn answer<A: Api>(api: &A, body: Option<Value>, batch_size: usize, share: &mut Share) -> Reply {
     match body {
-        None => Reply::Single(answer_one(api, &Value::Object(Map::new()))),
+        None => Reply::Single(answer_one(api, Value::Object(Map::new()), share).await),
         Some(Value::Array(requests)) if requests.len() > batch_size => {
             Reply::Single(Answer::unattributed(-32600, format!("Batch request exceeds maximum allowed size of {batch_size}")))
         }
         Some(Value::Array(requests)) if requests.is_empty() => Reply::Single(Answer::unattributed(-32600, "Invalid Request")),
-        Some(Value::Array(requests)) => Reply::Batch(requests.iter().map(|request| answer_one(api, request)).collect()),
-        Some(request) => Reply::Single(answer_one(api, &request)),
+        Some(Value::Array(requests)) => Reply::Batch(answer_all(api, requests, share).await),
+        Some(request) => Reply::Single(answer_one(api, request, share).await),
     }
 }
 
-fn answer_one<A: Api>(api: &A, request: &Value) -> Answer {
-    let absent = Map::new();
-    let members = match request {
+async fn answer_all<A: Api>(api: &A, requests: Vec<Value>, share: &mut Share) -> Vec<Answer> {
+    let (mut answers, mut bytes) = (Vec::new(), 0);
+    for request in requests {
+        let answer = if bytes > MAX_RESULT_BYTES {
+            Answer::failed(
+                Answer::version(),
+                request.get("id").cloned(),
+                CallError::TooLarge.code(),
+                CallError::TooLarge.to_string(),
+            )
+        } else {
+            answer_one(api, request, share).await
+        };
+        bytes += answer.result.as_ref().map_or(0, |result| result.get().len());
+        answers.push(answer);
+    }
+    answers
+}
+
+async fn answer_one<A: Api>(api: &A, request: Value, share: &mut Share) -> Answer {
+    let mut members = match request {
         Value::Object(members) => members,
         // An array is an object to the official server, one without a method.
-        Value::Array(_) => &absent,
+        Value::Array(_) => Map::new(),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
             return Answer::unattributed(-32600, "Invalid Request");
         }
     };
-    let id = members.get("id").cloned();
+    let (id, params) = (members.remove("id"), members.remove("params"));
     let Some(method) = members.get("method").and_then(Value::as_str).filter(|name| !name.is_empty()) else {
         return Answer::failed(Answer::version(), id, -32600, "Invalid request");
     };
@@ -111,13 +133,20 @@ fn answer_one<A: Api>(api: &A, request: &Value) -> Answer {
     let Some(found) = api.find(namespace, name) else {
         return Answer::failed(jsonrpc, id, -32601, format!("Method not found: {method}"));
     };
-    if let Some(params) = members.get("params").filter(|params| !params.is_array()) {
-        let message = format!("Params to {name} is not an array: {}", in_javascript(params));
-        return Answer::failed(jsonrpc, id, -32702, message);
-    }
-    match api.call(found) {
+    let params = match params {
+        None => Params::default(),
+        Some(Value::Array(params)) => Params(params),
+        Some(other) => {
+            return Answer::failed(jsonrpc, id, -32702, format!("Params to {name} is not an array: {}", in_javascript(&other)));
+        }
+    };
+    let outcome = match api.call(found, params).await {
+        Ok(Some(result)) if !share.grow(result.get().len()) => Err(CallError::Unavailable),
+        outcome => outcome,
+    };
+    match outcome {
         Ok(result) => Answer { jsonrpc, id, result, error: None },
-        Err(error) => Answer::failed(jsonrpc, id, -32702, error.to_string()),
+        Err(error) => Answer::failed(jsonrpc, id, error.code(), error.to_string()),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Hostile requests, and what the command line reads as answers.
 
+use futures::FutureExt;
 use ollin_fuzz::Fuzz;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -7,6 +8,8 @@ use serde_json::{Value, json};
 
 use crate::admin::MemberChange;
 use crate::admin_key::KeyHash;
+use crate::budget::Budget;
+use crate::call::{Outcome, Params, optional};
 use crate::duties::{DutiesAnswer, DutiesRequest};
 use crate::envelope::{Api, Reply, answer};
 use crate::order::LeadershipOrder;
@@ -25,8 +28,8 @@ impl Api for Two {
         (namespace == "node" && matches!(name, "answers" | "void")).then_some(name == "answers")
     }
 
-    fn call(&self, answers: bool) -> Result<Option<Value>, serde_json::Error> {
-        Ok(answers.then(|| json!({"number": 1})))
+    async fn call(&self, answers: bool, _: Params) -> Outcome {
+        optional(answers.then(|| json!({"number": 1})))
     }
 }
 
@@ -39,7 +42,7 @@ fn every_body_has_an_answer_of_its_size() {
     Fuzz::new("json-rpc").seeds(seeds).words(&words).run(|bytes| {
         let Ok(body) = request::decode(&String::from_utf8_lossy(bytes)) else { return };
         let requests = body.as_ref().and_then(Value::as_array).map_or(1, Vec::len);
-        let reply = answer(&Two, body, BATCH);
+        let reply = answer(&Two, body, BATCH, &mut Budget::default().share()).now_or_never().unwrap();
         match &reply {
             Reply::Single(_) => {}
             Reply::Batch(answers) => assert!(answers.len() == requests && requests <= BATCH),

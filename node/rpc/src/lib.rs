@@ -1,14 +1,14 @@
 //! The HTTP face of a replica: JSON-RPC as the official node speaks it, `/status`, `/metrics`, `/cluster/status`, the admin port.
 //!
-//! The crate stands alone: it owns the shapes it serves ([`view`]) and reads them from `watch` channels that the binary fills.
-//! It decides nothing about duties and reaches no key.
+//! The crate owns the shapes it serves ([`view`]) and reads them from `watch` channels that the binary fills; blocks and transactions
+//! come from the archiver and the pool ([`ChainApi`]). It decides nothing about duties and reaches no key.
 //!
 //! Invariants:
 //! - answers, status codes and headers equal those of the official 4.1.2 server for the methods served here; a method of the
 //!   official list that is not served yet is `Method not found`, never an invented value;
 //! - no signing root and no secret is part of a view; endpoints, addresses of replicas and error texts leave only by the admin
 //!   port (safety R25);
-//! - every request is bounded: body size, batch size, time to arrive, connections at once.
+//! - every request is bounded: body size, batch size, time to arrive, size of the answer, connections at once.
 //!
 //! Sources: npm @aztec/foundation 4.1.2, `src/json-rpc/server/safe_json_rpc_server.ts`, `src/json-rpc/server/api_key_auth.ts`;
 //! npm @aztec/aztec 4.1.2, `src/cli/admin_api_key_store.ts`; npm @aztec/stdlib 4.1.2, `src/versioning/versioning.ts`.
@@ -16,6 +16,9 @@
 mod admin;
 mod admin_api;
 mod admin_key;
+mod budget;
+mod call;
+mod chain_api;
 mod duties;
 mod envelope;
 #[cfg(test)]
@@ -31,6 +34,7 @@ pub use admin::{
     AdminCommand, ClusterCreated, CommandRefused, CommandReply, CreateOrder, MemberChange, MembersChanged, RulesUpgraded,
 };
 pub use admin_key::{AdminKey, AdminKeyError, AdminKeySource, KeyHash};
+pub use chain_api::ChainApi;
 pub use duties::{DutiesAnswer, DutiesRequest};
 pub use limit::Limits;
 pub use order::{LeadershipOrder, OrderDone};

@@ -1,14 +1,14 @@
 //! The `node_*` methods that this replica can answer truthfully.
 
-use serde_json::{Value, to_value};
-
+use crate::call::{CallError, Outcome, Params, optional, result};
+use crate::chain_api::ChainMethod;
 use crate::envelope::Api;
 use crate::server::{NodeDescription, Views};
 
 /// Methods of the public port.
 ///
-/// The official list has 55; those that need blocks with transactions, a pool or the world state are `Method not found` until
-/// the part behind them exists. Source: npm @aztec/stdlib 4.1.2, `src/interfaces/aztec-node.ts`.
+/// The official list has 55; those that are not here are `Method not found`.
+/// Source: npm @aztec/stdlib 4.1.2, `src/interfaces/aztec-node.ts`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum NodeMethod {
     L2Tips,
@@ -24,6 +24,7 @@ pub(crate) enum NodeMethod {
     L1ContractAddresses,
     ProtocolContractAddresses,
     EncodedEnr,
+    Chain(ChainMethod),
 }
 
 /// The public API over the views.
@@ -50,30 +51,30 @@ impl Api for NodeApi<'_> {
             "getL1ContractAddresses" => NodeMethod::L1ContractAddresses,
             "getProtocolContractAddresses" => NodeMethod::ProtocolContractAddresses,
             "getEncodedEnr" => NodeMethod::EncodedEnr,
-            _ => return None,
+            _ => NodeMethod::Chain(ChainMethod::find(name)?),
         })
     }
 
-    fn call(&self, method: NodeMethod) -> Result<Option<Value>, serde_json::Error> {
+    async fn call(&self, method: NodeMethod, params: Params) -> Outcome {
         // Without it no method is found.
         let Some(NodeDescription { info: description, .. }) = &self.0.node else { return Ok(None) };
-        let tips = || self.0.l2_tips.borrow();
-        let value = match method {
-            NodeMethod::L2Tips => to_value(*tips())?,
-            NodeMethod::BlockNumber => to_value(tips().proposed.number)?,
-            NodeMethod::ProvenBlockNumber => to_value(tips().proven.block.number)?,
-            NodeMethod::CheckpointedBlockNumber => to_value(tips().checkpointed.block.number)?,
-            NodeMethod::CheckpointNumber => to_value(tips().checkpointed.checkpoint.number)?,
-            NodeMethod::NodeInfo => to_value(&**description)?,
-            NodeMethod::Ready => Value::from(*self.0.ready.borrow()),
-            NodeMethod::Version => Value::from(description.rollup_version),
-            NodeMethod::ChainId => Value::from(description.l1_chain_id),
-            NodeMethod::NodeVersion => Value::from(description.node_version.as_str()),
-            NodeMethod::L1ContractAddresses => to_value(&description.l1_contract_addresses)?,
-            NodeMethod::ProtocolContractAddresses => to_value(&description.protocol_contract_addresses)?,
+        let tips = || *self.0.l2_tips.borrow();
+        match method {
+            NodeMethod::L2Tips => result(tips()),
+            NodeMethod::BlockNumber => result(tips().proposed.number),
+            NodeMethod::ProvenBlockNumber => result(tips().proven.block.number),
+            NodeMethod::CheckpointedBlockNumber => result(tips().checkpointed.block.number),
+            NodeMethod::CheckpointNumber => result(tips().checkpointed.checkpoint.number),
+            NodeMethod::NodeInfo => result(&**description),
+            NodeMethod::Ready => result(*self.0.ready.borrow()),
+            NodeMethod::Version => result(description.rollup_version),
+            NodeMethod::ChainId => result(description.l1_chain_id),
+            NodeMethod::NodeVersion => result(description.node_version.as_str()),
+            NodeMethod::L1ContractAddresses => result(&description.l1_contract_addresses),
+            NodeMethod::ProtocolContractAddresses => result(&description.protocol_contract_addresses),
             // Without p2p there is no record, and a void result has no `result` key.
-            NodeMethod::EncodedEnr => return Ok(description.enr.as_deref().map(Value::from)),
-        };
-        Ok(Some(value))
+            NodeMethod::EncodedEnr => optional(description.enr.as_deref()),
+            NodeMethod::Chain(method) => self.0.chain.as_ref().ok_or(CallError::Unavailable)?.call(method, params).await,
+        }
     }
 }

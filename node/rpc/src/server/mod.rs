@@ -23,12 +23,14 @@ use tower_http::compression::predicate::SizeAbove;
 use crate::admin::AdminCommand;
 use crate::admin_api::AdminApi;
 use crate::admin_key::AdminKey;
+use crate::budget::{Budget, Share};
+use crate::chain_api::ChainApi;
 use crate::envelope::{self, Answer, Api, Reply};
 use crate::limit::Limits;
 use crate::listener::BoundedListener;
 use crate::node_api::NodeApi;
 use crate::view::{AdminConfig, ClusterStatus, L2Tips, NodeInfo, VersionHeaders};
-use request::{BodyRefusal, Route, read_body};
+use request::{BodyRefusal, Route, read_within};
 
 /// The page that shows the cluster live. It holds everything it needs and reads `/cluster/status` of the port that served it.
 const CLUSTER_PAGE: &str = include_str!("../cluster_page.html");
@@ -46,6 +48,8 @@ pub struct Views {
     pub cluster: watch::Receiver<ClusterStatus>,
     /// The node, fixed at start; none on a witness that reads nothing of L1. Without it there are no `node_*` methods.
     pub node: Option<NodeDescription>,
+    /// Blocks, state and pool; there where `node` is.
+    pub chain: Option<ChainApi>,
     /// Whether the node is ready, for `node_isReady`.
     pub ready: watch::Receiver<bool>,
     /// Renders the metrics in Prometheus' text format.
@@ -87,7 +91,7 @@ pub struct AdminViews {
 /// What the listener reports.
 pub async fn serve_public(listener: TcpListener, views: Views, shutdown: CancellationToken) -> io::Result<()> {
     let limits = views.limits;
-    let served = Arc::new(Served { version: views.headers(), views });
+    let served = Arc::new(Served { version: views.headers(), budget: Budget::default(), views });
     serve(listener, Router::new().fallback(public).with_state(served), limits, shutdown).await
 }
 
@@ -100,13 +104,14 @@ pub async fn serve_admin(listener: TcpListener, views: AdminViews, shutdown: Can
     // While an order is carried out, its connection moves no byte.
     let idle_timeout = limits.idle_timeout.max(command::DEADLINE + Duration::from_secs(20));
     let limits = Limits { idle_timeout, ..limits };
-    let served = Arc::new(Served { version: views.views.headers(), views });
+    let served = Arc::new(Served { version: views.views.headers(), budget: Budget::default(), views });
     serve(listener, Router::new().fallback(admin).with_state(served), limits, shutdown).await
 }
 
 /// Views with their headers rendered once.
 struct Served<V> {
     version: HeaderMap,
+    budget: Budget,
     views: V,
 }
 
@@ -127,7 +132,7 @@ async fn serve(listener: TcpListener, router: Router, limits: Limits, shutdown: 
 async fn public(State(served): State<Arc<Served<Views>>>, request: Request) -> Response {
     let views = &served.views;
     let mut response = match Route::of(&request, Route::PUBLIC) {
-        Ok(Route::JsonRpc) => json_rpc(&NodeApi(views), &views.limits, request).await,
+        Ok(Route::JsonRpc) => json_rpc(&NodeApi(views), &views.limits, served.budget.share(), request).await,
         Ok(Route::Status) => response::text(StatusCode::OK, "OK"),
         Ok(Route::Metrics) => response::metrics((views.metrics)()),
         Ok(Route::ClusterStatus) => response::json(StatusCode::OK, &views.cluster.borrow().summary()),
@@ -148,7 +153,7 @@ async fn admin(State(served): State<Arc<Served<AdminViews>>>, request: Request) 
         return response::unauthorized();
     }
     let mut response = match Route::of(&request, Route::ADMIN) {
-        Ok(Route::JsonRpc) => json_rpc(&AdminApi(&served.views), &views.limits, request).await,
+        Ok(Route::JsonRpc) => json_rpc(&AdminApi(&served.views), &views.limits, served.budget.share(), request).await,
         Ok(Route::Status) => response::text(StatusCode::OK, "OK"),
         Ok(Route::Metrics) => response::metrics((views.metrics)()),
         Ok(Route::ClusterStatus) => response::json(StatusCode::OK, &*views.cluster.borrow()),
@@ -164,8 +169,8 @@ async fn admin(State(served): State<Arc<Served<AdminViews>>>, request: Request) 
     response
 }
 
-async fn json_rpc<A: Api>(api: &A, limits: &Limits, request: Request<Body>) -> Response {
-    let body = match read_body(request, limits).await {
+async fn json_rpc<A: Api>(api: &A, limits: &Limits, mut share: Share, request: Request<Body>) -> Response {
+    let body = match read_within(request, limits, &mut share).await {
         Ok(body) => body,
         Err(refusal) => {
             let (status, code, message) = match refusal {
@@ -173,12 +178,12 @@ async fn json_rpc<A: Api>(api: &A, limits: &Limits, request: Request<Body>) -> R
                 BodyRefusal::Unread(message) => (StatusCode::INTERNAL_SERVER_ERROR, -32600, message),
             };
             let reply = Reply::Single(Answer::unattributed(code, message));
-            return response::without_cors(response::rpc(status, &reply));
+            return response::without_cors(response::rpc(status, &reply, share));
         }
     };
-    let reply = envelope::answer(api, body, limits.batch_size);
+    let reply = envelope::answer(api, body, limits.batch_size, &mut share).await;
     let status = if reply.is_error() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
-    response::rpc(status, &reply)
+    response::rpc(status, &reply, share)
 }
 
 async fn create_cluster(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, request: Request<Body>) -> Response {

@@ -10,6 +10,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::response;
+use crate::budget::Share;
 use crate::limit::Limits;
 
 /// Content types that the official body parser reads as JSON.
@@ -126,8 +127,22 @@ pub(crate) enum BodyRefusal {
 
 /// Reads and decodes the body. `None`: its content type is not JSON, or it is empty.
 pub(crate) async fn read_body(request: Request<Body>, limits: &Limits) -> Result<Option<Value>, BodyRefusal> {
+    decode(&read_text(request, limits).await?)
+}
+
+/// The same, if the port has the memory for it.
+pub(crate) async fn read_within(
+    request: Request<Body>,
+    limits: &Limits,
+    share: &mut Share,
+) -> Result<Option<Value>, BodyRefusal> {
+    let text = read_text(request, limits).await?;
+    if share.grow_for_tree(&text) { decode(&text) } else { Err(BodyRefusal::Unread("too many large requests at once".into())) }
+}
+
+async fn read_text(request: Request<Body>, limits: &Limits) -> Result<String, BodyRefusal> {
     if !is_json(request.headers()) {
-        return Ok(None);
+        return Ok(String::new());
     }
     if let Some(encoding) = request.headers().get(CONTENT_ENCODING).filter(|encoding| *encoding != "identity") {
         let encoding = encoding.to_str().unwrap_or("?");
@@ -136,7 +151,7 @@ pub(crate) async fn read_body(request: Request<Body>, limits: &Limits) -> Result
     let collected = timeout(limits.body_timeout, collect(request.into_body(), limits.body_bytes)).await;
     let bytes = collected.unwrap_or_else(|_| Err(BodyRefusal::Unread("request body timed out".into())))?;
     // Bytes that are not UTF-8 become U+FFFD, as in JavaScript.
-    decode(&String::from_utf8_lossy(&bytes))
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// Keeps at most `limit` bytes. What comes after is read and dropped for a while, so that the refusal reaches a client that is

@@ -9,6 +9,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use serde::Serialize;
 
+use crate::budget::Share;
 use crate::envelope::{Answer, Reply};
 
 const JSON: &str = "application/json; charset=utf-8";
@@ -47,9 +48,9 @@ pub(crate) fn json<T: Serialize>(status: StatusCode, document: &T) -> Response {
 }
 
 /// A JSON-RPC answer.
-pub(super) fn rpc(status: StatusCode, reply: &Reply) -> Response {
+pub(super) fn rpc(status: StatusCode, reply: &Reply, share: Share) -> Response {
     match reply.encode() {
-        Ok(bytes) => with_cors(plain(status, JSON, Body::from(bytes))),
+        Ok(bytes) => with_cors(plain(status, JSON, Body::from(share.hold(bytes)))),
         Err(error) => {
             let fault = Answer::unattributed(-32700, format!("Unable to serialize response: {error}"));
             json(StatusCode::INTERNAL_SERVER_ERROR, &fault)
@@ -89,7 +90,7 @@ pub(super) fn preflight(headers: &HeaderMap) -> Response {
 /// No valid admin key. As on the official server this answer carries neither CORS nor version headers.
 pub(super) fn unauthorized() -> Response {
     let fault = Answer::unattributed(-32000, "Unauthorized: invalid or missing API key");
-    without_cors(rpc(StatusCode::UNAUTHORIZED, &Reply::Single(fault)))
+    without_cors(json(StatusCode::UNAUTHORIZED, &fault))
 }
 
 /// The official server refuses a body before it comes to CORS.

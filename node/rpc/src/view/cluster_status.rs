@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::decimal;
 use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
+use super::transactions::TransactionsSection;
 
 /// How many slots [`ClusterStatus::released`] holds at most, the newest last.
 pub const RECENT_SLOTS: usize = 32;
@@ -50,6 +51,9 @@ pub struct ClusterStatus {
     pub l1: L1Section,
     /// Tips of the L2 chain.
     pub l2_tips: L2Tips,
+    /// Pool, world state and the last block; `null` on a replica that reads nothing of L1.
+    #[serde(default)]
+    pub transactions: Option<TransactionsSection>,
     /// Accounts that pay for L1 transactions.
     pub publishers: Vec<PublisherBalance>,
     /// What was released for the last [`RECENT_SLOTS`] slots in which anything was, oldest first.

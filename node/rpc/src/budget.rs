@@ -1,0 +1,84 @@
+//! Memory for all JSON-RPC requests of a port together. Each is bounded by itself, but hundreds may wait for a worker or a slow client.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+const BUDGET_BYTES: usize = 128 << 20;
+/// What each request may have without asking, so that small ones are answered whatever large ones hold.
+const FREE_BYTES: usize = 64 << 10;
+
+/// What is left of it.
+#[derive(Clone, Debug)]
+pub(crate) struct Budget(Arc<Semaphore>);
+
+/// One request's part, given back when it is dropped.
+#[derive(Debug)]
+pub(crate) struct Share {
+    budget: Budget,
+    free: usize,
+    taken: Vec<OwnedSemaphorePermit>,
+}
+
+/// An answer on its way out.
+struct Held {
+    bytes: Vec<u8>,
+    _share: Share,
+}
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(BUDGET_BYTES)))
+    }
+}
+
+impl Budget {
+    pub(crate) fn share(&self) -> Share {
+        Share { budget: self.clone(), free: FREE_BYTES, taken: Vec::new() }
+    }
+}
+
+impl Share {
+    /// Whether there is room for so many more bytes.
+    pub(crate) fn grow(&mut self, bytes: usize) -> bool {
+        if let Some(free) = self.free.checked_sub(bytes) {
+            self.free = free;
+            return true;
+        }
+        let taken = u32::try_from(bytes).ok().and_then(|bytes| Arc::clone(&self.budget.0).try_acquire_many_owned(bytes).ok());
+        taken.map(|taken| self.taken.push(taken)).is_some()
+    }
+
+    /// Whether there is room for the tree of a JSON text, in which `{"":0}` takes a hundred times its length.
+    pub(crate) fn grow_for_tree(&mut self, text: &str) -> bool {
+        self.grow(text.len() + 64 * text.matches(',').count() + 128 * text.matches('[').count() + 640 * text.matches('{').count())
+    }
+
+    /// Keeps the share until the last of these bytes is sent.
+    pub(crate) fn hold(self, bytes: Vec<u8>) -> Bytes {
+        Bytes::from_owner(Held { bytes, _share: self })
+    }
+}
+
+impl AsRef<[u8]> for Held {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unsent_answer_keeps_large_requests_out_and_no_small_one() {
+        let budget = Budget::default();
+        let mut large = budget.share();
+        assert!(large.grow(BUDGET_BYTES));
+        let (unsent, wide) = (large.hold(vec![0]), "0,".repeat(5_000));
+        assert!(!budget.share().grow_for_tree(&wide) && budget.share().grow_for_tree(r#"{"method":"node_getL2Tips"}"#));
+        drop(unsent);
+        assert!(budget.share().grow_for_tree(&wide));
+    }
+}

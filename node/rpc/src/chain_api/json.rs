@@ -1,0 +1,122 @@
+//! The protocol's values as the official client's schemas read them.
+//!
+//! Source: npm @aztec/stdlib 4.1.2, the `schema` of each class.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use ollin_archiver::StoredBlock;
+use ollin_protocol::blob::TxEffect;
+use ollin_protocol::field::{Fr, fields_to_bytes};
+use ollin_protocol::header::{BlockHeader, GasFees, Snapshot};
+use ollin_protocol::tx::{CONTRACT_CLASS_LOG_FIELDS, ContractClass, ContractInstance, PRIVATE_LOG_FIELDS, Point};
+use serde_json::{Value, json};
+
+use crate::call::{Outcome, list, result};
+
+/// Effect by effect: with their padding they may be a thousand times larger than in the blobs.
+pub(super) fn block(block: &StoredBlock, effects: &[TxEffect]) -> Outcome {
+    let body = BTreeMap::from([("txEffects", list(effects.iter().map(effect).map(result))?)]);
+    result(BTreeMap::from([
+        ("archive", result(snapshot(&block.archive))?),
+        ("header", result(header(&block.header))?),
+        ("body", result(body)?),
+        ("checkpointNumber", result(block.checkpoint)?),
+        ("indexWithinCheckpoint", result(block.index)?),
+    ]))
+}
+
+pub(super) fn header(header: &BlockHeader) -> Value {
+    let (trees, globals) = (&header.state.partial, &header.global_variables);
+    json!({
+        "lastArchive": snapshot(&header.last_archive),
+        "state": {
+            "l1ToL2MessageTree": snapshot(&header.state.l1_to_l2_message),
+            "partial": {
+                "noteHashTree": snapshot(&trees.note_hash),
+                "nullifierTree": snapshot(&trees.nullifier),
+                "publicDataTree": snapshot(&trees.public_data),
+            },
+        },
+        "spongeBlobHash": header.sponge_blob_hash,
+        "globalVariables": {
+            "chainId": globals.chain_id,
+            "version": globals.version,
+            "blockNumber": globals.block_number,
+            "slotNumber": Fr::from_u64(globals.slot.get()),
+            "timestamp": globals.timestamp.to_string(),
+            "coinbase": format!("{:#x}", globals.coinbase),
+            "feeRecipient": globals.fee_recipient,
+            "gasFees": gas_fees(&globals.gas_fees),
+        },
+        "totalFees": header.total_fees,
+        "totalManaUsed": header.total_mana_used,
+    })
+}
+
+pub(super) fn effect(effect: &TxEffect) -> Value {
+    let writes = effect.public_data_writes.iter().map(|write| json!({ "leafSlot": write.leaf_slot, "value": write.value }));
+    let private =
+        effect.private_logs.iter().map(|log| json!({ "fields": padded(log, PRIVATE_LOG_FIELDS), "emittedLength": log.len() }));
+    let public = effect.public_logs.iter().map(|log| json!({ "contractAddress": log.contract_address, "fields": log.fields }));
+    let classes = effect.contract_class_logs.iter().map(|log| {
+        let fields = padded(&log.fields, CONTRACT_CLASS_LOG_FIELDS);
+        json!({ "contractAddress": log.contract_address, "fields": { "fields": fields }, "emittedLength": log.fields.len() })
+    });
+    json!({
+        "revertCode": effect.revert_code,
+        "txHash": effect.tx_hash,
+        "transactionFee": effect.transaction_fee,
+        "noteHashes": effect.note_hashes,
+        "nullifiers": effect.nullifiers,
+        "l2ToL1Msgs": effect.l2_to_l1_messages,
+        "publicDataWrites": writes.collect::<Value>(),
+        "privateLogs": private.collect::<Value>(),
+        "publicLogs": public.collect::<Value>(),
+        "contractClassLogs": classes.collect::<Value>(),
+    })
+}
+
+pub(super) fn gas_fees(fees: &GasFees) -> Value {
+    json!({ "feePerDaGas": fees.fee_per_da_gas.to_string(), "feePerL2Gas": fees.fee_per_l2_gas.to_string() })
+}
+
+pub(super) fn instance(instance: &ContractInstance, current_class_id: Fr) -> Value {
+    let (keys, point) = (&instance.public_keys, |key: Point| format!("0x{}", hex::encode(fields_to_bytes(&[key.x, key.y]))));
+    json!({
+        "version": 1,
+        "salt": instance.salt,
+        "deployer": instance.deployer,
+        "currentContractClassId": current_class_id,
+        "originalContractClassId": instance.original_class_id,
+        "initializationHash": instance.initialization_hash,
+        "publicKeys": {
+            "masterNullifierPublicKey": point(keys.nullifier),
+            "masterIncomingViewingPublicKey": point(keys.incoming_viewing),
+            "masterOutgoingViewingPublicKey": point(keys.outgoing_viewing),
+            "masterTaggingPublicKey": point(keys.tagging),
+        },
+        "address": instance.address,
+    })
+}
+
+/// Functions that were broadcast one by one are not kept.
+pub(super) fn class(class: &ContractClass) -> Value {
+    json!({
+        "version": 1,
+        "id": class.id,
+        "artifactHash": class.artifact_hash,
+        "packedBytecode": base64::engine::general_purpose::STANDARD.encode(&class.packed_bytecode),
+        "privateFunctionsRoot": class.private_functions_root,
+        "privateFunctions": [],
+        "utilityFunctions": [],
+    })
+}
+
+fn snapshot(tree: &Snapshot) -> Value {
+    json!({ "root": tree.root, "nextAvailableLeafIndex": tree.next_available_leaf_index })
+}
+
+fn padded(fields: &[Fr], width: usize) -> Vec<Fr> {
+    fields.iter().copied().chain(std::iter::repeat(Fr::ZERO)).take(width).collect()
+}

@@ -1,0 +1,91 @@
+//! Transactions: sent, waiting, mined.
+
+use ollin_archiver::MinedTx;
+use ollin_execution::Reasons;
+use ollin_mempool::Standing;
+use ollin_protocol::tx::TxHash;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{ChainApi, MAX_ITEMS, json};
+use crate::call::{CallError, Outcome, Params, list, optional, result};
+
+/// By revert code.
+const EXECUTION_RESULTS: [&str; 4] = ["success", "app_logic_reverted", "teardown_reverted", "both_reverted"];
+/// What an official node says of every hash that it does not know.
+const DROPPED: &str = "Tx dropped by P2P node";
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ValidationOptions {
+    skip_fee_enforcement: Option<bool>,
+}
+
+impl ChainApi {
+    pub(super) async fn send_tx(&self, params: Params) -> Outcome {
+        let tx = self.blocking(params, |_, params| params.get(0)).await?;
+        self.mempool.send(tx).await?.map(|()| None).map_err(|refusal| CallError::Refused(refusal.to_string()))
+    }
+
+    pub(super) async fn is_valid_tx(&self, params: Params) -> Outcome {
+        let skips_gas =
+            params.get::<Option<ValidationOptions>>(1)?.and_then(|options| options.skip_fee_enforcement) == Some(true);
+        let reasons = self.mempool.check(self.blocking(params, |_, params| params.get(0)).await?).await?;
+        let reasons: Reasons = reasons.all().iter().filter(|reason| !(skips_gas && reason.is_about_gas())).cloned().collect();
+        if reasons.is_empty() {
+            return result(json!({ "result": "valid" }));
+        }
+        let words: Vec<String> = reasons.all().iter().map(ToString::to_string).collect();
+        result(json!({ "result": if reasons.is_skipped() { "skipped" } else { "invalid" }, "reason": words }))
+    }
+
+    pub(super) fn get_tx_receipt(&self, params: &Params) -> Outcome {
+        let hash: TxHash = params.get(0)?;
+        // The pool first: what leaves it between the two looks is in the chain by then.
+        result(match (self.mempool.pool().standing(hash), self.archiver.transaction(hash)?) {
+            (_, Some(mined)) => self.receipt(&mined),
+            (Standing::Held, None) => json!({ "txHash": hash, "status": "pending" }),
+            (Standing::Dropped(reason), None) => {
+                json!({ "txHash": hash, "status": "dropped", "error": format!("{DROPPED}: {reason}") })
+            }
+            // A wallet takes `dropped` for final.
+            (Standing::Unknown, None) if !self.mempool.pool().is_current() => return Err(CallError::Unavailable),
+            (Standing::Unknown, None) => json!({ "txHash": hash, "status": "dropped", "error": DROPPED }),
+        })
+    }
+
+    pub(super) fn get_tx_effect(&self, params: &Params) -> Outcome {
+        let Some(MinedTx { block, index, effect }) = self.archiver.transaction(params.get(0)?)? else { return Ok(None) };
+        result(
+            json!({ "data": json::effect(&effect), "l2BlockNumber": block.number(), "l2BlockHash": block.hash, "txIndexInBlock": index }),
+        )
+    }
+
+    pub(super) fn get_tx_by_hash(&self, params: &Params) -> Outcome {
+        optional(self.mempool.pool().body(params.get(0)?))
+    }
+
+    pub(super) fn get_pending_txs(&self, params: &Params) -> Outcome {
+        let (limit, pool) = (params.limit(0, MAX_ITEMS)?, self.mempool.pool());
+        let mut pending = pool.pending().into_iter();
+        if let Some(after) = params.get::<Option<TxHash>>(1)? {
+            pending.find(|hash| *hash == after);
+        }
+        list(pending.filter_map(|hash| pool.body(hash)).take(limit).map(result))
+    }
+
+    fn receipt(&self, MinedTx { block, effect, .. }: &MinedTx) -> Value {
+        let tips = self.archiver.view().borrow().tips;
+        let reached =
+            [("finalized", tips.finalized), ("proven", tips.proven)].into_iter().find(|(_, tip)| block.number() <= tip.block);
+        json!({
+            "txHash": effect.tx_hash,
+            "status": reached.map_or("checkpointed", |(status, _)| status),
+            "executionResult": EXECUTION_RESULTS.get(usize::from(effect.revert_code)),
+            "transactionFee": effect.transaction_fee.to_u256().to_string(),
+            "blockHash": block.hash,
+            "blockNumber": block.number(),
+            "epochNumber": self.schedule.epoch_of(block.header.global_variables.slot),
+        })
+    }
+}
