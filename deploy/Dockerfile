@@ -49,7 +49,7 @@ EXPOSE 8545 8546
 HEALTHCHECK --interval=2s --timeout=3s --retries=5 --start-period=60s CMD ["bash", "-c", \
     "[ -f /tmp/l1.json ] && exec 3<> /dev/tcp/127.0.0.1/8545"]
 ENTRYPOINT ["ollin-dev-l1"]
-CMD ["--profile", "demo", "--listen", "0.0.0.0", "--out", "/tmp/l1.json"]
+CMD ["--profile", "demo", "--funded", "test-accounts", "--listen", "0.0.0.0", "--out", "/tmp/l1.json"]
 
 FROM ${RUST_IMAGE} AS builder
 RUN apt-get update \
@@ -57,7 +57,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
-RUN deploy/setup/rocksdb > /tmp/rocksdb \
+RUN ROCKSDB_OPTIMIZE=2 deploy/setup/rocksdb > /tmp/rocksdb \
     && ROCKSDB_LIB_DIR=$(cat /tmp/rocksdb) ROCKSDB_STATIC=1 cargo build --profile dist --locked --package ollin \
     && install -D -t /out target/dist/ollin
 

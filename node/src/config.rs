@@ -45,6 +45,8 @@ pub(crate) struct NodeConfig {
     pub(crate) l1: Option<L1Config>,
     /// Proposer's settings.
     pub(crate) sequencer: SequencerConfig,
+    /// Which transactions are kept.
+    pub(crate) pool: ollin_mempool::PoolConfig,
     /// What L1 transactions may cost.
     pub(crate) publishing: PublishingConfig,
     /// This replica's place in its cluster.
@@ -106,6 +108,7 @@ impl NodeConfig {
         let is_witness = cluster.as_ref().is_some_and(|cluster| cluster.witness);
         let l1 = if is_witness && !L1Config::is_set(&reader) { Some(None) } else { L1Config::read(&mut reader).map(Some) };
         let sequencer = SequencerConfig::read(&mut reader, l1.as_ref().and_then(Option::as_ref));
+        let pool = section::pool(&mut reader, &mut notes);
         let publishing = PublishingConfig::read(&mut reader, l1.as_ref().and_then(Option::as_ref));
         let keystore_path = if is_witness {
             if reader.is_set("keystore.path") {
@@ -121,7 +124,7 @@ impl NodeConfig {
         let planted = reader.optional("planted", parse::planted);
         let rules = reader.optional("next_rules", parse::next_rules).unwrap_or_default();
 
-        let complete = (data_directory, keystore_path, log, rpc, l1, sequencer, publishing, cluster, p2p);
+        let complete = (data_directory, keystore_path, log, rpc, l1, sequencer, pool, publishing, cluster, p2p);
         let (
             Some(data_directory),
             Some(keystore_path),
@@ -129,6 +132,7 @@ impl NodeConfig {
             Some(rpc),
             Some(l1),
             Some(sequencer),
+            Some(pool),
             Some(publishing),
             Some(cluster),
             Some(p2p),
@@ -147,6 +151,7 @@ impl NodeConfig {
             rpc,
             l1,
             sequencer,
+            pool,
             publishing,
             cluster,
             p2p,

@@ -23,6 +23,7 @@ mod start;
 mod status;
 mod status_text;
 mod telemetry;
+mod transactions;
 
 use std::os::unix::process::CommandExt;
 use std::process::ExitCode;

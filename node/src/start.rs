@@ -12,11 +12,11 @@ use ollin_consensus::{ClusterFile, ConsensusConfig, MemberKind, Role, SigningLog
 use ollin_keystore::{Keystore, OutletRecord, UnboundKeystore};
 use ollin_l1::{L1, L1Error, Surroundings};
 use ollin_protocol::blob;
-use ollin_protocol::schedule::Timetable;
+use ollin_protocol::genesis::{Genesis, GenesisSettings};
 use ollin_publisher::{Publisher, PublisherConfig};
 use ollin_rpc::view::{AdminConfig, L1ContractAddresses, LeadershipSection, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 use ollin_rpc::{AdminKey, AdminViews, NodeDescription, Views, serve_admin, serve_public};
-use ollin_sequencer::{Rehearsal, Sequencer, SequencerConfig};
+use ollin_sequencer::{Executor, Rehearsal, Sequencer, SequencerConfig};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -31,6 +31,7 @@ use crate::duties::missed::{self, MissedFeed};
 use crate::evidence::EvidenceScan;
 use crate::lead::{Leadership, LeadershipHandle, LeadershipParts};
 use crate::status::{Sources, StatusFeed};
+use crate::transactions::{PROOFS_CHECKED, Transactions};
 use crate::{admin, config, signers};
 
 /// The official version that this node stands in for.
@@ -130,17 +131,24 @@ pub(crate) async fn run(config: NodeConfig, http: Handle) -> anyhow::Result<Ende
     };
     let (leadership, leading) = Leadership::new(parts).context("leadership is wired once")?;
     spawn(&mut tasks, "leadership", ok(leadership.run(shutdown.clone())));
+    let (transactions, exchange) = chain.as_ref().map(|chain| Transactions::open(chain, &log, &config)).transpose()?.unzip();
+    if let Some(exchange) = exchange {
+        spawn(&mut tasks, "exchange of transactions", ok(exchange.run(shutdown.clone())));
+    }
     let status = StatusFeed::start(Sources {
         log: log.clone(),
         chain: chain.clone(),
+        transactions: transactions.clone(),
         misses_l1: missing_l1.is_some(),
         keystore_warnings,
         p2p: config.p2p.clone(),
         leadership: leading.view(),
     });
     let node = engines.as_ref().map(|engines| engines.describe());
-    let missed = match engines {
-        Some(engines) => engines.spawn(&mut tasks, &log, &config, leading.view(), &shutdown)?,
+    let missed = match engines.zip(transactions.as_ref()) {
+        Some((engines, Transactions { executor, .. })) => {
+            engines.spawn(&mut tasks, &log, executor, &config, leading.view(), &shutdown)?
+        }
         None => missed::nothing(config.cluster.replica),
     };
     spawn(&mut tasks, "audit", audit.run(log.clone(), shutdown.clone()));
@@ -151,7 +159,7 @@ pub(crate) async fn run(config: NodeConfig, http: Handle) -> anyhow::Result<Ende
     // The engines of a full replica would end too; a witness has none, and one vote less must not go unnoticed.
     spawn(&mut tasks, "signing log", ok(until_it_ends(log.role(), shutdown.clone())));
     spawn(&mut tasks, "upkeep of metrics", ok(upkeep(metrics.clone(), shutdown.clone())));
-    let views = views(node, &config, &metrics, status.views);
+    let views = views(node.zip(transactions), &config, &metrics, status.views);
     let admin_views = AdminViews { views: views.clone(), config: admin_config(&config), key, commands: send };
     let (public_port, admin_port) = (listeners.public, listeners.admin);
     // Whatever is asked there does not keep heartbeats waiting.
@@ -185,13 +193,13 @@ struct Engines {
 
 impl Engines {
     fn open(
-        (l1, surroundings): Reached,
+        Reached { l1, surroundings, genesis }: Reached,
         config: &NodeConfig,
         keystore: UnboundKeystore,
         outlets: Option<OutletRecord>,
     ) -> anyhow::Result<Self> {
         let keystore = keystore.bind(config.cluster.replica, l1.constants().chain_id, l1.contracts().rollup, outlets);
-        let archiver = Archiver::open(&config.data_directory.join("archiver"), l1.clone())?;
+        let archiver = Archiver::open(&config.data_directory.join("archiver"), l1.clone(), &genesis)?;
         let chain = Chain { l1, archiver: archiver.handle(), keystore: Arc::new(keystore) };
         Ok(Self { chain, archiver, surroundings })
     }
@@ -205,6 +213,7 @@ impl Engines {
         self,
         tasks: &mut Tasks,
         log: &SigningLog,
+        executor: &Executor,
         config: &NodeConfig,
         leadership: watch::Receiver<LeadershipSection>,
         shutdown: &CancellationToken,
@@ -212,19 +221,12 @@ impl Engines {
         let Chain { l1, archiver, keystore } = self.chain.clone();
         let sources = missed::Sources { log: log.clone(), chain: self.chain, leadership };
         let (recorder, reports, missed) = missed::Recorder::open(sources, &config.data_directory)?;
-        let allowance = config.sequencer.l1_publishing_time;
-        let propagation = config.sequencer.attestation_propagation_time;
-        let timetable = Timetable::new(&l1.schedule(), allowance, propagation, None).context("the slot's timetable")?;
-        let engine = SequencerConfig {
-            timetable,
-            claim_timeout: CLAIM_TIMEOUT,
-            build_if_empty: config.sequencer.build_checkpoint_if_empty || config.sequencer.min_txs_per_block == 0,
-        };
+        let engine = SequencerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, claim_timeout: CLAIM_TIMEOUT };
         let sequencer =
-            Sequencer::new(log.clone(), Arc::clone(&keystore), l1.clone(), archiver.clone(), engine, reports.sequencer);
+            Sequencer::new(log.clone(), Arc::clone(&keystore), l1.clone(), executor.clone(), engine, reports.sequencer);
         spawn(tasks, "sequencer", ok(sequencer.run(shutdown.clone())));
         spawn(tasks, "watch of remote signers", ok(signers::watch(Arc::clone(&keystore), shutdown.clone())));
-        let rehearsal = Rehearsal::new(log, l1.clone(), archiver.clone()).context("drafts are executed in one place")?;
+        let rehearsal = Rehearsal::new(log, l1.clone(), executor.clone()).context("drafts are executed in one place")?;
         spawn(tasks, "rehearsal", ok(rehearsal.run(shutdown.clone())));
         let engine = PublisherConfig {
             caps: config.publishing.caps,
@@ -258,8 +260,12 @@ impl Listeners {
     }
 }
 
-/// L1, and the contracts around the rollup on it.
-type Reached = (L1, Surroundings);
+/// L1, and what never changes about the rollup on it.
+struct Reached {
+    l1: L1,
+    surroundings: Surroundings,
+    genesis: Genesis,
+}
 
 /// Connects to L1, or says why it is of no use yet: a node that has just started may not know its chain.
 ///
@@ -333,7 +339,8 @@ async fn connect(config: &config::L1Config) -> anyhow::Result<Reached> {
     })
     .await
     .context("L1")?;
-    l1.check_compatibility().context("the rollup on L1 is not one of version 4.1.2 as this replica knows it")?;
+    let genesis = genesis(&l1, &config.genesis)?;
+    l1.check_compatibility(&genesis).context("the rollup on L1 is not one of version 4.1.2 as this replica knows it")?;
     let (slot_s, l1_slot_s) = (l1.schedule().slot_duration, config.slot_duration_s);
     if !slot_s.is_multiple_of(l1_slot_s) {
         bail!(
@@ -342,7 +349,23 @@ async fn connect(config: &config::L1Config) -> anyhow::Result<Reached> {
         );
     }
     let surroundings = l1.surroundings().await.context("the contracts around the rollup")?;
-    Ok((l1, surroundings))
+    Ok(Reached { l1, surroundings, genesis })
+}
+
+/// The rollup's genesis where its root tells it, else the configured one, which is then refused with both roots.
+fn genesis(l1: &L1, configured: &GenesisSettings) -> anyhow::Result<Genesis> {
+    let Some((genesis, deployed)) = Genesis::with_root(l1.constants().genesis_archive_root, configured) else {
+        return Genesis::new(configured).context("PREFUND_ADDRESSES");
+    };
+    if deployed != *configured {
+        tracing::warn!(
+            "the rollup was deployed with TEST_ACCOUNTS={}, SPONSORED_FPC={} and {} PREFUND_ADDRESSES: going by that, not by the settings",
+            deployed.test_accounts,
+            deployed.sponsored_fpc,
+            deployed.prefund_addresses.len()
+        );
+    }
+    Ok(genesis)
 }
 
 /// Whether this replica holds keys is said twice, by its settings and by its cluster file: a witness must not get keys by a slip, and
@@ -385,13 +408,20 @@ fn consensus_config(config: &NodeConfig) -> anyhow::Result<ConsensusConfig> {
     Ok(consensus)
 }
 
-fn views(node: Option<NodeDescription>, config: &NodeConfig, metrics: &PrometheusHandle, feeds: crate::status::Feeds) -> Views {
+fn views(
+    node: Option<(NodeDescription, Transactions)>,
+    config: &NodeConfig,
+    metrics: &PrometheusHandle,
+    feeds: crate::status::Feeds,
+) -> Views {
     let (metrics, process) = (metrics.clone(), metrics_process::Collector::default());
     process.describe();
+    let (node, chain) = node.map(|(node, transactions)| (node, transactions.api)).unzip();
     Views {
         l2_tips: feeds.l2_tips,
         cluster: feeds.cluster,
         node,
+        chain,
         ready: feeds.ready,
         metrics: Arc::new(move || {
             process.collect();
@@ -432,7 +462,7 @@ fn describe(l1: &L1, around: &Surroundings) -> NodeDescription {
             ..L1ContractAddresses::default()
         },
         protocol_contract_addresses: ProtocolContractAddresses::default(),
-        real_proofs: false,
+        real_proofs: PROOFS_CHECKED,
     };
     NodeDescription { info: Arc::new(node_info), version }
 }

@@ -22,6 +22,7 @@ use crate::config::P2pConfig;
 use crate::health::SILENT_MS;
 use crate::leadership::Leadership;
 use crate::signers::Faults;
+use crate::transactions::Transactions;
 
 /// How often the status is gathered.
 const EVERY: Duration = Duration::from_millis(250);
@@ -37,6 +38,8 @@ pub(crate) struct Sources {
     pub(crate) log: SigningLog,
     /// None on a witness that reads nothing of L1, and while L1 has not answered since the start.
     pub(crate) chain: Option<Chain>,
+    /// There where `chain` is.
+    pub(crate) transactions: Option<Transactions>,
     /// L1 has not answered.
     pub(crate) misses_l1: bool,
     /// Codes only: the messages name files, and warnings are public.
@@ -191,6 +194,7 @@ impl StatusFeed {
             warnings: self.warnings(view, archiver, &l1),
             l1,
             l2_tips: archiver.map(tips).unwrap_or_default(),
+            transactions: self.sources.transactions.as_ref().map(|transactions| transactions.section(now_ms())),
             publishers: self.publishers(),
             released: self.released(),
             halted: view.halted.clone(),

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use ollin_rpc::view::{
     ClusterStatus, DutyState, DutyWord, LeaderChange, LeadershipSection, Member, ProtectionWord, ReleasedSlot, RoleWord,
+    TransactionsSection,
 };
 
 use crate::health::Health;
@@ -74,6 +75,9 @@ pub(crate) fn render(status: &ClusterStatus, health: &Health, ink: Ink) -> Strin
     for (name, tip) in [("checkpointed", &tips.checkpointed), ("proven", &tips.proven), ("finalized", &tips.finalized)] {
         text.line(&format!("L2 {name}"), &format!("block {}, checkpoint {}", tip.block.number, tip.checkpoint.number));
     }
+    if let Some(section) = &status.transactions {
+        transactions(&mut text, section);
+    }
 
     let publishers = status.publishers.iter().map(|publisher| vec![publisher.address.to_string(), ether(publisher.balance_wei)]);
     text.table("publishers", &["address", "ETH"], &publishers.collect::<Vec<_>>());
@@ -90,6 +94,33 @@ pub(crate) fn render(status: &ClusterStatus, health: &Health, ink: Ink) -> Strin
     }
     text.line("version", or_dash(&status.version));
     text.0
+}
+
+fn transactions(text: &mut Text, section: &TransactionsSection) {
+    let pool = section.pool;
+    let waiting = pool.oldest_ms.map(|oldest| format!(", {} KiB, the oldest for {} s", pool.bytes / 1024, oldest / 1000));
+    text.line("pool", &format!("{} pending{}", pool.pending, waiting.unwrap_or_default()));
+    let state = section.state.map(|state| format!("block {}, archive {}", state.block, state.archive));
+    text.line("world state", state.as_deref().unwrap_or("cannot be read"));
+    if let Some(block) = section.last_block {
+        text.line(
+            "last block",
+            &format!("{} in slot {}: {} transactions, {} mana", block.number, block.slot, block.transactions, block.mana),
+        );
+    }
+    if let Some(block) = section.last_executed {
+        let [execution, hashing] = [block.execution_us, block.hashing_us].map(milliseconds);
+        let rehearsed = block.rehearsed_by.map(|replica| format!(", rehearsed by replica {replica}")).unwrap_or_default();
+        let (number, count) = (block.number, block.transactions);
+        text.line(
+            "last executed",
+            &format!("block {number}: {count} transactions in {execution}, hashed in {hashing}{rehearsed}"),
+        );
+    }
+    text.line(
+        "proofs",
+        if section.proofs_checked { "checked" } else { "not checked, as by official nodes on the local network" },
+    );
 }
 
 fn failover(change: &LeaderChange) -> String {

@@ -288,11 +288,11 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Fault::RetiredIgnored, rule: "R12", place: "consensus/src/transport/client.rs", catchers: &[
         Test(Consensus, "log::tests::survivor::only_who_shows_the_recorded_certificate_can_stop_a_replica", "shared.halt.is_halted()"),
     ] },
-    Exhibit { fault: Fault::FloorWithoutMargin, rule: "R7", place: "node/sequencer/src/present.rs", catchers: &[
-        Test(Sequencer, "present::tests::whatever_clock_a_claim_was_admitted_by_a_later_floor_is_not_below_it", "admitted by"),
+    Exhibit { fault: Fault::FloorWithoutMargin, rule: "R7", place: "node/sequencer/src/slot_clock.rs", catchers: &[
+        Test(Sequencer, "slot_clock::tests::whatever_clock_a_claim_was_admitted_by_a_later_floor_is_not_below_it", "admitted by"),
     ] },
-    Exhibit { fault: Fault::ClockAgainstL1, rule: "R7", place: "node/sequencer/src/present.rs", catchers: &[
-        Test(Sequencer, "present::tests::the_latest_slot_follows_the_later_of_clock_and_l1_and_is_unknown_while_they_disagree", "L1 lags, or the clock jumped"),
+    Exhibit { fault: Fault::ClockAgainstL1, rule: "R7", place: "node/sequencer/src/slot_clock.rs", catchers: &[
+        Test(Sequencer, "slot_clock::tests::the_latest_slot_follows_the_later_of_clock_and_l1_and_is_unknown_while_they_disagree", "L1 lags, or the clock jumped"),
     ] },
     Exhibit { fault: Fault::SecondProcessServed, rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_second_process_is_not_taken_for_the_first_until_it_answers_at_the_address", "right: Other"),

@@ -54,6 +54,17 @@ pub(crate) fn switch(text: &str) -> Result<bool, Expected> {
     }
 }
 
+/// A number of things.
+pub(crate) fn count(text: &str) -> Result<usize, Expected> {
+    number(0, u64::MAX)(text).map(|count| usize::try_from(count).unwrap_or(usize::MAX))
+}
+
+/// A comma list of addresses on L2.
+pub(crate) fn l2_addresses(text: &str) -> Result<Vec<ollin_protocol::field::Fr>, Expected> {
+    let addresses = text.split(',').map(str::trim).filter(|address| !address.is_empty()).map(str::parse);
+    addresses.collect::<Result<_, _>>().map_err(|_| Expected::rule("a comma list of Aztec addresses, each 0x and 64 hex digits"))
+}
+
 /// A whole number in a range. The official node cuts fractions and reads garbage as the default; here both are faults.
 pub(crate) fn number(min: u64, max: u64) -> impl Fn(&str) -> Result<u64, Expected> {
     move |text| {

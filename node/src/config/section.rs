@@ -5,7 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use alloy_primitives::Address;
+use anyhow::Context;
 use ollin_consensus::{TimerProfile, Timers};
+use ollin_mempool::{MAX_PENDING, PoolConfig};
+use ollin_protocol::genesis::GenesisSettings;
+use ollin_protocol::schedule::{Schedule, Timetable};
 use ollin_protocol::units::ReplicaId;
 use ollin_publisher::fees::FeeCaps;
 use ollin_rpc::{AdminKeySource, KeyHash, Limits};
@@ -109,6 +113,8 @@ pub(crate) struct L1Config {
     pub(crate) rollup_version: Option<u64>,
     /// Seconds between L1 blocks.
     pub(crate) slot_duration_s: u64,
+    /// Who was funded when the rollup was deployed.
+    pub(crate) genesis: GenesisSettings,
 }
 
 impl L1Config {
@@ -136,6 +142,9 @@ impl L1Config {
         let registry = reader.required("l1.registry_address", parse::address);
         let rollup_version = reader.required("l1.rollup_version", parse::rollup_version);
         let slot_duration_s = reader.required("l1.slot_duration_s", parse::number(1, DAY_S));
+        let test_accounts = reader.required("genesis.test_accounts", parse::switch);
+        let sponsored_fpc = reader.required("genesis.sponsored_fpc", parse::switch);
+        let prefund_addresses = reader.optional("genesis.prefund_addresses", parse::l2_addresses).unwrap_or_default();
         Some(Self {
             rpc_urls: rpc_urls?,
             consensus_urls: consensus_urls.unwrap_or_default(),
@@ -145,6 +154,7 @@ impl L1Config {
             registry: registry?,
             rollup_version: rollup_version?,
             slot_duration_s: slot_duration_s?,
+            genesis: GenesisSettings { test_accounts: test_accounts?, sponsored_fpc: sponsored_fpc?, prefund_addresses },
         })
     }
 }
@@ -156,6 +166,8 @@ pub(crate) struct SequencerConfig {
     pub(crate) build_checkpoint_if_empty: bool,
     /// Transactions that a block needs.
     pub(crate) min_txs_per_block: u64,
+    /// The most of a block, which is the only one of its checkpoint.
+    pub(crate) max_txs: usize,
     /// Part of a slot kept for inclusion on L1.
     pub(crate) l1_publishing_time: Duration,
     /// Time one message takes to peers.
@@ -166,6 +178,8 @@ impl SequencerConfig {
     pub(super) fn read(reader: &mut Reader<'_>, l1: Option<&L1Config>) -> Option<Self> {
         let build_checkpoint_if_empty = reader.required("sequencer.build_checkpoint_if_empty", parse::switch);
         let min_txs_per_block = reader.required("sequencer.min_txs_per_block", parse::number(0, u64::from(u32::MAX)));
+        let most =
+            ["sequencer.max_txs_per_block", "sequencer.max_txs_per_checkpoint"].map(|key| reader.optional(key, parse::count));
         let publishing = reader.optional("sequencer.l1_publishing_time_s", parse::seconds(0, DAY_S));
         let propagation = reader.required("sequencer.attestation_propagation_time_s", parse::seconds(0, DAY_S));
         // Source: npm @aztec/sequencer-client 4.1.2, `src/config.ts`.
@@ -174,10 +188,30 @@ impl SequencerConfig {
         Some(Self {
             build_checkpoint_if_empty: build_checkpoint_if_empty?,
             min_txs_per_block: min_txs_per_block?,
+            max_txs: most.into_iter().flatten().min().unwrap_or(usize::MAX),
             l1_publishing_time: publishing.unwrap_or(publishing_default),
             attestation_propagation_time: propagation?,
         })
     }
+
+    /// The deadlines of a slot with one block.
+    pub(crate) fn timetable(&self, schedule: &Schedule) -> anyhow::Result<Timetable> {
+        Timetable::new(schedule, self.l1_publishing_time, self.attestation_propagation_time, None).context("the slot's timetable")
+    }
+}
+
+/// The pool's settings.
+pub(super) fn pool(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<PoolConfig> {
+    let disabled = reader.required("pool.disabled", parse::switch);
+    let asked = reader.required("pool.max_pending", parse::count);
+    let min_age = reader.required("pool.min_age_ms", parse::milliseconds(0, DAY_S * 1000));
+    let price_bump = reader.required("pool.price_bump_percent", parse::number(0, u64::from(u32::MAX)));
+    // To an official node 0 is no limit.
+    let max_pending = Some(asked?).filter(|asked| (1..=MAX_PENDING).contains(asked)).unwrap_or_else(|| {
+        notes.push(format!("P2P_MAX_PENDING_TX_COUNT asks for more than the {MAX_PENDING} transactions that a pool holds"));
+        MAX_PENDING
+    });
+    Some(PoolConfig { is_open: !disabled?, max_pending, min_age: min_age?, price_bump_percent: price_bump? })
 }
 
 /// What L1 transactions may cost, and when they are raised.

@@ -65,6 +65,10 @@ impl Setting {
         Self { form: Form::Switch, ..self }
     }
 
+    const fn list(self) -> Self {
+        Self { form: Form::List, ..self }
+    }
+
     const fn urls(self) -> Self {
         Self { form: Form::List, secrecy: Secrecy::Urls, ..self }
     }
@@ -121,6 +125,15 @@ pub(crate) static SETTINGS: &[Setting] = &[
         .flag("rollup-version")
         .default("canonical"),
     text("l1.slot_duration_s", "ETHEREUM_SLOT_DURATION", "Seconds between L1 blocks").number().default("12"),
+    text("genesis.test_accounts", "TEST_ACCOUNTS", "The genesis funds the three test accounts").switch().default("false"),
+    text("genesis.sponsored_fpc", "SPONSORED_FPC", "The genesis funds the sponsored fee payer").switch().default("false"),
+    text("genesis.prefund_addresses", "PREFUND_ADDRESSES", "Further addresses that the genesis funds").list(),
+    text("pool.disabled", "TRANSACTIONS_DISABLED", "Refuse all transactions").switch().default("false"),
+    text("pool.max_pending", "P2P_MAX_PENDING_TX_COUNT", "Transactions that may wait").number().default("1000"),
+    text("pool.min_age_ms", "P2P_MIN_TX_POOL_AGE_MS", "Time that one waits before a block takes it").number().default("2000"),
+    text("pool.price_bump_percent", "P2P_RPC_PRICE_BUMP_PERCENTAGE", "How much more priority fee replaces one")
+        .number()
+        .default("10"),
     text("sequencer.build_checkpoint_if_empty", "SEQ_BUILD_CHECKPOINT_IF_EMPTY", "Make a checkpoint without transactions")
         .switch()
         .flag("sequencer.buildCheckpointIfEmpty")
@@ -129,6 +142,12 @@ pub(crate) static SETTINGS: &[Setting] = &[
         .number()
         .flag("sequencer.minTxsPerBlock")
         .default("1"),
+    text("sequencer.max_txs_per_block", "SEQ_MAX_TX_PER_BLOCK", "Most transactions of a block")
+        .number()
+        .flag("sequencer.maxTxsPerBlock"),
+    text("sequencer.max_txs_per_checkpoint", "SEQ_MAX_TX_PER_CHECKPOINT", "Most transactions of a checkpoint")
+        .number()
+        .flag("sequencer.maxTxsPerCheckpoint"),
     text("sequencer.l1_publishing_time_s", "SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "Seconds of a slot kept for L1 inclusion")
         .number()
         .flag("sequencer.l1PublishingTime"),

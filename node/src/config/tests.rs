@@ -202,7 +202,7 @@ fn all_faults_are_reported_at_once_with_key_value_and_rule() {
 fn other_networks_are_refused_by_name() {
     for name in ["testnet", "mainnet", "devnet", "alpha-testnet", "staging-public"] {
         let fault = only_fault(&[("NETWORK", name)]);
-        assert!(fault.ends_with(&format!("cannot yet execute transactions on {name}")), "{fault}");
+        assert!(fault.ends_with(&format!("cannot yet check proofs, execute public calls or reach peers on {name}")), "{fault}");
     }
     assert!(only_fault(&[("NETWORK", "moon")]).ends_with("Unknown network: moon"));
 }
@@ -285,7 +285,7 @@ fn a_fault_in_a_url_shows_no_key() {
 #[test]
 fn what_would_be_ignored_is_said_and_what_contradicts_is_refused() {
     let environment = with(&[
-        ("SEQ_MAX_TX_PER_BLOCK", "32"),
+        ("SEQ_MAX_L2_BLOCK_GAS", "32"),
         ("VALIDATOR_PRIVATE_KEYS", "0xkey"),
         ("OLLIN_HEARTBEAT_INTERVALL_MS", "40"),
         ("BOOTSTRAP_NODES", "enr:x"),
@@ -294,7 +294,7 @@ fn what_would_be_ignored_is_said_and_what_contradicts_is_refused() {
     ]);
     let notes = NodeConfig::load(&request(), &environment).unwrap().notes.join("\n");
     for part in [
-        "SEQ_MAX_TX_PER_BLOCK is set, not yet in use",
+        "SEQ_MAX_L2_BLOCK_GAS is set, not yet in use",
         "VALIDATOR_PRIVATE_KEYS is set and ignored",
         "OLLIN_HEARTBEAT_INTERVALL_MS is set, but there is no such setting",
         "BOOTSTRAP_NODES is set, not yet in use",

@@ -20,6 +20,7 @@ use ollin_consensus::{Duty, DutyKind, Memory, OfflineLog, OpenError, PublisherSt
 use ollin_keystore::Keystore;
 use ollin_protocol::attestations::attestations_and_signers_message;
 use ollin_protocol::field::Fr;
+use ollin_protocol::genesis::Genesis;
 use ollin_protocol::header::CheckpointHeader;
 use ollin_protocol::payload::{AttestationPayload, DutyPayload};
 use ollin_protocol::signature::{RawSignature, eip191};
@@ -171,7 +172,7 @@ async fn an_archive_opens_whole_or_is_begun_anew() {
     let kept = Kept::unpack();
     let l1 = l1::connect(&kept).await;
     for replica in REPLICAS {
-        let archive = Archiver::open(&kept.data(replica).join("archiver"), l1.clone()).unwrap().handle();
+        let archive = Archiver::open(&kept.data(replica).join("archiver"), l1.clone(), &Genesis::default()).unwrap().handle();
         let tip = archive.view().borrow().tip.clone();
         if tip.checkpoint == CheckpointNumber::new(0) {
             assert_eq!(archive.checkpoint(CheckpointNumber::new(1)).unwrap(), None, "a part of what was there");

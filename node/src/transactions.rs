@@ -1,0 +1,89 @@
+//! The parts of a full replica that take and execute transactions, and what the status says of them.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use ollin_archiver::ArchiverHandle;
+use ollin_consensus::SigningLog;
+use ollin_mempool::{Exchange, Mempool, Pool};
+use ollin_rpc::ChainApi;
+use ollin_rpc::view::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
+use ollin_sequencer::{BlockPolicy, Executor};
+
+use crate::chain::Chain;
+use crate::config::NodeConfig;
+
+/// No verifier is wired. Wallets read this, and then do not prove.
+pub(crate) const PROOFS_CHECKED: bool = false;
+
+/// Pool and executor.
+#[derive(Clone)]
+pub(crate) struct Transactions {
+    archiver: ArchiverHandle,
+    mempool: Mempool,
+    pub(crate) executor: Executor,
+    pub(crate) api: ChainApi,
+}
+
+impl Transactions {
+    pub(crate) fn open(chain: &Chain, log: &SigningLog, config: &NodeConfig) -> anyhow::Result<(Self, Exchange)> {
+        let (archiver, schedule, sequencer) = (chain.archiver.clone(), chain.l1.schedule(), &config.sequencer);
+        let pool = Pool::open(&config.data_directory.join("pool"), chain.l1.clone(), archiver.clone(), config.pool)
+            .context("the pool")?;
+        let (mempool, exchange) = Mempool::new(pool, log);
+        let least = if sequencer.build_checkpoint_if_empty { 0 } else { sequencer.min_txs_per_block };
+        let policy = BlockPolicy {
+            min_transactions: usize::try_from(least).unwrap_or(usize::MAX).min(sequencer.max_txs),
+            max_transactions: sequencer.max_txs,
+            // The other half is the rehearsal's.
+            time: sequencer.timetable(&schedule)?.minimum_execution / 2,
+        };
+        let executor = Executor::new(archiver.clone(), mempool.clone(), policy);
+        let api = ChainApi::new(archiver.clone(), mempool.clone(), schedule);
+        Ok((Self { archiver, mempool, executor, api }, exchange))
+    }
+
+    /// Also sets the gauges.
+    pub(crate) fn section(&self, now_ms: u64) -> TransactionsSection {
+        let (pool, state) = (self.mempool.pool().summary(), self.state());
+        let oldest_ms = pool.oldest_received_ms.map(|received| now_ms.saturating_sub(received));
+        gauge("ollin_pool_pending", pool.pending);
+        gauge("ollin_pool_bytes", pool.bytes);
+        gauge("ollin_pool_oldest_seconds", oldest_ms.unwrap_or(0) / 1000);
+        gauge("ollin_world_state_block", state.map_or(0, |state| state.block.get()));
+        let last_block = state.and_then(|state| self.archiver.block(state.block).ok()?).map(|block| LastBlock {
+            number: block.number(),
+            slot: block.header.global_variables.slot,
+            transactions: block.transactions.len(),
+            mana: block.header.total_mana_used.to_u64().unwrap_or(u64::MAX),
+        });
+        let micros = |spent: Duration| u64::try_from(spent.as_micros()).unwrap_or(u64::MAX);
+        let last_executed = self.executor.last().map(|block| LastExecuted {
+            number: block.number,
+            slot: block.slot,
+            transactions: block.transactions,
+            execution_us: micros(block.execution),
+            hashing_us: micros(block.hashing),
+            rehearsed_by: block.rehearsed_by,
+        });
+        let pool = PoolSection { pending: pool.pending, bytes: pool.bytes, oldest_ms };
+        TransactionsSection { proofs_checked: PROOFS_CHECKED, pool, state, last_block, last_executed }
+    }
+
+    fn state(&self) -> Option<StateSection> {
+        let tip = self.archiver.state().tip().ok()?;
+        let trees = &tip.state().state;
+        Some(StateSection {
+            block: tip.block(),
+            archive: tip.state().archive.root.to_word(),
+            note_hashes: trees.partial.note_hash.root.to_word(),
+            nullifiers: trees.partial.nullifier.root.to_word(),
+            public_data: trees.partial.public_data.root.to_word(),
+            messages: trees.l1_to_l2_message.root.to_word(),
+        })
+    }
+}
+
+fn gauge(name: &'static str, value: impl TryInto<u32>) {
+    metrics::gauge!(name).set(value.try_into().unwrap_or(u32::MAX));
+}
