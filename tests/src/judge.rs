@@ -11,7 +11,9 @@ use crate::world::World;
 /// # Errors
 /// When a record or L1 cannot be read.
 pub async fn judge(world: &World, outcome: &mut Outcome) -> Result<()> {
-    let facts: Vec<ChainFact> = world.chain().landed().await?.into_values().map(|one| one.fact).collect();
+    // What lies at or below the cluster's first floor is somebody else's.
+    let first = world.created()["floor"].as_u64().map_or(0, |floor| floor + 1);
+    let facts: Vec<ChainFact> = world.chain().landed().await?.split_off(&first).into_values().map(|one| one.fact).collect();
     let judgement = ollin_chaos::judge(&world.outlets()?, &facts, world.wakes(), SignerKind::Deterministic);
     for violation in &judgement.violations {
         outcome.check(violation.to_string(), false);

@@ -7,6 +7,7 @@
 //!
 //! The `ollin` processes are those of the same build, beside this binary, and must have the cargo feature `failpoints`. Children die with the harness.
 
+pub mod agreement;
 pub mod backup;
 pub mod browser;
 pub mod chain;
@@ -17,16 +18,17 @@ pub mod dial;
 pub mod drill;
 pub mod failpoint;
 pub mod floor;
-pub mod follower;
 pub mod judge;
 pub mod l1_proxy;
 pub mod network;
+pub mod official;
 pub mod port;
 pub mod proxy;
 pub mod replica;
 pub mod report;
 pub mod rpc;
 pub mod scenario;
-pub mod tip_watch;
+pub mod traffic;
 pub mod wait;
+pub mod wallet;
 pub mod world;

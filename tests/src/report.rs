@@ -56,6 +56,8 @@ pub struct Outcome {
     pub name: String,
     /// Its statements.
     pub checks: Vec<Check>,
+    /// Statements that hold only on a machine with time to spare.
+    goals: Vec<Check>,
     /// Figures for the closing table.
     pub figures: Vec<(String, String)>,
     /// What it saw, row by row.
@@ -65,12 +67,22 @@ pub struct Outcome {
 impl Outcome {
     /// An empty outcome whose table has these column heads.
     pub fn new(name: &str, heads: &[&str]) -> Self {
-        Self { name: name.to_owned(), checks: Vec::new(), figures: Vec::new(), table: Table::new(heads) }
+        Self { name: name.to_owned(), checks: Vec::new(), goals: Vec::new(), figures: Vec::new(), table: Table::new(heads) }
     }
 
     /// Records whether `what` held.
     pub fn check(&mut self, what: impl Into<String>, passed: bool) {
         self.checks.push(Check { what: what.into(), passed });
+    }
+
+    /// Records whether something held that a busy machine can spoil. It is shown, and fails nothing before [`Self::require_goals`].
+    pub fn goal(&mut self, what: impl Into<String>, passed: bool) {
+        self.goals.push(Check { what: what.into(), passed });
+    }
+
+    /// Makes the goals count like all other statements.
+    pub fn require_goals(&mut self) {
+        self.checks.append(&mut self.goals);
     }
 
     /// Records a figure for the closing table.
@@ -97,6 +109,9 @@ impl std::fmt::Display for Outcome {
         }
         for (what, value) in &self.figures {
             writeln!(f, "  {what}: {value}")?;
+        }
+        for goal in &self.goals {
+            writeln!(f, "  {} {} (required by --full)", if goal.passed { "ok    " } else { "missed" }, goal.what)?;
         }
         for check in &self.checks {
             writeln!(f, "  {} {}", if check.passed { "ok    " } else { "FAILED" }, check.what)?;

@@ -12,6 +12,7 @@ pub struct Rpc {
     url: String,
     key: Option<String>,
     client: reqwest::Client,
+    patience: Duration,
 }
 
 impl Rpc {
@@ -20,8 +21,8 @@ impl Rpc {
     /// # Errors
     /// When no TLS provider was installed.
     pub fn new(url: impl Into<String>) -> Result<Self> {
-        let client = reqwest::Client::builder().timeout(Duration::from_secs(2)).no_proxy().build().context("HTTP client")?;
-        Ok(Self { url: url.into().trim_end_matches('/').to_owned(), key: None, client })
+        let client = reqwest::Client::builder().no_proxy().build().context("HTTP client")?;
+        Ok(Self { url: url.into().trim_end_matches('/').to_owned(), key: None, client, patience: Duration::from_secs(2) })
     }
 
     /// The same with an admin key in `x-api-key`.
@@ -32,6 +33,11 @@ impl Rpc {
     /// The same client, with its key, for another endpoint.
     pub fn at(&self, url: impl Into<String>) -> Self {
         Self { url: url.into().trim_end_matches('/').to_owned(), ..self.clone() }
+    }
+
+    /// The same for requests that do work, where no answer is a failure and not a finding.
+    pub fn patient(&self) -> Self {
+        Self { patience: Duration::from_secs(300), ..self.clone() }
     }
 
     /// Where it points.
@@ -74,6 +80,7 @@ impl Rpc {
     }
 
     fn keyed(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
+        let request = request.timeout(self.patience);
         match &self.key {
             Some(key) => request.header("x-api-key", key),
             None => request,

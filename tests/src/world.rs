@@ -6,13 +6,13 @@ use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use alloy::primitives::B256;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
 use ollin_chaos::{History, Wake};
-use ollin_dev_l1::{Description, DevL1, Options, Profile, Prover};
+use ollin_dev_l1::{Description, DevL1, Funded, Options, Profile, Prover};
 use ollin_rpc::view::{ClusterStatus, DutyState};
 
 use crate::chain::{Chain, Landed};
@@ -21,7 +21,6 @@ use crate::clock::{SlotClock, now_ms};
 use crate::network::{self, Network};
 use crate::port;
 use crate::replica::{Ports, Replica};
-use crate::tip_watch::TipWatch;
 use crate::wait::until;
 
 /// The admin key of every replica. Only its hash is given to them.
@@ -58,7 +57,6 @@ pub struct World {
     chain: Chain,
     directory: PathBuf,
     ready_ms: u64,
-    tips: TipWatch,
     wakes: Vec<Wake>,
     created: serde_json::Value,
 }
@@ -69,7 +67,17 @@ impl World {
     /// # Errors
     /// When a program is missing or does not come up in time.
     pub async fn start(profile: Profile, prover: Prover, directory: &Path) -> Result<Self> {
-        Self::start_on(None, profile, prover, directory).await
+        let mut world = Self::start_following(profile, prover, directory).await?;
+        world.create_cluster().await?;
+        Ok(world)
+    }
+
+    /// The same before [`World::create_cluster`]: the replicas follow L1 and sign nothing.
+    ///
+    /// # Errors
+    /// As [`World::start`].
+    pub async fn start_following(profile: Profile, prover: Prover, directory: &Path) -> Result<Self> {
+        Self::start_on(None, Options { prover, funded: Funded::TestAccounts, ..Options::new(profile) }, directory).await
     }
 
     /// The same with each replica on a host of its own, and one outlet record for all: its order is then that of the writes,
@@ -80,13 +88,14 @@ impl World {
     pub async fn start_apart(profile: Profile, directory: &Path, anchors: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         let network = Network::start(directory, anchors)?;
-        Self::start_on(Some(network), profile, Prover::Off, directory).await
+        let options = Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(profile) };
+        let mut world = Self::start_on(Some(network), options, directory).await?;
+        world.create_cluster().await?;
+        Ok(world)
     }
 
-    async fn start_on(mut network: Option<Network>, profile: Profile, prover: Prover, directory: &Path) -> Result<Self> {
+    async fn start_on(mut network: Option<Network>, options: Options, directory: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
-        let listen = if network.is_some() { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
-        let options = Options { prover, listen: listen.into(), ..Options::new(profile) };
         let l1 = ollin_dev_l1::start(options).await.context("the development L1")?;
         let facts = l1.info();
         let clock = SlotClock {
@@ -98,13 +107,11 @@ impl World {
         let ready_ms = now_ms();
         let replicas = lay_out(facts, directory, network.as_mut()).await?;
         let directory = directory.to_owned();
-        let tips = TipWatch::start(replicas.iter().map(|replica| replica.public().clone()).collect());
         let (former, wakes, created) = (Vec::new(), Vec::new(), serde_json::Value::Null);
-        let mut world = Self { replicas, former, network, l1, clock, chain, directory, ready_ms, tips, wakes, created };
+        let mut world = Self { replicas, former, network, l1, clock, chain, directory, ready_ms, wakes, created };
         for replica in &mut world.replicas {
             replica.start()?;
         }
-        world.create_cluster().await?;
         Ok(world)
     }
 
@@ -256,11 +263,6 @@ impl World {
         None
     }
 
-    /// Hash by height of every block that a replica has named as checkpointed.
-    pub fn block_hashes(&self) -> BTreeMap<u64, B256> {
-        self.tips.hashes()
-    }
-
     /// Waits until a replica other than `except` acts; returns it and when it was seen.
     ///
     /// # Errors
@@ -276,9 +278,7 @@ impl World {
     /// When a process has ended, or they are not within `patience`.
     pub async fn settled(&mut self, patience: Duration) -> Result<u64> {
         for index in 0..self.replicas.len() {
-            if !self.replicas[index].alive() {
-                bail!("replica {} has ended by itself:\n{}", self.replicas[index].id(), self.replicas[index].log_tail(15));
-            }
+            self.supervise(self.replicas[index].id())?;
         }
         let (leader, _) = self.acting(None, patience).await?;
         for replica in &self.replicas {
@@ -354,7 +354,27 @@ impl World {
     /// When it does not come up.
     pub async fn restart(&mut self, id: u64) -> Result<()> {
         self.replica_mut(id)?.start()?;
-        self.caught_up(id, REPLICA_UP).await
+        let deadline = Instant::now() + REPLICA_UP;
+        loop {
+            match self.caught_up(id, Duration::from_secs(2)).await {
+                Err(_) if Instant::now() < deadline => self.supervise(id)?,
+                waited => return waited,
+            }
+        }
+    }
+
+    /// Starts a replica again that has found the machine too slow for its timers, as an operator's supervisor would.
+    ///
+    /// # Errors
+    /// When it has ended for another reason.
+    pub fn supervise(&mut self, id: u64) -> Result<()> {
+        let replica = self.replica_mut(id)?;
+        if replica.alive() {
+            return Ok(());
+        }
+        let said = replica.log_tail(15);
+        ensure!(said.contains("timers do not fit"), "replica {id} has ended by itself:\n{said}");
+        replica.start()
     }
 
     /// Puts the world right after a scenario that broke off: L1 mines, nobody is stopped, dead or held at a point.
@@ -451,7 +471,6 @@ impl World {
         let directory = self.directory.join(name);
         std::fs::create_dir_all(&directory)?;
         let replicas = lay_out(self.l1.info(), &directory, None).await?;
-        self.tips.also(replicas.iter().map(|replica| replica.public().clone()).collect());
         Ok(replicas)
     }
 
@@ -546,7 +565,11 @@ impl World {
         anyhow::Error::new(fault).context(self.log_tails(6))
     }
 
-    async fn create_cluster(&mut self) -> Result<()> {
+    /// Runs `ollin cluster create`.
+    ///
+    /// # Errors
+    /// When a replica is not up, or refuses.
+    pub async fn create_cluster(&mut self) -> Result<()> {
         let first = self.replicas.first().context("no replicas")?;
         let up = || async {
             // The creation asks every member; one that is still starting would refuse it.
@@ -675,6 +698,8 @@ fn shared_environment(facts: &Description, keystore: &Path, network: Option<&Net
         ("BLOB_FILE_STORE_URLS", seen(&facts.blob_url)),
         ("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true".to_owned()),
         ("SEQ_MIN_TX_PER_BLOCK", "0".to_owned()),
+        ("TEST_ACCOUNTS", (facts.funded == Funded::TestAccounts).to_string()),
+        ("P2P_MIN_TX_POOL_AGE_MS", "0".to_owned()),
         ("AZTEC_ADMIN_API_KEY_HASH", admin_key_hash()),
         ("RUST_BACKTRACE", "1".to_owned()),
         // Test machines are slow and shared, and an election that nobody caused spoils what is being shown. A death is seen without timers.

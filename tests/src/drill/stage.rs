@@ -64,23 +64,13 @@ impl Stage<'_> {
     pub(super) async fn back(&mut self, id: u64) -> Result<()> {
         let deadline = Instant::now() + WELL;
         loop {
-            self.supervise(id)?;
+            self.world.supervise(id)?;
             match self.world.caught_up(id, LOOK).await {
                 Ok(()) => return Ok(()),
                 Err(fault) if Instant::now() >= deadline => return Err(fault),
                 Err(_) => {}
             }
         }
-    }
-
-    /// Starts a replica again that has found the machine too slow for its timers.
-    fn supervise(&mut self, id: u64) -> Result<()> {
-        if self.world.replica_mut(id)?.alive() {
-            return Ok(());
-        }
-        let said = self.world.replica(id)?.log_tail(12);
-        ensure!(said.contains("timers do not fit"), "replica {id} has ended by itself:\n{said}");
-        self.world.replica_mut(id)?.start()
     }
 
     /// All replicas but `one`.
@@ -155,7 +145,7 @@ impl Stage<'_> {
     pub(super) async fn halts(&mut self, id: u64, words: &str) -> Result<String> {
         let deadline = Instant::now() + WELL;
         loop {
-            self.supervise(id)?;
+            self.world.supervise(id)?;
             let look = || async { self.world.replica(id).ok()?.status().await?.halted.filter(|reason| reason.contains(words)) };
             match until(format!("replica {id} to take no part and to name '{words}'"), LOOK, look).await {
                 Ok(said) => return Ok(said),

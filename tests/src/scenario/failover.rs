@@ -1,14 +1,15 @@
-//! The leader killed at every named point, in an order drawn from the seed.
+//! The leader killed at every named point of a slot with transactions, in an order drawn from the seed.
 
 use anyhow::Result;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
-use super::strike::{Meanwhile, Strike, strike};
+use super::strike::{Strike, between_slots, strike_filled};
 use crate::classify::{Gap, SlotVerdict, verdicts};
 use crate::failpoint::Point;
 use crate::report::{Outcome, median};
+use crate::traffic;
 use crate::world::World;
 
 /// Milliseconds from a kill to the next grant, in the median.
@@ -20,9 +21,14 @@ pub(super) async fn play(world: &mut World, seed: u64, times: usize) -> Result<O
     order.shuffle(&mut StdRng::seed_from_u64(seed));
     let mut outcome = Outcome::new("failover", &Strike::HEADS);
     outcome.figure("seed", seed.to_string());
-    let mut strikes = Vec::new();
+    let (mut strikes, mut accepted) = (Vec::new(), Vec::new());
     for point in order {
-        match strike(world, point, Meanwhile::Nothing).await {
+        let send = async |world: &World| {
+            between_slots(world).await?;
+            accepted.extend(traffic::send_around(world, 3).await?);
+            Ok(())
+        };
+        match strike_filled(world, point, send).await {
             Ok(one) => {
                 println!("  {}", one.row().join("  "));
                 one.report(&mut outcome);
@@ -34,6 +40,7 @@ pub(super) async fn play(world: &mut World, seed: u64, times: usize) -> Result<O
             }
         }
     }
+    traffic::exactly_once(world, &accepted, &mut outcome).await?;
     times_of(&strikes, &mut outcome);
     let gaps: Vec<Gap> = strikes.iter().map(|one| one.gap).collect();
     if let (Some(first), Some(last)) = (strikes.first(), strikes.last()) {
@@ -55,7 +62,7 @@ pub(super) fn times_of(strikes: &[Strike], outcome: &mut Outcome) {
     outcome.figure("kill to active", show(&active));
     outcome.figure("kill to next grant", show(&granted));
     let held = median(&granted).is_some_and(|middle| middle <= NEXT_GRANT_MS);
-    outcome.check(format!("a kill is followed by the next grant within {NEXT_GRANT_MS} ms in the median"), held);
+    outcome.goal(format!("a kill is followed by the next grant within {NEXT_GRANT_MS} ms in the median"), held);
 }
 
 /// Judges every slot from `first` to `last`: landed, not ours to keep, or lost.

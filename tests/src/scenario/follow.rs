@@ -1,62 +1,33 @@
 //! An official node that starts empty and sees only L1 and the blob store agrees with us at every height, then follows live.
 
 use anyhow::Result;
+use ollin_protocol::field::Fr;
+use ollin_protocol::header::GasFees;
+use ollin_protocol::tx::{L2ToL1Message, Padded};
 
-use crate::follower::{Follower, wrapper};
+use super::validators;
+use crate::official::Official;
 use crate::report::Outcome;
-use crate::wait::until;
 use crate::world::World;
+use crate::{agreement, traffic};
 
-/// `live` is how many further slots it follows.
+/// `live` is how many further slots it follows, each with transactions.
 pub(super) async fn play(world: &mut World, live: u64) -> Result<Outcome> {
-    let mut outcome = Outcome::new("follower", &["heights", "archives equal", "block hashes equal"]);
-    let follower = Follower::start(&wrapper()?, world.facts(), world.directory()).await?;
-    let past = newest(world).await?;
-    follower.reached(past, world.clock().slots(5)).await?;
-    compare(world, &follower, 1, past, &mut outcome).await?;
-    let target = past + live;
-    let look = || async { newest(world).await.ok().filter(|height| *height >= target) };
-    let patience = world.clock().slots(u32::try_from(live)?.saturating_add(2));
-    until(format!("checkpoint {target} on L1"), patience, look).await?;
-    follower.reached(target, world.clock().slots(3)).await?;
-    compare(world, &follower, past + 1, target, &mut outcome).await?;
-    outcome.figure("heights compared with the official follower", format!("{past} from empty, {live} live"));
-    Ok(outcome)
-}
-
-/// Height of the newest checkpoint on L1; every checkpoint has one block for now.
-async fn newest(world: &World) -> Result<u64> {
-    Ok(world.chain().landed().await?.into_values().map(|one| one.checkpoint()).max().unwrap_or(0))
-}
-
-async fn compare(world: &World, follower: &Follower, first: u64, last: u64, outcome: &mut Outcome) -> Result<()> {
-    let named = || std::future::ready(world.block_hashes().contains_key(&last).then_some(()));
-    until(format!("our block hash at height {last}"), world.clock().slots(1), named).await?;
-    let ours = world.chain().landed().await?;
-    let hashes = world.block_hashes();
-    let mut equal = [0_u64; 2];
-    for height in first..=last {
-        // The newest one where L1 dropped another.
-        let archive = ours.values().rev().find(|one| one.checkpoint() == height).map(|one| one.fact.archive);
-        let followed = follower.block(height).await?;
-        let same_archive = archive == Some(followed.archive);
-        // Our hash must name that very block there, by the official node's own hashing.
-        let same_hash = match hashes.get(&height) {
-            Some(hash) => follower.height_of(*hash).await? == Some(height),
-            None => false,
-        };
-        equal[0] += u64::from(same_archive);
-        equal[1] += u64::from(same_hash);
-        if !(same_archive && same_hash) {
-            let named = hashes.get(&height);
-            outcome.check(format!("height {height}: archive {archive:?}, hash {named:?}, the follower has {followed:?}"), false);
-        }
+    let mut outcome = Outcome::new("follower", &[]);
+    let follower = Official::follower(world.facts(), &world.directory().join("follower")).await?;
+    let message = L2ToL1Message { recipient: world.facts().inbox, content: Fr::from_u64(3), contract_address: Fr::from_u64(9) };
+    let messages = Padded::new(vec![message; 3])?;
+    for _ in 0..live {
+        let unusual = traffic::made(world, |tx| {
+            let (settings, tip) = (&mut tx.data.constants.gas_settings, GasFees { fee_per_da_gas: 3, fee_per_l2_gas: 7 });
+            (settings.max_priority_fees_per_gas, settings.max_fees_per_gas.fee_per_da_gas) = (tip, 2);
+            traffic::side_effects(tx).l2_to_l1_messages = messages.clone();
+        });
+        let mut sent = traffic::send_around(world, 3).await?;
+        sent.push(traffic::send(world.replicas()[0].public(), &unusual).await?);
+        traffic::exactly_once(world, &sent, &mut outcome).await?;
     }
-    let count = (last + 1).saturating_sub(first);
-    outcome.table.row([format!("{first}..={last}"), format!("{}/{count}", equal[0]), format!("{}/{count}", equal[1])]);
-    outcome.check(
-        format!("archive root and block hash are equal at heights {first}..={last}"),
-        equal == [count, count] && count > 0,
-    );
-    Ok(())
+    agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
+    validators::play(world, &follower, &mut outcome).await?;
+    Ok(outcome)
 }

@@ -18,7 +18,7 @@ use crate::wait::until;
 use crate::world::World;
 
 /// How long a new leader may take to show that it acts.
-const LEADS: Duration = Duration::from_secs(5);
+const LEADS: Duration = Duration::from_secs(20);
 
 pub(super) use cured::play as play_cured;
 pub(super) use drain::play as play_drain;

@@ -16,9 +16,11 @@ mod members;
 mod memory;
 mod metrics;
 mod missed;
+mod official_history;
 mod page;
 mod parent_lost;
 mod pause;
+mod pool;
 mod prune;
 mod random_kills;
 mod refusals;
@@ -32,6 +34,8 @@ mod strike;
 mod survivor;
 mod tips;
 mod upgrade;
+mod validators;
+mod wallet;
 mod withheld;
 
 use std::path::{Path, PathBuf};
@@ -41,6 +45,7 @@ use anyhow::{Context, Result};
 use clap::ValueEnum;
 use ollin_dev_l1::{Profile, Prover};
 
+use crate::failpoint::Point;
 use crate::judge;
 use crate::report::Outcome;
 use crate::world::World;
@@ -129,6 +134,10 @@ pub enum Name {
     Reorg,
     /// The parent of a claimed checkpoint gone from L1.
     ParentLost,
+    /// Rivals in the pools, a replica that was away, the death of all, a failover under load, a block that L1 drops.
+    Pool,
+    /// Official wallet software transfers through three replicas while leaders are killed.
+    Wallet,
     /// An official node that follows L1 only, from empty.
     Follower,
     /// Stores that were rolled back and exchanged, and a replica that is gone for good while the other machines restart.
@@ -149,6 +158,8 @@ pub enum Name {
     Prune,
     /// Proven and finalized tips under a prover.
     Tips,
+    /// A chain of an official node and wallet: followed, with kills on the way, and then continued.
+    OfficialHistory,
 }
 
 impl Name {
@@ -182,6 +193,9 @@ impl Name {
             | Self::Refusals
             | Self::Commands
             | Self::Follower
+            | Self::Pool
+            | Self::Wallet
+            | Self::OfficialHistory
             | Self::Stores
             | Self::Members
             | Self::Upgrade
@@ -189,6 +203,20 @@ impl Name {
             | Self::MemberKills
             | Self::Reorg
             | Self::ParentLost => (Profile::Failover, Prover::Off),
+        }
+    }
+
+    /// Whether our cluster signs before it begins.
+    fn needs_cluster(self) -> bool {
+        self != Self::OfficialHistory
+    }
+
+    async fn world(self, place: &Path) -> Result<World> {
+        let (profile, prover) = self.l1();
+        if self.needs_cluster() {
+            World::start(profile, prover, place).await
+        } else {
+            World::start_following(profile, prover, place).await
         }
     }
 
@@ -228,7 +256,10 @@ impl Name {
             Self::Rogue => rogue::play(world).await,
             Self::Refusals => refusals::play(world).await,
             Self::Commands => commands::play(world).await,
-            Self::Follower => follow::play(world, request.form.pick(2, 10)).await,
+            Self::Follower => follow::play(world, request.form.pick(1, 10)).await,
+            Self::Pool => pool::play(world).await,
+            Self::Wallet => wallet::play(world, request.seed, request.form.pick(1, Point::ALL.len())).await,
+            Self::OfficialHistory => official_history::play(world, request.form.pick(5, 20), request.form.pick(2, 10)).await,
             Self::Stores => stores::play(world).await,
             Self::Members => members::play(world).await,
             Self::Upgrade => upgrade::play(world).await,
@@ -247,11 +278,10 @@ impl Name {
 /// in which everything held are removed.
 pub async fn play_all(names: &[Name], request: Request, directory: &Path) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
-    for group in names.chunk_by(|one, next| one.l1() == next.l1()) {
+    for group in names.chunk_by(|one, next| one.l1() == next.l1() && one.needs_cluster() == next.needs_cluster()) {
         let place = directory.join(group[0].word());
         let start = Instant::now();
-        let (profile, prover) = group[0].l1();
-        match World::start(profile, prover, &place).await {
+        match group[0].world(&place).await {
             Ok(world) => outcomes.extend(play_group(group, world, request, place).await),
             Err(fault) => {
                 let fault = fault.context("the world did not start");
@@ -298,9 +328,14 @@ async fn play_group(names: &[Name], mut world: World, request: Request, place: P
 
 /// Lets the world settle, plays the scenario, and has the oracles judge everything that ever left the replicas.
 async fn play_one(name: Name, world: &mut World, request: Request) -> Result<Outcome> {
-    world.settled(SETTLED).await.context("before the scenario")?;
-    world.first_landed().await.context("before the scenario")?;
+    if name.needs_cluster() {
+        world.settled(SETTLED).await.context("before the scenario")?;
+        world.first_landed().await.context("before the scenario")?;
+    }
     let mut outcome = name.play(world, request).await?;
+    if request.form == Form::Full {
+        outcome.require_goals();
+    }
     judge::judge(world, &mut outcome).await?;
     Ok(outcome)
 }

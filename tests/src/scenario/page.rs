@@ -25,7 +25,7 @@ const READ: &str = "
         landed: landed.map(box => Number.parseInt(box.firstChild.textContent, 10)),
         led: landed.filter(box => /by \\d/.test(box.textContent)).length,
         health: text('health'), failover: text('failover'), changes: text('changes'), warnings: text('warnings'),
-        facts: text('facts'), cluster: text('cluster'),
+        facts: text('facts'), transactions: text('transactions'), cluster: text('cluster'),
     };";
 /// Every resource that the page has loaded since it was opened.
 const RESOURCES: &str = "return performance.getEntriesByType('resource').map(entry => entry.name);";
@@ -75,13 +75,18 @@ async fn newest(browser: &Browser) -> Option<u64> {
 async fn renders(world: &World, browser: &Browser, leader: u64, outcome: &mut Outcome) -> Result<()> {
     let complete = || async {
         let shown = page(browser).await?;
-        (shown["leader"] == leader && shown["led"].as_u64() > Some(0)).then_some(shown)
+        (shown["health"] == "healthy" && shown["leader"] == leader && shown["led"].as_u64() > Some(0)).then_some(shown)
     };
-    let shown = until("the page shows the leader, and landed slots with who led them", SHOWN, complete).await?;
+    let shown =
+        until("the page shows a healthy cluster, the leader, and landed slots with who led them", SHOWN, complete).await?;
     outcome.check("three replicas are shown", shown["ids"] == serde_json::json!([1, 2, 3]));
     outcome.check(format!("replica {leader} is shown as leader, landed slots with who led them"), true);
-    outcome.check("it says that the cluster is healthy", shown["health"] == "healthy");
     outcome.check("it shows no warning", shown["warnings"] == "none");
+    let transactions = shown["transactions"].as_str().unwrap_or_default();
+    outcome.check(
+        "it shows pool, state, the last block and proofs",
+        ["pending", ", 0x", "mana", "not checked"].iter().all(|words| transactions.contains(words)),
+    );
     let facts = shown["facts"].as_str().unwrap_or_default();
     let names = ["term", "log applied", "floor", "L1 head", "checkpointed", "proven"];
     outcome.check(format!("it shows {names:?}"), names.iter().all(|name| facts.contains(name)));

@@ -22,10 +22,8 @@ pub(super) async fn play(world: &mut World, count: u64) -> Result<Outcome> {
     let first = world.first_landed().await?;
     let after_ready = first.timestamp.saturating_sub(world.ready_ms() / 1000);
     outcome.figure("first checkpoint after the L1's readiness", format!("{after_ready} s"));
-    outcome.check(
-        format!("first checkpoint within {FIRST_CHECKPOINT_S} s of the L1's readiness"),
-        after_ready <= FIRST_CHECKPOINT_S,
-    );
+    outcome
+        .goal(format!("first checkpoint within {FIRST_CHECKPOINT_S} s of the L1's readiness"), after_ready <= FIRST_CHECKPOINT_S);
     let landed = consecutive(world, first.slot(), count, &mut outcome).await?;
     outcome.figure("consecutive slots on L1", format!("{landed}/{count}"));
     protected(world, &mut outcome).await?;

@@ -3,18 +3,23 @@
 use std::time::Duration;
 
 use alloy::primitives::B256;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use ollin_chaos::{Emitted, History};
 
 use crate::chain::Landed;
 use crate::classify::{Gap, SlotFacts, SlotVerdict, slot_of};
+use crate::clock::now_ms;
 use crate::failpoint::Point;
 use crate::report::Outcome;
+use crate::traffic;
 use crate::wait::until;
 use crate::world::World;
 
 /// How long a cluster may be without a leader before a scenario gives up.
 pub(super) const TAKEOVER: Duration = Duration::from_secs(20);
+
+/// Time to send a few transactions and to arm a point.
+const LEAD_MS: u64 = 1_500;
 
 /// One kill and what followed.
 #[derive(Clone, Debug)]
@@ -87,6 +92,35 @@ pub(super) async fn strike(world: &mut World, point: Point, meanwhile: Meanwhile
     let facts = SlotFacts { slot, l1_block: landed.as_ref().map(Landed::l1_block), claimed: point.claimed() };
     let verdict = SlotVerdict::of(facts, &[gap], world.clock());
     Ok(Strike { point, slot, old_leader, new_leader, gap, next_grant_ms, landed, verdict })
+}
+
+/// Waits until a slot has landed and the next one is some seconds away: what is sent now is in that one's block.
+pub(super) async fn between_slots(world: &World) -> Result<()> {
+    for _ in 0..5 {
+        let slot = world.clock().slot_now();
+        if world.landed_or_over(slot).await?.is_some() && now_ms() + LEAD_MS < world.clock().build_start_ms(slot + 1) {
+            return Ok(());
+        }
+        world.slot_over(slot).await?;
+    }
+    bail!("none of five slots landed with {LEAD_MS} ms to spare:\n{}", world.log_tails(6))
+}
+
+/// Has transactions sent, and kills the leader at `point` of the slot that takes them; once more if they came too late for it.
+pub(super) async fn strike_filled(
+    world: &mut World,
+    point: Point,
+    mut send: impl AsyncFnMut(&World) -> Result<()>,
+) -> Result<Strike> {
+    for _ in 0..3 {
+        send(world).await?;
+        let struck = strike(world, point, Meanwhile::Nothing).await?;
+        let is_filled = traffic::on_l1(world, struck.slot).await?.get(&struck.slot).is_some_and(|block| !block.is_empty());
+        if is_filled || struck.landed.is_none() {
+            return Ok(struck);
+        }
+    }
+    bail!("the slots of three kills landed without the transactions that waited")
 }
 
 impl Strike {

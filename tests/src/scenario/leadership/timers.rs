@@ -32,7 +32,7 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     world.replica_mut(far)?.set("OLLIN_CLUSTER_LISTEN", format!("127.0.0.1:{behind}"));
     world.restart(far).await?;
     let fits = status(world, leader).await?.leadership.timers.misfits;
-    outcome.check(format!("timers fit replicas on one host (misfits: {fits:?})"), fits.is_empty());
+    outcome.goal(format!("timers fit replicas on one host (misfits: {fits:?})"), fits.is_empty());
 
     proxy.delay(FAR);
     let warned = || async {

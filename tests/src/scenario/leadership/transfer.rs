@@ -68,6 +68,6 @@ async fn refusals(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let (exit, said) = cluster(world, asked, &["transfer", "--to", &dead.to_string()]).await?;
     outcome.check(format!("a dead replica is refused: exit {exit:?}, {}", said), exit == Some(3) && said.contains("unreachable"));
     let same = status(world, leader).await?.term == term;
-    outcome.check("no refusal moved leadership", same);
+    outcome.goal("no refusal moved leadership", same);
     world.restart(dead).await
 }

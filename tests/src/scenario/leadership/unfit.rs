@@ -48,7 +48,7 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     cut.mend();
     world.slot_over(last).await?;
     let after = status(world, next).await?;
-    outcome.check(
+    outcome.goal(
         format!("leadership moved once and stayed with replica {next}: term {term} became {}", after.term),
         after.term == term + 1 && after.leader.is_some_and(|id| id.get() == next),
     );

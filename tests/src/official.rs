@@ -1,12 +1,11 @@
-//! An official 4.1.2 node without sequencer and p2p: it knows only L1 and the blob store.
+//! An official 4.1.2 node without p2p: it knows only L1 and the blob store.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use alloy::primitives::B256;
 use anyhow::{Context, Result, bail};
-use ollin_dev_l1::Description;
+use ollin_dev_l1::{Description, Funded};
 use serde_json::{Value, json};
 
 use crate::child::{Child, Recipe};
@@ -17,44 +16,49 @@ use crate::wait::until;
 /// How long the official node may take from its start to its first answer (11-20 s on two idle cores).
 const READY: Duration = Duration::from_secs(180);
 
-/// What the follower says of one height.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FollowedBlock {
-    /// Height.
-    pub number: u64,
-    /// Archive root after it.
-    pub archive: B256,
-}
-
-/// A running official follower.
+/// A running official node.
 #[derive(Debug)]
-pub struct Follower {
+pub struct Official {
     child: Child,
     rpc: Rpc,
 }
 
-impl Follower {
-    /// Starts one with an empty data directory under `directory`; `wrapper` is what `deploy/setup/official-node` printed.
+impl Official {
+    /// Starts one that only follows, with its files in a new directory.
     ///
     /// # Errors
     /// When it cannot be started or does not answer in time.
-    pub async fn start(wrapper: &Path, facts: &Description, directory: &Path) -> Result<Self> {
-        let directory = directory.join("follower");
-        std::fs::create_dir_all(&directory)?;
-        let ports = port::free(3)?;
-        let recipe = Recipe {
-            name: "official follower".into(),
-            program: wrapper.to_owned(),
-            arguments: ["start", "--node", "--archiver", "--network", "local"].into_iter().map(Into::into).collect(),
-            environment: environment(facts, &ports, &directory),
-            log: directory.join("log"),
-        };
-        let mut follower = Self { child: Child::start(recipe)?, rpc: Rpc::new(format!("http://127.0.0.1:{}", ports[0]))? };
-        follower.wait_ready().await?;
-        Ok(follower)
+    pub async fn follower(facts: &Description, directory: &Path) -> Result<Self> {
+        Self::start(recipe(facts, directory)?).await
     }
 
-    /// Height of the follower's checkpointed tip.
+    /// Starts one that builds for the first validator, several blocks a slot.
+    ///
+    /// # Errors
+    /// As [`Self::follower`].
+    pub async fn sequencer(facts: &Description, directory: &Path) -> Result<Self> {
+        let key = facts.validators.first().context("the development L1 names no validator")?.private_key.to_string();
+        let mut recipe = recipe(facts, directory)?;
+        recipe.arguments.push("--sequencer".into());
+        let settings = [
+            ("VALIDATOR_PRIVATE_KEYS", key.as_str()),
+            ("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true"),
+            ("SEQ_BLOCK_DURATION_MS", "2000"),
+            ("SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "3"),
+            ("P2P_MIN_TX_POOL_AGE_MS", "0"),
+        ];
+        recipe.environment.extend(settings.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        Self::start(recipe).await
+    }
+
+    async fn start(recipe: Recipe) -> Result<Self> {
+        let rpc = Rpc::new(format!("http://127.0.0.1:{}", recipe.environment["AZTEC_PORT"]))?;
+        let mut node = Self { child: Child::start(recipe)?, rpc };
+        node.wait_ready().await?;
+        Ok(node)
+    }
+
+    /// Height of its checkpointed tip.
     ///
     /// # Errors
     /// When it does not answer.
@@ -69,25 +73,18 @@ impl Follower {
     /// When it has not within `patience`.
     pub async fn reached(&self, height: u64, patience: Duration) -> Result<()> {
         let look = || async { self.height().await.ok().filter(|own| *own >= height).map(|_| ()) };
-        let waited = until(format!("follower at height {height}"), patience, look).await;
+        let waited = until(format!("the official node at height {height}"), patience, look).await;
         waited.map_err(|fault| anyhow::Error::new(fault).context(self.child.tail(15)))
     }
 
-    /// Its block at `number`.
-    ///
-    /// # Errors
-    /// When it has none.
-    pub async fn block(&self, number: u64) -> Result<FollowedBlock> {
-        read_block(&self.rpc.call("node_getBlock", json!([number])).await?)
+    /// Client of its public port.
+    pub fn rpc(&self) -> Rpc {
+        self.rpc.patient()
     }
 
-    /// Height of its block with the hash `hash`, or `None` if it has no such block.
-    ///
-    /// # Errors
-    /// When it does not answer.
-    pub async fn height_of(&self, hash: B256) -> Result<Option<u64>> {
-        let block: Value = self.rpc.call("node_getBlockByHash", json!([hash])).await?;
-        if block.is_null() { Ok(None) } else { Ok(Some(read_block(&block)?.number)) }
+    /// Where its output goes.
+    pub fn log(&self) -> &Path {
+        self.child.log()
     }
 
     async fn wait_ready(&mut self) -> Result<()> {
@@ -102,10 +99,10 @@ impl Follower {
                 rpc.call::<bool>("node_isReady", json!([])).await.ok().filter(|ready| *ready)
             }
         };
-        let ready = until("the official follower is ready", READY, look).await;
+        let ready = until("the official node is ready", READY, look).await;
         match ready {
             Ok(true) => Ok(()),
-            Ok(false) => bail!("the official follower ended:\n{}", child.tail(20)),
+            Ok(false) => bail!("the official node ended:\n{}", child.tail(20)),
             Err(fault) => Err(anyhow::Error::new(fault).context(child.tail(20))),
         }
     }
@@ -121,6 +118,17 @@ pub fn wrapper() -> Result<PathBuf> {
     Ok(PathBuf::from(path))
 }
 
+fn recipe(facts: &Description, directory: &Path) -> Result<Recipe> {
+    std::fs::create_dir_all(directory)?;
+    Ok(Recipe {
+        name: "official node".into(),
+        program: wrapper()?,
+        arguments: ["start", "--node", "--archiver", "--network", "local"].into_iter().map(Into::into).collect(),
+        environment: environment(facts, &port::free(3)?, directory),
+        log: directory.join("log"),
+    })
+}
+
 /// Settings as found to work: see `docs` of the official node and `deploy/setup/official-node`.
 fn environment(facts: &Description, ports: &[u16], directory: &Path) -> BTreeMap<String, String> {
     let pairs = [
@@ -132,6 +140,7 @@ fn environment(facts: &Description, ports: &[u16], directory: &Path) -> BTreeMap
         ("AZTEC_TARGET_COMMITTEE_SIZE", facts.committee_size.to_string()),
         ("ETHEREUM_SLOT_DURATION", facts.ethereum_slot_duration.to_string()),
         ("PROVER_REAL_PROOFS", "false".to_owned()),
+        ("TEST_ACCOUNTS", (facts.funded == Funded::TestAccounts).to_string()),
         ("P2P_ENABLED", "false".to_owned()),
         ("AZTEC_PORT", ports[0].to_string()),
         ("AZTEC_ADMIN_PORT", ports[1].to_string()),
@@ -144,25 +153,4 @@ fn environment(facts: &Description, ports: &[u16], directory: &Path) -> BTreeMap
         ("LOG_LEVEL", "info".to_owned()),
     ];
     pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
-}
-
-fn read_block(block: &Value) -> Result<FollowedBlock> {
-    let number =
-        block.pointer("/header/globalVariables/blockNumber").and_then(Value::as_u64).context("a block without a number")?;
-    let archive = block.pointer("/archive/root").cloned().context("a block without an archive root")?;
-    Ok(FollowedBlock { number, archive: serde_json::from_value(archive)? })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_block_is_read_as_the_official_node_writes_it() {
-        let root = B256::repeat_byte(4);
-        let block =
-            json!({"archive": {"root": root, "nextAvailableLeafIndex": 2}, "header": {"globalVariables": {"blockNumber": 1}}});
-        assert_eq!(read_block(&block).unwrap(), FollowedBlock { number: 1, archive: root });
-        assert!(read_block(&json!({"archive": {"root": root}})).is_err());
-    }
 }

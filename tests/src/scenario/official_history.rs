@@ -1,0 +1,86 @@
+//! An official node and an official wallet make a chain; our replicas follow it, killed on the way, and then go on with it.
+
+use std::time::Duration;
+
+use alloy::primitives::B256;
+use anyhow::{Context, Result};
+use serde_json::json;
+
+use crate::official::Official;
+use crate::report::Outcome;
+use crate::wait::until;
+use crate::wallet::Wallet;
+use crate::world::World;
+use crate::{agreement, traffic};
+
+const PATIENCE: Duration = Duration::from_secs(180);
+
+/// The official node builds until `blocks` of them hold transactions; a replica is killed `kills` times while it reads them.
+pub(super) async fn play(world: &mut World, blocks: usize, kills: usize) -> Result<Outcome> {
+    let mut outcome = Outcome::new("official-history", &["kill", "state at block"]);
+    let directory = world.directory().to_owned();
+    // It begins late, so that every kill finds it at work.
+    world.kill(1)?;
+    let sequencer = Official::sequencer(world.facts(), &directory.join("sequencer")).await?;
+    world.l1().send_inbox_message(B256::with_last_byte(7), B256::with_last_byte(1), B256::with_last_byte(2)).await?;
+    tokio::try_join!(use_wallet(world, &sequencer), fill(world, &sequencer, blocks))?;
+    for kill in 1..=kills {
+        outcome.table.row([kill.to_string(), kill_at_work(world).await?.to_string()]);
+    }
+    world.replica_mut(1)?.start()?;
+    let compared = agreement::chain(world, &sequencer, sequencer.height().await?, &mut outcome).await?;
+    outcome.check(
+        format!("{} blocks hold transactions, and some publish contracts", compared.filled),
+        compared.filled >= blocks && compared.contracts > 0,
+    );
+    outcome.goal(format!("{} blocks are not the first of their checkpoints", compared.later), compared.later > 0);
+    let log = std::fs::read_to_string(world.replica(1)?.log_path())?;
+    outcome.check("no kill left a store that had to be begun anew", !log.contains("begun anew"));
+    drop(sequencer);
+
+    world.create_cluster().await?;
+    let sent = traffic::send_around(world, 6).await?;
+    let follower = Official::follower(world.facts(), &directory.join("follower")).await?;
+    traffic::exactly_once(world, &sent, &mut outcome).await?;
+    agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
+    Ok(outcome)
+}
+
+async fn use_wallet(world: &World, sequencer: &Official) -> Result<()> {
+    let wallet = Wallet::start(sequencer, &[&sequencer.rpc()], &world.directory().join("wallet")).await?;
+    wallet.order("deployAccounts").await?;
+    wallet.order("usePublicToken").await.map(drop)
+}
+
+/// Sends one test transaction whenever the last is in a block, until they are in so many blocks on L1.
+async fn fill(world: &World, sequencer: &Official, blocks: usize) -> Result<()> {
+    let node = sequencer.rpc();
+    let receipt = async |hash| node.call::<serde_json::Value>("node_getTxReceipt", json!([hash])).await;
+    let mut sent = Vec::new();
+    for _ in 0..10 * blocks {
+        let hash = traffic::send(&node, &traffic::made(world, |_| ())).await?;
+        until("a block of the official node", PATIENCE, || async { receipt(hash).await.ok()?["blockNumber"].as_u64() }).await?;
+        sent.push(hash);
+        let mut landed = std::collections::BTreeSet::new();
+        for hash in &sent {
+            let receipt = receipt(*hash).await?;
+            landed.extend(receipt["blockNumber"].as_u64().filter(|_| receipt["status"] == "checkpointed"));
+        }
+        if landed.len() >= blocks {
+            return Ok(());
+        }
+    }
+    anyhow::bail!("the official node's blocks do not reach L1: {}", sequencer.log().display())
+}
+
+/// Starts replica 1, and kills it as soon as its state has moved.
+async fn kill_at_work(world: &mut World) -> Result<u64> {
+    world.replica_mut(1)?.start()?;
+    let first = until("replica 1", PATIENCE, || async { agreement::height(world).await.ok() })
+        .await
+        .with_context(|| world.log_tails(6))?;
+    let moved =
+        until("a further block", PATIENCE, || async { agreement::height(world).await.ok().filter(|now| *now > first) }).await?;
+    world.kill(1)?;
+    Ok(moved)
+}

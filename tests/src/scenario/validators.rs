@@ -1,0 +1,105 @@
+//! Bad transactions: a replica refuses them in the words of an official node, and what is no transaction in its own.
+
+use anyhow::{Context, Result};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use ollin_protocol::field::Fr;
+use ollin_protocol::tx::{Calldata, ContractClassLogFields, ContractClassLogHash, Expiry, KernelEnd, Padded, PrivateLog, Tx};
+use serde_json::{Value, json};
+
+use crate::agreement;
+use crate::official::Official;
+use crate::report::Outcome;
+use crate::traffic::{self, side_effects};
+use crate::world::World;
+
+const ONE: Fr = Fr::from_u64(1);
+/// First field of the log that publishes an instance.
+const INSTANCE_TAG: &str = "0x1a7e1badb79abdd38c684b3c8306ffe7ecb33c69e3380d9855730aaaa83a21a8";
+
+/// Each makes a transaction wrong in one way.
+const FAULTS: [fn(&mut Tx); 19] = [
+    |tx| tx.data.expiry = Expiry::new(1),
+    |tx| tx.data.constants.chain_id = ONE,
+    |tx| tx.data.constants.rollup_version = ONE,
+    |tx| tx.data.constants.vk_tree_root = ONE,
+    |tx| tx.data.constants.protocol_contracts_hash = ONE,
+    |tx| tx.data.constants.anchor.total_fees = ONE,
+    |tx| side_effects(tx).nullifiers = list(vec![Fr::from_u64(999); 2]),
+    |tx| side_effects(tx).nullifiers = list(vec![ONE]),
+    |tx| tx.calldata = vec![Calldata::new(vec![ONE])],
+    |tx| tx.contract_class_logs = vec![Padded::default()],
+    |tx| class_log(tx, 2, |_| ONE),
+    |tx| class_log(tx, 1, ContractClassLogFields::hash),
+    |tx| instance(tx, 2),
+    |tx| instance(tx, 1),
+    |tx| tx.data.constants.gas_settings.gas_limits.l2_gas = 439_999,
+    |tx| tx.data.constants.gas_settings.gas_limits.l2_gas = 6_540_001,
+    |tx| tx.data.constants.gas_settings.gas_limits.da_gas = 786_433,
+    |tx| tx.data.constants.gas_settings.max_fees_per_gas.fee_per_l2_gas = 0,
+    |tx| tx.data.fee_payer = ONE,
+];
+
+pub(super) async fn play(world: &World, official: &Official, outcome: &mut Outcome) -> Result<()> {
+    let replica = world.replicas()[0].public().patient();
+    let verdict = async |params| agreement::answer(world, official, "node_isValidTx", params).await;
+    let (good, worst) = (traffic::made(world, |_| ()), traffic::made(world, |tx| FAULTS.iter().for_each(|fault| fault(tx))));
+    outcome.check("a test transaction is valid for all", verdict(json!([good])).await?["result"] == "valid");
+    verdict(json!([worst, { "skipFeeEnforcement": true }])).await?;
+    let large = traffic::made(world, |tx| tx.calldata = vec![Calldata { values: vec![ONE; 13_245], hash: ONE }]);
+    for tx in FAULTS.map(|fault| traffic::made(world, fault)).into_iter().chain([worst, large]) {
+        let reasons: Vec<String> = serde_json::from_value(verdict(json!([tx])).await?["reason"].take()).context("it is valid")?;
+        let words = format!("Invalid tx: {}", reasons.join(", "));
+        outcome.check(format!("as by an official node: {words:.90}"), says(traffic::send(&replica, &tx).await, &words));
+    }
+    let public = traffic::made(world, |tx| tx.data.end = KernelEnd::Public(Box::default()));
+    outcome.check("public calls are refused", says(traffic::send(&replica, &public).await, "Public calls are not supported"));
+    for (what, params) in malformed(&good) {
+        outcome.check(format!("refused: {what}"), says(replica.call::<()>("node_sendTx", params).await, "-32701"));
+    }
+    agreement::answer(world, official, "node_getTxReceipt", json!([good.hash])).await?;
+    Ok(())
+}
+
+fn says<T>(answer: Result<T>, words: &str) -> bool {
+    answer.is_err_and(|error| error.to_string().contains(words))
+}
+
+fn malformed(good: &Tx) -> [(&'static str, Value); 7] {
+    let data = good.data.to_bytes();
+    let with = |key: &str, text: String| {
+        let mut tx = json!(good);
+        tx[key] = text.into();
+        json!([tx])
+    };
+    [
+        ("no parameter", json!([])),
+        ("no object", json!([7])),
+        ("not base64", with("data", "!".to_owned())),
+        ("truncated", with("data", STANDARD.encode(&data[..data.len() - 1]))),
+        ("trailing bytes", with("data", STANDARD.encode([&data[..], &[0]].concat()))),
+        ("a field above the modulus", with("data", STANDARD.encode([&[0, 0xff], &data[2..]].concat()))),
+        ("a length that lies", with("chonkProof", STANDARD.encode([0xff; 4]))),
+    ]
+}
+
+fn list<T: Default + PartialEq, const N: usize>(items: Vec<T>) -> Padded<T, N> {
+    Padded::new(items).expect("the lists above are short")
+}
+
+/// Adds a class log of two fields.
+fn class_log(tx: &mut Tx, length: u32, hash: fn(&ContractClassLogFields) -> Fr) {
+    let fields = list(vec![ONE; 2]);
+    side_effects(tx).contract_class_logs =
+        list(vec![ContractClassLogHash { value: hash(&fields), length, contract_address: ONE }]);
+    tx.contract_class_logs = vec![fields];
+}
+
+/// Publishes an instance at address 1, whose incoming viewing key is the curve's generator.
+fn instance(tx: &mut Tx, version: u64) {
+    let field = |text: &str| text.parse().expect("a field element");
+    let mut fields = [ONE; 16];
+    (fields[0], fields[2]) = (field(INSTANCE_TAG), Fr::from_u64(version));
+    fields[9] = field("0x0000000000000002cf135e7506a45d632d270d45f1181294833fc48d823f272c");
+    side_effects(tx).private_logs = list(vec![PrivateLog { fields, emitted_length: 16 }]);
+}

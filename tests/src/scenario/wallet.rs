@@ -1,0 +1,42 @@
+//! Official wallet software deploys accounts and a private token through our replicas, and transfers while leaders are killed.
+
+use anyhow::Result;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+
+use super::strike::{Strike, between_slots, strike_filled};
+use crate::failpoint::Point;
+use crate::official::Official;
+use crate::replica::Replica;
+use crate::report::Outcome;
+use crate::wallet::Wallet;
+use crate::world::World;
+use crate::{agreement, traffic};
+
+/// Three transfers, one through each replica, for each of so many named points.
+pub(super) async fn play(world: &mut World, seed: u64, points: usize) -> Result<Outcome> {
+    let mut outcome = Outcome::new("wallet", &Strike::HEADS);
+    let directory = world.directory().join("wallet");
+    let follower = Official::follower(world.facts(), &directory.join("follower")).await?;
+    let wallet = Wallet::start(&follower, &world.replicas().iter().map(Replica::public).collect::<Vec<_>>(), &directory).await?;
+    wallet.order("deployAccounts").await?;
+    let before = wallet.order("deployPrivateToken").await?.len();
+    for point in Point::ALL.choose_multiple(&mut StdRng::seed_from_u64(seed), points) {
+        let send = async |world: &World| {
+            wallet.order("awaitTransfers").await?;
+            wallet.order("prepareTransfers").await?;
+            between_slots(world).await?;
+            wallet.order("sendTransfers").await.map(drop)
+        };
+        strike_filled(world, *point, send).await?.report(&mut outcome);
+    }
+    wallet.order("awaitTransfers").await?;
+    let accepted = wallet.order("checkBalances").await?;
+    outcome.figure("transfers, after which every balance is right", (accepted.len() - before).to_string());
+    traffic::exactly_once(world, &accepted, &mut outcome).await?;
+    let refusal = wallet.order("deployPublicToken").await.err().map(|error| format!("{error:#}")).unwrap_or_default();
+    outcome.check("the wallet hears why a public call is refused", refusal.contains("Public calls are not supported"));
+    agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
+    Ok(outcome)
+}

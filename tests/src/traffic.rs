@@ -1,0 +1,99 @@
+//! Transactions that were sent, and where they are on L1.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
+use ollin_dev_l1::test_transaction;
+use ollin_protocol::blob::{Blob, decode_checkpoint, fields_from_blobs};
+use ollin_protocol::tx::{KernelEnd, SideEffects, Tx, TxHash};
+use serde_json::{Value, json};
+
+use crate::report::Outcome;
+use crate::rpc::Rpc;
+use crate::wait::until;
+use crate::world::World;
+
+/// A new transaction of the test account, changed by `change`.
+pub fn made(world: &World, change: impl FnOnce(&mut Tx)) -> Tx {
+    let mut tx = test_transaction(world.facts().rollup_version, rand::random());
+    change(&mut tx);
+    Tx { hash: tx.data.tx_hash(), ..tx }
+}
+
+/// What a transaction does whatever becomes of its public calls.
+pub fn side_effects(tx: &mut Tx) -> &mut SideEffects {
+    match &mut tx.data.end {
+        KernelEnd::Rollup(end) => end,
+        KernelEnd::Public(part) => &mut part.non_revertible.side_effects,
+    }
+}
+
+/// Sends one to a node.
+///
+/// # Errors
+/// Its refusal.
+pub async fn send(node: &Rpc, tx: &Tx) -> Result<TxHash> {
+    node.patient().call("node_sendTx", json!([tx])).await.map(|()| tx.hash)
+}
+
+/// Sends `count` new ones to the running replicas in turn.
+///
+/// # Errors
+/// The first refusal.
+pub async fn send_around(world: &World, count: usize) -> Result<Vec<TxHash>> {
+    let mut sent = Vec::new();
+    for replica in world.replicas().iter().filter(|replica| replica.child().is_some()).cycle().take(count) {
+        sent.push(send(replica.public(), &test_transaction(world.facts().rollup_version, rand::random())).await?);
+    }
+    Ok(sent)
+}
+
+/// Waits until every running replica's receipt has one of these statuses, and gives the last one's.
+///
+/// # Errors
+/// When one has not within some slots.
+pub async fn everywhere(world: &World, hash: TxHash, statuses: &[&str]) -> Result<Value> {
+    let mut receipt = Value::Null;
+    for replica in world.replicas().iter().filter(|replica| replica.child().is_some()) {
+        let ask = || replica.public().call::<Value>("node_getTxReceipt", json!([hash]));
+        let look = || async { ask().await.ok().filter(|receipt| statuses.iter().any(|status| receipt["status"] == *status)) };
+        match until(format!("{statuses:?} at replica {}", replica.id()), world.clock().slots(6), look).await {
+            Ok(found) => receipt = found,
+            Err(late) => return Err(late).context(format!("{:?}", ask().await)),
+        }
+    }
+    Ok(receipt)
+}
+
+/// The transactions of each slot, read from L1's blobs and from no replica.
+///
+/// # Errors
+/// When L1 does not answer.
+pub async fn on_l1(world: &World, first_slot: u64) -> Result<BTreeMap<u64, Vec<TxHash>>> {
+    let (l1, mut slots) = (Rpc::new(world.facts().rpc_url.as_str())?.patient(), BTreeMap::new());
+    for (slot, landed) in world.chain().landed().await?.range(first_slot..) {
+        let blobs: Vec<alloy::primitives::Bytes> =
+            l1.call("anvil_getBlobsByTransactionHash", json!([landed.fact.transaction])).await?;
+        let blobs = blobs.iter().map(|bytes| Blob::from_bytes(bytes)).collect::<Result<Vec<_>, _>>()?;
+        let blocks = decode_checkpoint(&fields_from_blobs(&blobs)?)?.blocks;
+        slots.insert(*slot, blocks.iter().flat_map(|block| &block.transactions).map(|tx| TxHash::new(tx.tx_hash)).collect());
+    }
+    Ok(slots)
+}
+
+/// Waits for the receipts of all that was accepted, and records that each is on L1 once.
+///
+/// # Errors
+/// When a receipt does not come.
+pub async fn exactly_once(world: &World, accepted: &[TxHash], outcome: &mut Outcome) -> Result<()> {
+    for hash in accepted {
+        everywhere(world, *hash, &["checkpointed", "proven", "finalized"]).await?;
+    }
+    let landed: Vec<TxHash> = on_l1(world, 0).await?.into_values().flatten().collect();
+    let once = accepted.iter().filter(|hash| landed.iter().filter(|one| one == hash).count() == 1).count();
+    outcome.check(
+        format!("{once} of {} accepted transactions are on L1 exactly once", accepted.len()),
+        once == accepted.len() && once > 0,
+    );
+    Ok(())
+}
