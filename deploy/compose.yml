@@ -12,6 +12,7 @@ x-environment: &environment
   L1_CHAIN_ID: "31337"
   REGISTRY_CONTRACT_ADDRESS: ${DEMO_REGISTRY:?start this with ./deploy/demo}
   ETHEREUM_SLOT_DURATION: "1"
+  TEST_ACCOUNTS: "true"
   SEQ_BUILD_CHECKPOINT_IF_EMPTY: "true"
   SEQ_MIN_TX_PER_BLOCK: "0"
   AZTEC_PORT: "8080"
