@@ -5,9 +5,11 @@ mod claims;
 mod failover;
 mod footprint;
 mod fsync;
+mod history;
 mod round_trips;
 mod slot;
 mod start;
+mod state;
 
 use anyhow::Result;
 
@@ -33,6 +35,10 @@ pub(crate) enum Question {
     Footprint,
     /// A start with a million duties in the history.
     Start,
+    /// Building and syncing blocks, beside the official world state.
+    State,
+    /// A chain with transactions read from L1, beside an official node.
+    History,
 }
 
 impl Question {
@@ -46,6 +52,8 @@ impl Question {
             Self::Bytes => bytes::answer(setting),
             Self::Footprint => footprint::answer(setting),
             Self::Start => start::answer(setting),
+            Self::State => state::answer(setting),
+            Self::History => history::answer(setting),
         }
     }
 }

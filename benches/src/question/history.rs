@@ -1,0 +1,115 @@
+//! A whole node reads a chain with transactions from the development L1: a replica, then an official node.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use ollin_dev_l1::{Profile, Prover};
+use ollin_tests::official::{self, Official};
+use ollin_tests::wait::until;
+use ollin_tests::world::World;
+use ollin_tests::{agreement, traffic};
+
+use crate::report::{Section, met, ms, ratio};
+use crate::setting::Setting;
+
+/// Transactions of a block.
+const BLOCK: usize = 22;
+/// Times the official node's blocks a second.
+const GOAL: u64 = 10;
+const SETUP: &str = "import { getKzg } from '@aztec/blob-lib';
+const started = performance.now();
+getKzg();
+console.log(String(Math.round((performance.now() - started) * 1000)));";
+
+/// Microseconds until the last block is in the world state.
+struct Read {
+    from_start: u64,
+    /// From the moment when the node, loaded and connected, turns to the chain.
+    syncing: u64,
+}
+
+pub(super) fn answer(setting: &Setting) -> Result<Section> {
+    // Another question may have installed it.
+    drop(rustls::crypto::ring::default_provider().install_default());
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(setting))
+}
+
+async fn measure(setting: &Setting) -> Result<Section> {
+    let mut world = World::start(Profile::Demo, Prover::Off, &setting.at("history")).await?;
+    let filled = setting.times(50);
+    let height = make_chain(&mut world, filled).await?;
+    // Once unmeasured: the blob server prepares each blob when it is first asked for.
+    replica(&mut world, 1, height).await?;
+    let ours = replica(&mut world, 2, height).await?;
+
+    let mut section = Section::new("history");
+    section.line(format!("{height} blocks with {} transactions.\n", usize::try_from(filled)? * BLOCK));
+    section.head(["", "syncing, ms", "blocks a second", "from the start of the process, ms"]);
+    let row = |name: &str, read: &Read| {
+        [name.to_owned(), ms(read.syncing), ratio(height * 1_000_000, read.syncing), ms(read.from_start)]
+    };
+    section.row(row("Ollin", &ours));
+    if setting.peers.is_some() {
+        let (directory, last) = (setting.at("official"), format!("World state updated with L2 block {height} "));
+        let log = directory.join("log");
+        let setup = official_setup(setting)?;
+        let (_node, mut theirs) =
+            tokio::try_join!(Official::follower(world.facts(), &directory), watch(&log, "Starting archiver sync", &last))?;
+        theirs.syncing = theirs.syncing.saturating_sub(setup);
+        section.row(row("official node", &theirs));
+        let faster =
+            format!("{} (goal {GOAL}: {})", ratio(theirs.syncing, ours.syncing), met(theirs.syncing >= GOAL * ours.syncing));
+        section.row(["times faster".to_owned(), String::new(), faster, ratio(theirs.from_start, ours.from_start)]);
+    }
+    world.stop().await?;
+    Ok(section)
+}
+
+/// Microseconds that the official software takes to load the trusted setup. It does so at its first blob, a replica before it syncs.
+fn official_setup(setting: &Setting) -> Result<u64> {
+    let script = setting.at("setup.mjs");
+    std::fs::write(&script, SETUP)?;
+    let output = Command::new(official::wrapper()?).arg("script").arg(script).output()?;
+    let said = String::from_utf8_lossy(&output.stdout);
+    said.trim()
+        .parse()
+        .with_context(|| format!("the time of the trusted setup: {said} {}", String::from_utf8_lossy(&output.stderr)))
+}
+
+/// Has the cluster land so many blocks' worth of transactions, and ends it.
+async fn make_chain(world: &mut World, blocks: u64) -> Result<u64> {
+    world.first_landed().await?;
+    for _ in 0..blocks {
+        let last = traffic::send_around(world, BLOCK).await?.pop().context("nothing was sent")?;
+        traffic::everywhere(world, last, &["checkpointed"]).await?;
+    }
+    let height = agreement::height(world).await?;
+    (1..=3).try_for_each(|id| world.kill(id).map(drop))?;
+    Ok(height)
+}
+
+async fn replica(world: &mut World, id: u64, height: u64) -> Result<Read> {
+    let replica = world.replica_mut(id)?;
+    for store in ["data/archiver", "data/pool"] {
+        std::fs::remove_dir_all(replica.directory().join(store))?;
+    }
+    std::fs::remove_file(replica.log_path())?;
+    replica.start()?;
+    let read = watch(&replica.log_path(), "replica started", &format!("checkpoint verified checkpoint={height} ")).await;
+    replica.kill()?;
+    read
+}
+
+/// By the log: an official node answers no request while it syncs.
+async fn watch(log: &Path, first: &str, last: &str) -> Result<Read> {
+    let started = Instant::now();
+    let said = async |words: &str| -> Result<u64> {
+        let look = || std::future::ready(std::fs::read_to_string(log).ok().filter(|text| text.contains(words)));
+        until(format!("'{words}' in {}", log.display()), Duration::from_secs(300), look).await?;
+        Ok(started.elapsed().as_micros().try_into()?)
+    };
+    let (begun, from_start) = (said(first).await?, said(last).await?);
+    Ok(Read { from_start, syncing: from_start - begun })
+}

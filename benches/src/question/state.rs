@@ -1,0 +1,159 @@
+//! The state work of building and of syncing a block, beside the official world state on the same effects.
+
+use std::process::Command;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use ollin_protocol::blob::{PublicDataWrite, TxEffect};
+use ollin_protocol::chain::{BlockContent, ChainState, CheckpointBuilder, CheckpointInputs};
+use ollin_protocol::field::Fr;
+use ollin_protocol::genesis::Genesis;
+use ollin_protocol::hash::sha256_pair;
+use ollin_protocol::units::CheckpointNumber;
+use ollin_world_state::{Sealed, WorldState, column_families};
+use rocksdb::{DB, Options, WriteBatch};
+use rustix::time::{ClockId, clock_gettime};
+use serde::Deserialize;
+
+use crate::report::{Section, met, ms, ratio};
+use crate::sample::median;
+use crate::setting::Setting;
+
+/// Transactions of a block.
+const BLOCK: u64 = 22;
+
+/// One kind of transaction, and how many times faster its building and its syncing should be.
+struct Shape {
+    name: &'static str,
+    notes: usize,
+    nullifiers: usize,
+    goals: [Option<u64>; 2],
+}
+
+const SHAPES: [Shape; 2] = [
+    Shape { name: "2 notes, 3 nullifiers, 3 writes", notes: 2, nullifiers: 3, goals: [Some(4), Some(2)] },
+    Shape { name: "64 notes, 64 nullifiers, 3 writes", notes: 64, nullifiers: 64, goals: [None, None] },
+];
+
+/// What building and syncing took for each block, and where the chain ended.
+#[derive(Deserialize)]
+struct Measured {
+    blocks: Vec<[Spent; 2]>,
+    archive: Fr,
+}
+
+#[derive(Clone, Copy, Default, Deserialize)]
+struct Spent {
+    wall_us: u64,
+    processor_us: u64,
+}
+
+pub(super) fn answer(setting: &Setting) -> Result<Section> {
+    let mut section = Section::new("state");
+    section.head(["a transaction of", "work", "Ollin, ms", "official, ms", "times faster", "in processor time", "goal"]);
+    for shape in &SHAPES {
+        let blocks = blocks(shape, setting.times(40));
+        let (ours, official) = (ours(setting, shape, &blocks)?, official(setting, &blocks)?);
+        ensure!(official.as_ref().is_none_or(|official| official.archive == ours.archive), "the two have built different chains");
+        for (index, (work, goal)) in ["building", "syncing"].into_iter().zip(shape.goals).enumerate() {
+            let (own, theirs) = (ours.median(index), official.as_ref().map(|official| official.median(index)));
+            let beside = |show: &dyn Fn(Spent) -> String| theirs.map_or_else(|| "-".to_owned(), show);
+            section.row([
+                shape.name.to_owned(),
+                work.to_owned(),
+                ms(own.wall_us),
+                beside(&|theirs| ms(theirs.wall_us)),
+                beside(&|theirs| ratio(theirs.wall_us, own.wall_us)),
+                beside(&|theirs| ratio(theirs.processor_us, own.processor_us)),
+                beside(&|theirs| {
+                    goal.map(|goal| format!("{goal}: {}", met(theirs.wall_us >= goal * own.wall_us))).unwrap_or_default()
+                }),
+            ]);
+        }
+    }
+    Ok(section)
+}
+
+impl Measured {
+    /// For one transaction.
+    fn median(&self, work: usize) -> Spent {
+        let of =
+            |part: fn(Spent) -> u64| median(self.blocks.iter().map(|block| part(block[work])).collect()).unwrap_or(0) / BLOCK;
+        Spent { wall_us: of(|spent| spent.wall_us), processor_us: of(|spent| spent.processor_us) }
+    }
+}
+
+fn blocks(shape: &Shape, count: u64) -> Vec<Vec<TxEffect>> {
+    let mut fields = (0..).map(|index| sha256_pair(Fr::ZERO, Fr::from_u64(index)));
+    let mut effect = || TxEffect {
+        note_hashes: fields.by_ref().take(shape.notes).collect(),
+        nullifiers: fields.by_ref().take(shape.nullifiers).collect(),
+        public_data_writes: fields.by_ref().take(3).map(|value| PublicDataWrite { leaf_slot: value, value }).collect(),
+        ..TxEffect::default()
+    };
+    (0..count).map(|_| (0..BLOCK).map(|_| effect()).collect()).collect()
+}
+
+fn ours(setting: &Setting, shape: &Shape, blocks: &[Vec<TxEffect>]) -> Result<Measured> {
+    let mut options = Options::default();
+    options.create_if_missing(true);
+    options.create_missing_column_families(true);
+    let db = Arc::new(DB::open_cf_descriptors(&options, setting.at(shape.name), column_families())?);
+    let state = WorldState::open(Arc::clone(&db), &Genesis::default())?;
+    let (mut chain, mut spent) = (ChainState::genesis(), Vec::new());
+    for (number, effects) in (1..).zip(blocks) {
+        let inputs = CheckpointInputs {
+            checkpoint: CheckpointNumber::new(number),
+            first_block: chain.next_block(),
+            ..CheckpointInputs::default()
+        };
+        let ((block, builder), building) = timed(|| {
+            let content = BlockContent { state: sealed(&state, effects)?.state().partial, effects: effects.clone(), mana: 0 };
+            let mut builder = CheckpointBuilder::begin(&chain, inputs)?;
+            Ok((builder.add(&content)?, builder))
+        })?;
+        let ((), syncing) = timed(|| {
+            let mut batch = WriteBatch::default();
+            state.commit(&[sealed(&state, effects)?.close(block.hash)?], &mut batch)?;
+            Ok(db.write(batch)?)
+        })?;
+        chain = builder.finish()?.state;
+        spent.push([building, syncing]);
+    }
+    Ok(Measured { blocks: spent, archive: state.tip()?.state().archive.root })
+}
+
+fn sealed(state: &WorldState, effects: &[TxEffect]) -> Result<Sealed> {
+    let mut fork = state.fork()?;
+    fork.begin_checkpoint(&[])?;
+    effects.iter().try_for_each(|effect| fork.apply(effect))?;
+    Ok(fork.seal()?)
+}
+
+fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<(T, Spent)> {
+    let processor = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime));
+    let (started, before) = (Instant::now(), processor()?);
+    let done = work()?;
+    Ok((
+        done,
+        Spent {
+            wall_us: started.elapsed().as_micros().try_into()?,
+            processor_us: (processor()? - before).as_micros().try_into()?,
+        },
+    ))
+}
+
+fn official(setting: &Setting, blocks: &[Vec<TxEffect>]) -> Result<Option<Measured>> {
+    if setting.peers.is_none() {
+        return Ok(None);
+    }
+    let [script, input, output] = ["state.mjs", "effects.json", "measured.json"].map(|name| setting.at(name));
+    let bytes: Vec<Vec<_>> = blocks.iter().map(|block| block.iter().map(TxEffect::to_bytes).collect()).collect();
+    std::fs::write(&script, include_str!("state.mjs"))?;
+    std::fs::write(&input, serde_json::to_vec(&bytes)?)?;
+    let mut command = Command::new(ollin_tests::official::wrapper()?);
+    command.arg("script").args([&script, &input, &output]).env("LOG_LEVEL", "error").env("TMPDIR", &setting.directory);
+    ensure!(command.status()?.success(), "the official world state failed (above)");
+    serde_json::from_slice(&std::fs::read(output)?).context("what the official world state measured")
+}
