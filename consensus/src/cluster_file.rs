@@ -90,8 +90,8 @@ impl ClusterFile {
     /// [`ClusterFileError`] names the file, the field and what was expected.
     pub fn load(path: &Path) -> Result<Self, ClusterFileError> {
         let name = path.display().to_string();
-        let text = std::fs::read(path).map_err(|source| ClusterFileError::Read { path: name.clone(), source })?;
-        Self::parse(&text, name)
+        let text = ollin_text::read(path).map_err(|source| ClusterFileError::Read { path: name.clone(), source })?;
+        Self::parse(text.as_bytes(), name)
     }
 
     /// Reads and checks the contents of the file at `path`.
@@ -165,6 +165,8 @@ mod tests {
         let path = directory.path().join("cluster.json");
         std::fs::write(&path, serde_json::to_vec(&file()).unwrap()).unwrap();
         assert_eq!(ClusterFile::load(&path).unwrap(), file());
+        std::fs::write(&path, format!("\u{feff}{}", serde_json::to_string(&file()).unwrap())).unwrap();
+        assert_eq!(ClusterFile::load(&path).unwrap(), file(), "with a byte-order mark");
     }
 
     #[test]

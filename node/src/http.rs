@@ -1,6 +1,5 @@
 //! Commands that ask a running replica over HTTP.
 
-use std::fs;
 use std::io::{IsTerminal, Write, stdout};
 use std::path::Path;
 use std::process::ExitCode;
@@ -122,7 +121,7 @@ fn client() -> anyhow::Result<Client> {
 
 pub(crate) fn with_key(request: RequestBuilder, file: Option<&Path>) -> anyhow::Result<RequestBuilder> {
     let Some(file) = file else { return Ok(request) };
-    let key = fs::read_to_string(file).with_context(|| format!("the admin key in {}", file.display()))?;
+    let key = ollin_text::read(file).with_context(|| format!("the admin key in {}", file.display()))?;
     Ok(request.header("x-api-key", key.trim()))
 }
 

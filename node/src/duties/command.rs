@@ -126,7 +126,7 @@ fn written(out: &Path, file: &str, admin: &AdminAccess) -> Result<ExitCode, Refu
 async fn import(arguments: &ImportArgs) -> Result<ExitCode, Refusal> {
     let ImportArgs { file, accept, admin, .. } = arguments;
     let text = match file {
-        Some(file) => fs::read_to_string(file).with_context(|| format!("{} cannot be read", file.display()))?,
+        Some(file) => ollin_text::read(file).with_context(|| format!("{} cannot be read", file.display()))?,
         None => taken_over(arguments).await?,
     };
     if let Some(out) = &arguments.out {
@@ -169,9 +169,9 @@ async fn add(arguments: &AddArgs) -> Result<ExitCode, Refusal> {
 
 /// The stop line of one attester in a file. It counts only if the attester was released.
 fn stop_line(file: &Path, attester: &Address) -> Result<Slot, Refusal> {
-    let bytes = fs::read(file).with_context(|| format!("{} cannot be read", file.display()))?;
+    let text = ollin_text::read(file).with_context(|| format!("{} cannot be read", file.display()))?;
     let refused = |message: String| Refusal::of("file", message);
-    let interchange = Interchange::parse(&bytes);
+    let interchange = Interchange::parse(text.as_bytes());
     let interchange = interchange.map_err(|fault| refused(format!("{}: {:#}", file.display(), anyhow::Error::new(fault))))?;
     match interchange.attesters().get(attester) {
         None => Err(refused(format!("{} does not list attester {attester}", file.display()))),

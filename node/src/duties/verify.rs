@@ -75,8 +75,11 @@ pub(super) fn verify(paths: &[PathBuf], head: Option<&[u8; 32]>) -> anyhow::Resu
                 }
                 Err(fault) => Finding::Fault { fault: chain(&fault) },
             },
-            Read::Interchange(bytes) => Interchange::parse(&bytes)
-                .map_or_else(|fault| Finding::Fault { fault: of_file(&fault) }, |file| Finding::of_file(&file)),
+            Read::Interchange(bytes) => match ollin_text::decode(&bytes).map(|text| Interchange::parse(text.as_bytes())) {
+                Ok(Ok(file)) => Finding::of_file(&file),
+                Ok(Err(fault)) => Finding::Fault { fault: of_file(&fault) },
+                Err(encoding) => Finding::Fault { fault: encoding.to_string() },
+            },
         };
         reports.push(Report { path: path.clone(), finding });
     }
