@@ -7,13 +7,13 @@ mod fuzz;
 mod merge;
 mod mnemonic;
 mod reading;
+mod stranger;
 mod v3;
 mod value;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -29,6 +29,7 @@ use crate::keystore::{AttesterEntry, Keystore};
 use crate::outlet::{OutletContext, OutletRecord, Outlets};
 use crate::signer::Signer;
 use reading::Reading;
+use stranger::Stranger;
 
 /// The code for files that others can read.
 pub(super) const MODE: &str = "keystore_mode";
@@ -95,17 +96,7 @@ pub(crate) fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
         return Err(KeystoreError::Empty { path: path.to_owned() });
     }
     let mut reading = Reading::default();
-    let mut parsed = Vec::new();
-    for file in &files {
-        let (text, metadata) = read(file).map_err(|source| KeystoreError::Unreadable { path: file.clone(), source })?;
-        reading.warn_about_mode(file, &metadata);
-        let place = Place::file(file);
-        match Json::parse(&text) {
-            Ok(json) => parsed.push((place, json)),
-            // The parser's text holds a position and a rule, never a value.
-            Err(error) => reading.fault(place.fault("is not JSON", "a keystore file", error.to_string())),
-        }
-    }
+    let parsed = parse(&files, &mut reading)?;
     let signer = merge::signer_of_all(&parsed, &mut reading);
     let documents: Vec<_> =
         parsed.iter().filter_map(|(place, json)| document::read(place, json, signer.as_ref(), &mut reading)).collect();
@@ -117,6 +108,38 @@ pub(crate) fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
         tracing::warn!(code = warning.code, "{}", warning.message);
     }
     Ok(UnboundKeystore { attesters: resolved.attesters, publishers: resolved.publishers, warnings: reading.warnings })
+}
+
+/// The keystores among the files. Others that are known for what they are may lie beside them.
+fn parse(files: &[PathBuf], reading: &mut Reading) -> Result<Vec<(Place, Json)>, KeystoreError> {
+    let (mut parsed, mut strangers) = (Vec::new(), Vec::new());
+    for file in files {
+        let place = Place::file(file);
+        let (text, metadata) = match read(file) {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                reading.fault(place.fault("is not UTF-8", "a keystore file", error.to_string()));
+                continue;
+            }
+            read => read.map_err(|source| KeystoreError::Unreadable { path: file.clone(), source })?,
+        };
+        // The parser's text holds a position and a rule, never a value.
+        let json = Json::parse(&text).map_err(|error| place.fault("is not JSON", "a keystore file", error.to_string()));
+        let Some(json) = reading.keep(json) else { continue };
+        if let Some(stranger) = Stranger::of(&json) {
+            strangers.push((place, stranger));
+        } else {
+            reading.warn_about_mode(file, &metadata);
+            parsed.push((place, json));
+        }
+    }
+    for (place, Stranger { what, remedy }) in strangers {
+        if parsed.is_empty() {
+            reading.fault(place.fault(format!("is {what}"), "a keystore file", remedy));
+        } else {
+            reading.warn("keystore_unused", format!("{} is not read as a keystore: it is {what}", place.path().display()));
+        }
+    }
+    Ok(parsed)
 }
 
 /// The `*.json` files of a directory, by name: every replica reads them in the same order.
@@ -142,14 +165,9 @@ fn read(path: &Path) -> io::Result<(Zeroizing<String>, Metadata)> {
     }
     // Room for all of it at once: a growing string would leave copies behind.
     let room = usize::try_from(metadata.len()).unwrap_or_default().saturating_add(1);
-    let mut text = Zeroizing::new(String::with_capacity(room));
-    file.take(FILE_BYTES_MAX).read_to_string(&mut text)?;
-    Ok((text, metadata))
-}
-
-/// Whether someone beside the owner may read or change the file.
-fn is_open_to_others(metadata: &Metadata) -> bool {
-    metadata.permissions().mode() & 0o077 != 0
+    let mut bytes = Zeroizing::new(Vec::with_capacity(room));
+    file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok((Zeroizing::new(ollin_text::decode(&bytes)?.to_owned()), metadata))
 }
 
 #[cfg(test)]

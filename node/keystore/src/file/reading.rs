@@ -1,10 +1,12 @@
 //! What comes to light while files are read.
 
 use std::fs::Metadata;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use super::{Warning, is_open_to_others};
+use nix::unistd::Group;
+
+use super::Warning;
 use crate::fault::{Fault, Place};
 
 /// Faults and warnings so far.
@@ -32,14 +34,21 @@ impl Reading {
     }
 
     pub(super) fn warn_about_mode(&mut self, file: &Path, metadata: &Metadata) {
-        if is_open_to_others(metadata) {
-            let mode = metadata.permissions().mode() & 0o777;
-            let name = file.display();
-            self.warn(super::MODE, format!("{name} has mode {mode:o}, others can read it: run chmod 600 {name}"));
+        let (mode, name) = (metadata.mode() & 0o777, file.display());
+        let members = || Group::from_gid(metadata.gid().into()).ok().flatten().map_or(0, |group| group.mem.len());
+        if is_open_to_others(mode, metadata.uid(), members) {
+            let remedy =
+                format!("run chmod 600 {name}, or give a Kubernetes Secret `defaultMode: 0440` and the pod an `fsGroup`");
+            self.warn(super::MODE, format!("{name} has mode {mode:o}, others can read it: {remedy}"));
         }
     }
 
     pub(super) fn warn_unused(&mut self, place: &Place, reason: &str) {
         self.warn("keystore_unused", format!("{place} is not used: {reason}"));
     }
+}
+
+/// Whether anybody but root and this replica may read or change a file. Root lends one to a service through the service's own group.
+pub(super) fn is_open_to_others(mode: u32, owner: u32, group_members: impl Fn() -> usize) -> bool {
+    mode & 0o037 != 0 || (mode & 0o040 != 0 && (owner != 0 || group_members() > 1))
 }

@@ -458,3 +458,45 @@ fn no_cut_of_a_good_file_panics_or_loads() {
         assert!(folder.load().is_err(), "{end}");
     }
 }
+
+#[test]
+fn a_secret_that_root_lends_to_this_replica_alone_is_not_open() {
+    let cases = [
+        (0o440, 0, 0, false),
+        (0o640, 0, 1, false),
+        (0o640, 0, 2, true),
+        (0o640, 1000, 0, true),
+        (0o444, 0, 0, true),
+        (0o660, 0, 0, true),
+    ];
+    for (mode, owner, members, is_open) in cases {
+        assert_eq!(reading::is_open_to_others(mode, owner, || members), is_open, "{mode:o} of {owner}");
+    }
+}
+
+#[test]
+fn what_is_no_keystore_is_named_and_left_alone() {
+    let registration = json!({"attester": ATTESTER_0, "proofOfPossession": {"x": "0x01", "y": "0x02"}});
+    let folder = Folder::new(&[("staker.json", &registration), ("stakers.json", &json!([registration]))]);
+    let path = v3(&folder, "key.json");
+    let alone = folder.load().unwrap_err().to_string();
+    assert!(
+        alone.contains("is an encrypted key file") && alone.contains("is the staker output") && !alone.contains("schemaVersion"),
+        "{alone}"
+    );
+    folder.write("keystore.json", &keystore(json!([validator(json!({"path": path, "password": "test"}))])).to_string());
+    let loaded = folder.load().unwrap();
+    assert_eq!((loaded.attesters().count(), loaded.warnings().len(), loaded.lasting_warnings().len()), (1, 3, 0));
+}
+
+#[test]
+fn files_are_read_as_other_tools_save_them() {
+    let folder = Folder::new(&[]);
+    let of_ethers = include_str!("../../fixtures/v3.json").replace(r#""crypto""#, r#""Crypto""#);
+    let path = folder.write("key", &format!("\u{feff}{of_ethers}"));
+    let marked = format!("\u{feff}{}", keystore(json!([validator(json!({"path": path, "password": "test"}))])));
+    let file = folder.write("keystore.json", &marked);
+    assert_eq!(folder.load().unwrap().attesters().next().unwrap().address, ATTESTER_0);
+    fs::write(file, marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    assert!(folder.faults()[0].remedy.contains("iconv -f UTF-16"));
+}

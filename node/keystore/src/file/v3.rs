@@ -1,9 +1,13 @@
 //! JSON V3 key files (Web3 secret storage). Checked before they are decrypted: the library trusts its parameters.
 
+use std::fs::File;
+use std::os::fd::AsRawFd;
 use std::path::Path;
 
 use alloy::signers::local::PrivateKeySigner;
 use alloy_primitives::{Address, hex};
+use nix::sys::memfd::{MFdFlags, memfd_create};
+use serde_json::{Map, Value};
 
 use super::reading::Reading;
 use crate::fault::{Fault, Place};
@@ -29,7 +33,8 @@ pub(super) fn decrypt(place: &Place, file: &Path, password: &str, reading: &mut 
     let json = Json::parse(&text).map_err(|_| fault(format!("is {name}, which is not JSON"), "a JSON V3 key file", ""))?;
     let stated =
         check(&json).map_err(|rule| fault(format!("is {name}"), rule, "write the key file again with a current tool"))?;
-    let signer = PrivateKeySigner::decrypt_keystore(file, password).map_err(|_| {
+    let copy = for_library(&text).map_err(unreadable)?;
+    let signer = PrivateKeySigner::decrypt_keystore(format!("/proc/self/fd/{}", copy.as_raw_fd()), password).map_err(|_| {
         fault(format!("is {name}, which the password does not open"), "the password of that file", "check password")
     })?;
     let key = Key::from_secret(signer.into_credential());
@@ -43,6 +48,22 @@ pub(super) fn decrypt(place: &Place, file: &Path, password: &str, reading: &mut 
     }
 }
 
+/// The encrypted part. ethers and MyEtherWallet write its name with a capital.
+pub(super) fn crypto(json: &Json) -> Option<&Json> {
+    json.member("Crypto").or_else(|| json.member("crypto"))
+}
+
+/// The very text that was checked, as a file in memory: the library reads paths only, and knows one spelling.
+fn for_library(text: &str) -> std::io::Result<File> {
+    let mut members: Map<String, Value> = serde_json::from_str(text)?;
+    if let Some(crypto) = members.remove("Crypto").filter(|crypto| !crypto.is_null()) {
+        members.insert("crypto".to_owned(), crypto);
+    }
+    let file = File::from(memfd_create(c"key-file", MFdFlags::MFD_CLOEXEC)?);
+    serde_json::to_writer(&file, &members)?;
+    Ok(file)
+}
+
 /// The address that the file names, if its parameters are within reason.
 pub(super) fn check(json: &Json) -> Result<Option<Address>, &'static str> {
     let rule = "a JSON V3 key file: version 3, aes-128-ctr, scrypt or pbkdf2";
@@ -50,10 +71,7 @@ pub(super) fn check(json: &Json) -> Result<Option<Address>, &'static str> {
         Some(Json::Number(number)) => Some(*number),
         _ => None,
     };
-    if json.member("Crypto").is_some() {
-        return Err("its field `Crypto` to be named `crypto`");
-    }
-    let crypto = json.member("crypto").ok_or(rule)?;
+    let crypto = crypto(json).ok_or(rule)?;
     let text = |name: &str| crypto.member(name).and_then(Json::text);
     if number(json.member("version")) != Some(3) || text("cipher") != Some("aes-128-ctr") {
         return Err(rule);

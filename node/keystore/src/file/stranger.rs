@@ -1,0 +1,27 @@
+//! Files that lie beside keystores and are none. The advice for a broken keystore would destroy them.
+
+use super::v3;
+use crate::json::Json;
+
+/// What such a file is, and what to do if there is nothing else.
+pub(super) struct Stranger {
+    pub(super) what: &'static str,
+    pub(super) remedy: &'static str,
+}
+
+impl Stranger {
+    pub(super) fn of(json: &Json) -> Option<Self> {
+        let is_registration = |json: &Json| json.member("proofOfPossession").is_some();
+        if json.member("schemaVersion").is_some() || json.member("validators").is_some() {
+            None
+        } else if v3::crypto(json).is_some() {
+            let remedy = r#"leave it as it is, and name it in a keystore: "attester": {"path": FILE, "password": PASSWORD}"#;
+            Some(Self { what: "an encrypted key file", remedy })
+        } else if is_registration(json) || matches!(json, Json::List(items) if items.first().is_some_and(is_registration)) {
+            let remedy = "it holds public keys only; put the keystore that was written with it here";
+            Some(Self { what: "the staker output of `aztec validator-keys`", remedy })
+        } else {
+            None
+        }
+    }
+}
