@@ -73,6 +73,8 @@ pub struct AboveCap {
 }
 
 const GWEI: u128 = 1_000_000_000;
+/// Gas limit times fee cap above which Geth, Reth, Besu and Erigon refuse a transaction over RPC: one ether.
+const CLIENTS_CAP_WEI: u128 = GWEI * GWEI;
 
 /// As operators set it: without zeros at the end.
 fn gwei(wei: u128) -> String {
@@ -80,6 +82,17 @@ fn gwei(wei: u128) -> String {
     let decimals = decimals.trim_end_matches('0');
     let point = if decimals.is_empty() { "" } else { "." };
     format!("{}{point}{decimals}", wei / GWEI)
+}
+
+/// [`next_fees`] for a transaction of so much gas. What no client takes must not be recorded: the attempt after it would have to pay twice as much.
+///
+/// # Errors
+/// [`AboveCap`].
+pub fn next_fees_for(gas_limit: u64, market: &Market, earlier: &[Fees], caps: &FeeCaps) -> Result<Fees, AboveCap> {
+    next_fees(market, earlier, caps)?;
+    let max_fee_wei = caps.max_fee_wei.min(CLIENTS_CAP_WEI / u128::from(gas_limit.max(1)));
+    next_fees(market, earlier, &FeeCaps { max_fee_wei, ..*caps })
+        .map_err(|above| AboveCap { setting: "the L1 clients' cap of 1 ether a transaction", ..above })
 }
 
 /// Fees of the next attempt at a nonce, given all earlier recorded ones there (none: the first attempt).
@@ -127,6 +140,14 @@ mod tests {
     use super::*;
 
     const MARKET: Market = Market { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
+
+    #[test]
+    fn nothing_is_offered_that_clients_refuse_as_too_dear() {
+        let at = |gwei| next_fees_for(10_000_000, &Market { base_fee_wei: gwei * GWEI, ..MARKET }, &[], &FeeCaps::default());
+        assert_eq!(at(80).unwrap().max_fee_per_gas, 100 * GWEI);
+        assert!(at(101).unwrap_err().to_string().ends_with("1 ether a transaction allows 100"));
+        assert_eq!(at(2_001).unwrap_err().setting, "L1_GAS_PRICE_MAX");
+    }
 
     #[test]
     fn a_first_attempt_follows_the_market() {

@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use self::outcome::{LOOK_AGAIN, Looks};
 use crate::absence::Dispute;
 use crate::decide::{Action, Facts, decide, waits_since};
-use crate::fees::{FeeCaps, Market, next_fees};
+use crate::fees::{FeeCaps, Market, next_fees_for};
 use crate::first_nonce;
 use crate::job::Job;
 use crate::material::Material;
@@ -46,7 +46,7 @@ const MAX_REVERTED: u32 = 2;
 const WATERMARK_STEP: u64 = 32;
 /// Most gas of a transaction (EIP-7825).
 const MAX_GAS: u64 = 16_777_216;
-/// Gas beyond the simulation for checking the blobs, which a simulation cannot do: 50,000 a point and its overhead.
+/// Room for the check of the blobs' hashes, which a simulation leaves out. It is generous: gas that is not used costs nothing.
 const GAS_PER_BLOB: u64 = 60_000;
 /// Gas of a transaction that does nothing.
 const CANCELLATION_GAS: u64 = 21_000;
@@ -549,14 +549,14 @@ impl Publisher {
                 AttemptContent::Bundle { .. } => job.blobs.blobs().len(),
                 AttemptContent::Cancellation => 1,
             };
-            let wanted = request(next_fees(&market, &earlier, caps)?);
+            let wanted = request(next_fees_for(gas_limit, &market, &earlier, caps)?);
             let Err(poor) = require_funds(&wanted, blobs, balance) else { return Ok(wanted) };
             // What was added in case the price rises gives way to what the account holds, if no other one could pay it.
             if self.keystore.publishers_of(&job.material.duty.attester).len() > 1 {
                 return Err(poor.into());
             }
             let affordable = caps.within(balance, &market, gas_limit, DATA_GAS_PER_BLOB, blobs);
-            let least = next_fees(&market, &earlier, &affordable).map(request).map_err(|_| poor)?;
+            let least = next_fees_for(gas_limit, &market, &earlier, &affordable).map(request).map_err(|_| poor)?;
             require_funds(&least, blobs, balance)?;
             Ok::<_, StepError>(least)
         };

@@ -42,7 +42,7 @@ impl Proofs {
     /// Source: npm @aztec/viem 2.38.2, `utils/blob/getBlobVersion.ts`.
     pub(crate) const fn of_chain(chain_id: u64) -> Self {
         match chain_id {
-            1 | 11_155_111 => Self::OfCells,
+            1 | 17_000 | 560_048 | 11_155_111 => Self::OfCells,
             _ => Self::OfBlob,
         }
     }
