@@ -16,9 +16,9 @@ use std::time::Duration;
 use alloy_primitives::{Address, B256};
 use ollin_archiver::{ArchiverHandle, recover_propose};
 use ollin_consensus::{CommandError, Evidence, Phase, SeenSignature, Sighting, SigningLog};
-use ollin_l1::{CheckpointProposed, L1, L1Block, L1Error, L1Head, VoteCounted};
+use ollin_l1::{CheckpointProposed, L1, L1Block, L1Error, L1Head, Scrutiny, VoteCounted};
 use ollin_protocol::units::{L1BlockNumber, Slot};
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use vote::Ballot;
@@ -29,6 +29,8 @@ const EVERY: Duration = Duration::from_secs(1);
 const BATCH: u64 = 1_000;
 /// How many of the last blocks are read again with each new one: an endpoint may know a block before its logs.
 const OVERLAP: u64 = 8;
+/// How often an endpoint must show that it has logs while the scan is at the head: that costs all logs of one block.
+const CHECK_EVERY: Duration = Duration::from_secs(60);
 /// How far is read again when the last block that was read is not on L1 any more.
 const REWIND: u64 = 64;
 /// Transactions that are remembered as read: those of the blocks that may be read again.
@@ -51,6 +53,8 @@ pub(crate) struct EvidenceScan {
     waiting: BTreeMap<(Address, Slot, B256), SeenSignature>,
     /// Attesters that were frozen when the present look began.
     frozen: BTreeMap<Address, Slot>,
+    /// When an endpoint last showed that it has logs.
+    checked: Option<Instant>,
     said: Option<String>,
 }
 
@@ -65,6 +69,7 @@ impl EvidenceScan {
             read: BTreeSet::new(),
             waiting: BTreeMap::new(),
             frozen: BTreeMap::new(),
+            checked: None,
             said: None,
         }
     }
@@ -114,19 +119,30 @@ impl EvidenceScan {
             let to = from.saturating_add(BATCH - 1).min(head.number);
             // Before its logs: if the block is replaced in between, they are read again.
             let Some(block) = self.l1.block_at(to).await? else { return Ok(()) };
-            for event in self.l1.checkpoints_proposed(from, to).await? {
+            let is_recent = head.number <= from.saturating_add(2 * OVERLAP);
+            let is_checked = is_recent && self.checked.is_some_and(|checked| checked.elapsed() < CHECK_EVERY);
+            let scrutiny = if is_checked { Scrutiny::Believe } else { Scrutiny::Check };
+            let checkpoints = self.l1.checkpoints_proposed(from, to, scrutiny).await?;
+            for event in checkpoints.events {
                 if self.is_full() {
                     return Ok(());
                 }
                 self.read_checkpoint(&event, &ours).await?;
             }
-            for vote in self.l1.votes_counted(from, to).await? {
+            let votes = self.l1.votes_counted(from, to, scrutiny).await?;
+            for vote in votes.events {
                 if self.is_full() {
                     return Ok(());
                 }
                 if ours.contains(&vote.voter) {
                     self.read_vote(&vote, &ours).await?;
                 }
+            }
+            if checkpoints.is_partial || votes.is_partial {
+                // The scan goes on: a copy that signs now matters more than one that did.
+                tracing::warn!(%from, %to, "no L1 endpoint shows the logs of these blocks, foreign signatures in them are not seen: add one that keeps receipts to ETHEREUM_HOSTS");
+            } else if !is_checked {
+                self.checked = Some(Instant::now());
             }
             self.read_to = Some(block);
             from = to.saturating_add(1);
@@ -157,7 +173,7 @@ impl EvidenceScan {
             return Ok(());
         }
         let (checkpoint, transaction) = (event.checkpoint, event.transaction);
-        let found = self.l1.logged_transaction(transaction).await?;
+        let found = self.l1.logged_transaction(event.l1_block, transaction).await?;
         match recover_propose(&found, self.l1.contracts().rollup, event) {
             Ok(call) => {
                 let seen = Sighting::L1 { block: event.l1_block, transaction };
@@ -184,7 +200,7 @@ impl EvidenceScan {
         if self.read.contains(&key) {
             return Ok(());
         }
-        let found = self.l1.logged_transaction(transaction).await?;
+        let found = self.l1.logged_transaction(l1_block, transaction).await?;
         let gone = || L1Error::Malformed { call: "eth_getBlock", reason: format!("no block {l1_block}, whose log was shown") };
         let block = self.l1.block_at(l1_block).await?.ok_or_else(gone)?;
         let Some(slot) = self.l1.schedule().slot_at(block.timestamp) else { return Ok(()) };

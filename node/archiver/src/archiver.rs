@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ollin_l1::{L1, L1Head};
 use ollin_protocol::genesis::Genesis;
@@ -10,7 +10,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
-use crate::error::ArchiverError;
+use crate::error::{ArchiverError, SyncError};
 use crate::record::StoreBinding;
 use crate::store::Store;
 use crate::sync::Synchronizer;
@@ -22,6 +22,8 @@ const POLL: Duration = Duration::from_millis(500);
 const POLL_FAST: Duration = Duration::from_millis(200);
 /// L1 slots up to this many seconds count as fast.
 const FAST_L1_SLOT: u64 = 2;
+/// The longest pause while no block is due, or blobs are not to be had. Providers bill every request; but clocks differ, and reorgs are never due.
+const REST: Duration = Duration::from_secs(2);
 
 /// How many L1 slots a head below the one that was read is not believed: an endpoint that is behind looks like a reorg.
 const LOWER_HEAD_L1_SLOTS: u64 = 2;
@@ -44,6 +46,8 @@ pub struct Archiver {
     wanted: Arc<Notify>,
     /// Since when L1's head has been below the one that was read.
     lower_since: Option<Instant>,
+    /// Before this no look is worth its request.
+    rests_until: Instant,
 }
 
 impl Archiver {
@@ -69,7 +73,7 @@ impl Archiver {
         };
         let view = watch::Sender::new(Arc::new(ArchiverView::new(synchronizer.tip().clone())));
         let poll = if l1.schedule().ethereum_slot_duration <= FAST_L1_SLOT { POLL_FAST } else { POLL };
-        Ok(Self { synchronizer, l1, store, view, poll, wanted: Arc::default(), lower_since: None })
+        Ok(Self { synchronizer, l1, store, view, poll, wanted: Arc::default(), lower_since: None, rests_until: Instant::now() })
     }
 
     /// Looks at L1 this often instead of the default (500 ms, or 200 ms where L1 blocks come every one or two seconds).
@@ -91,7 +95,7 @@ impl Archiver {
         loop {
             tokio::select! {
                 () = shutdown.cancelled() => return,
-                _ = tick.tick() => {}
+                _ = tick.tick() => if Instant::now() < self.rests_until { continue },
                 () = self.wanted.notified() => {}
             }
             tokio::select! {
@@ -110,6 +114,8 @@ impl Archiver {
         };
         let is_done = seen.synced_at.is_some_and(|synced| synced.hash == head.hash) && seen.last_error.is_none();
         if is_done {
+            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+            self.rests_until = Instant::now() + rest(head.timestamp, self.l1.schedule().ethereum_slot_duration, now);
             return;
         }
         if let Some(read) = seen.synced_at.filter(|read| read.number > head.number)
@@ -137,7 +143,13 @@ impl Archiver {
                     last_error: None,
                 }));
             }
-            Err(error) => self.publish_error(&seen, Some(head), error.to_string()),
+            Err(error) => {
+                if matches!(error, SyncError::Blobs(_)) {
+                    self.rests_until =
+                        Instant::now() + REST.min(Duration::from_secs(self.l1.schedule().ethereum_slot_duration) / 2);
+                }
+                self.publish_error(&seen, Some(head), error.to_string());
+            }
         }
     }
 
@@ -158,6 +170,14 @@ impl Archiver {
     }
 }
 
+/// How long L1 is left alone at `now` when its head, of second `head`, has been read.
+fn rest(head: u64, l1_slot: u64, now: Duration) -> Duration {
+    if l1_slot <= FAST_L1_SLOT {
+        return Duration::ZERO;
+    }
+    Duration::from_secs(head.saturating_add(l1_slot)).saturating_sub(now).min(REST)
+}
+
 fn report_fault(seen: &ArchiverView, fault: Option<&str>) {
     match (seen.fault.as_deref(), fault) {
         (before, Some(now)) if before != Some(now) => tracing::error!(fault = now, "archiver stands still"),
@@ -169,4 +189,16 @@ fn report_fault(seen: &ArchiverView, fault: Option<&str>) {
 /// A height as a gauge takes it: whole up to 2^32, which no chain here reaches.
 fn gauge(number: u64) -> f64 {
     f64::from(u32::try_from(number).unwrap_or(u32::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_l1_is_left_alone_until_its_next_block_is_due() {
+        let at = |second| rest(100, 12, Duration::from_secs(second)).as_secs();
+        assert_eq!([0, 103, 111, 112, 200].map(at), [2, 2, 1, 0, 0]);
+        assert_eq!(rest(100, 1, Duration::from_secs(100)), Duration::ZERO);
+    }
 }

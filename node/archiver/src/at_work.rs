@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::{Address, B256};
-use ollin_l1::{CheckpointProposed, L1, L1Error};
+use ollin_l1::{CheckpointProposed, L1, L1Error, Scrutiny, Shown};
 use ollin_protocol::propose::ProposeCall;
 use ollin_protocol::signature::recover;
 use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
@@ -36,14 +36,16 @@ pub struct AtWork {
 ///
 /// # Errors
 /// [`L1Error`].
-pub async fn keys_at_work(l1: &L1, attesters: &BTreeSet<Address>, since: Slot) -> Result<Vec<AtWork>, L1Error> {
+pub async fn keys_at_work(l1: &L1, attesters: &BTreeSet<Address>, since: Slot) -> Result<Shown<AtWork>, L1Error> {
     let head = l1.head().await?;
     let mut from = l1.first_block_from(l1.schedule().slot_start(since), head.number).await?;
-    let mut found = Vec::new();
+    let (mut found, mut is_partial) = (Vec::new(), false);
     while from <= head.number {
         let to = from.saturating_add(BATCH - 1).min(head.number);
-        for event in l1.checkpoints_proposed(from, to).await? {
-            let transaction = l1.logged_transaction(event.transaction).await?;
+        let shown = l1.checkpoints_proposed(from, to, Scrutiny::Check).await?;
+        is_partial |= shown.is_partial;
+        for event in shown.events {
+            let transaction = l1.logged_transaction(event.l1_block, event.transaction).await?;
             match recover_propose(&transaction, l1.contracts().rollup, &event) {
                 Ok(call) => found.extend(of_attesters(&call, &event, attesters).into_iter().filter(|one| one.slot >= since)),
                 Err(error) => {
@@ -54,7 +56,7 @@ pub async fn keys_at_work(l1: &L1, attesters: &BTreeSet<Address>, since: Slot) -
         from = to.saturating_add(1);
     }
     found.sort_by_key(|one| std::cmp::Reverse(one.slot));
-    Ok(found)
+    Ok(Shown { events: found, is_partial })
 }
 
 fn of_attesters(call: &ProposeCall, event: &CheckpointProposed, attesters: &BTreeSet<Address>) -> Vec<AtWork> {

@@ -90,9 +90,6 @@ pub(crate) enum SyncError {
          endpoint days behind? If L1 has really gone back, stop the replica, remove data/archiver and start it again"
     )]
     Pruned { checkpoint: CheckpointNumber, kept_from: CheckpointNumber },
-    /// The log's transaction is unknown to the endpoint.
-    #[error("transaction {transaction} of checkpoint {checkpoint} not found on L1")]
-    TransactionMissing { checkpoint: CheckpointNumber, transaction: alloy_primitives::B256 },
     /// An endpoint does not know a block below the head that another one gave.
     #[error("L1 block {block} is not known, though the head is {head}: an endpoint is behind")]
     BlockUnknown { block: ollin_protocol::units::L1BlockNumber, head: ollin_protocol::units::L1BlockNumber },

@@ -42,8 +42,7 @@ pub(crate) async fn fetch(
     if l1.archive_at(head, checkpoint).await? != event.archive {
         return Ok(None);
     }
-    let transaction = l1.transaction_by_hash(event.transaction).await?;
-    let transaction = transaction.ok_or(SyncError::TransactionMissing { checkpoint, transaction: event.transaction })?;
+    let transaction = l1.logged_transaction(event.l1_block, event.transaction).await?;
     let call = match recover_propose(&transaction, l1.contracts().rollup, event) {
         Ok(call) => call,
         Err(error) => return Ok(Some(Published::Unreadable(error))),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use alloy_primitives::B256;
 use futures::{StreamExt, stream};
-use ollin_l1::{CheckpointProposed, L1, L1Head, RollupStatus};
+use ollin_l1::{CheckpointProposed, L1, L1Head, RollupStatus, Scrutiny};
 use ollin_protocol::blob::{Blob, decode_blob_input};
 use ollin_protocol::chain::CheckpointInputs;
 use ollin_protocol::field::Fr;
@@ -59,6 +59,8 @@ pub(crate) struct Synchronizer {
     missed_since: Option<Instant>,
     /// The checkpoint in front of which the archiver stands, and why: it need not be fetched again.
     faulty: Option<(B256, String)>,
+    /// Logs are believed until the contracts show that some are missing.
+    scrutiny: Scrutiny,
     proven: Tip,
     finalized: Tip,
 }
@@ -78,6 +80,7 @@ impl Synchronizer {
             messages_read,
             missed_since: None,
             faulty: None,
+            scrutiny: Scrutiny::Believe,
             proven: genesis,
             finalized: genesis,
         })
@@ -90,6 +93,18 @@ impl Synchronizer {
 
     /// Reads everything that L1 says at `head`.
     pub(crate) async fn pass(&mut self, head: &L1Head) -> Result<Passed, SyncError> {
+        let passed = self.read(head).await;
+        match &passed {
+            Ok(_) => self.scrutiny = Scrutiny::Believe,
+            Err(SyncError::CheckpointsMissing { .. } | SyncError::MessagesMissing { .. } | SyncError::Inbox(_)) => {
+                self.scrutiny = Scrutiny::Check
+            }
+            Err(_) => {}
+        }
+        passed
+    }
+
+    async fn read(&mut self, head: &L1Head) -> Result<Passed, SyncError> {
         let inbox_in_progress = self.sync_messages(head).await?;
         let status = self.unwind_to_common(head).await?;
         let next_l1_block = head.timestamp.saturating_add(self.schedule.ethereum_slot_duration);
@@ -144,7 +159,7 @@ impl Synchronizer {
         while !agrees(&last) && from <= head.number {
             let to = self.batch_end(from, head.number);
             let mut messages = Vec::new();
-            for sent in self.l1.messages_sent(from, to).await? {
+            for sent in self.l1.messages_sent(from, to, self.scrutiny).await?.events {
                 if last.is_none_or(|message| message.index < sent.index) {
                     let followed = follow(last.as_ref(), &sent);
                     if followed.is_err() {
@@ -230,7 +245,7 @@ impl Synchronizer {
         let mut from = self.scan_start().await?;
         while from <= head.number {
             let to = self.batch_end(from, head.number);
-            let mut events = self.l1.checkpoints_proposed(from, to).await?;
+            let mut events = self.l1.checkpoints_proposed(from, to, self.scrutiny).await?.events;
             events.retain(|event| self.tip.checkpoint < event.checkpoint && event.checkpoint <= target);
             if let Some(fault) = self.judge_all(head, events).await? {
                 return Ok(Some(fault));

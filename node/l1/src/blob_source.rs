@@ -10,9 +10,10 @@ use alloy::providers::Provider;
 use ollin_protocol::blob::{BLOB_BYTES, Blob, BlobError as DecodingError};
 
 use crate::client::{L1, answer};
-use crate::endpoint::redact;
+use crate::config::BeaconEndpoint;
 use crate::error::L1Error;
 use crate::http::HttpError;
+use crate::redaction::redact;
 use crate::rollup::L1Block;
 
 use beacon::BeaconNode;
@@ -73,6 +74,8 @@ pub(crate) enum SourceError {
     Length { what: &'static str, length: usize },
     #[error("{what} not found")]
     NotFound { what: &'static str },
+    #[error("{said}; since Fulu a beacon node keeps whole blobs only with --semi-supernode or --supernode, and for 18 days")]
+    NotKept { said: String },
     #[error("the L1 block is older than the beacon chain, or the beacon chain has no clock")]
     BeaconTime,
 }
@@ -156,9 +159,9 @@ impl L1 {
                 return Ok(blobs);
             }
         }
-        for url in &config.consensus_urls {
-            let fetched = self.ask_beacon(url, block, &search.wanted.missing()).await;
-            if let Some(blobs) = search.settle(redact(url), fetched).await {
+        for beacon in &config.consensus_urls {
+            let fetched = self.ask_beacon(beacon, block, &search.wanted.missing()).await;
+            if let Some(blobs) = search.settle(redact(&beacon.url), fetched).await {
                 return Ok(blobs);
             }
         }
@@ -171,9 +174,9 @@ impl L1 {
         Err(BlobError::Missing { missing: search.wanted.missing(), sources: search.failures })
     }
 
-    async fn ask_beacon(&self, url: &url::Url, block: &L1Block, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
+    async fn ask_beacon(&self, endpoint: &BeaconEndpoint, block: &L1Block, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
         let config = &self.inner.config;
-        let node = BeaconNode { http: &self.inner.http, base: url, timeout: config.request_timeout };
+        let node = BeaconNode { http: &self.inner.http, endpoint, timeout: config.request_timeout };
         // anvil has no beacon chain and takes block numbers.
         let id = if self.constants().chain_id == DEVELOPMENT_CHAIN {
             block.number.get()

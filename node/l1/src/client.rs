@@ -42,7 +42,7 @@ pub struct L1Head {
     pub timestamp: u64,
     /// Base fee of this block, wei per gas.
     pub base_fee_wei: u128,
-    /// Blob base fee of the next block, wei per blob gas.
+    /// Blob base fee of this block or the next, as the client has it; wei per blob gas.
     pub blob_base_fee_wei: u128,
 }
 

@@ -3,7 +3,17 @@
 use std::time::Duration;
 
 use alloy::primitives::Address;
+use reqwest::header::HeaderMap;
 use url::Url;
+
+/// A beacon node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BeaconEndpoint {
+    /// Paths go below it; its query is kept.
+    pub url: Url,
+    /// What carries its key, if the URL does not.
+    pub headers: HeaderMap,
+}
 
 /// Settings of the L1 client. The node merges and validates them; everything here is already parsed.
 #[derive(Clone, Debug)]
@@ -11,7 +21,7 @@ pub struct L1Config {
     /// JSON-RPC endpoints of L1, in order of preference (`ETHEREUM_HOSTS`). At least one.
     pub rpc_urls: Vec<Url>,
     /// Beacon API endpoints, for blobs (`L1_CONSENSUS_HOST_URLS`).
-    pub consensus_urls: Vec<Url>,
+    pub consensus_urls: Vec<BeaconEndpoint>,
     /// Read-only blob file stores over HTTP (`BLOB_FILE_STORE_URLS`).
     pub blob_file_store_urls: Vec<Url>,
     /// The registry (`REGISTRY_CONTRACT_ADDRESS`).

@@ -7,6 +7,9 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use url::Url;
 
+use crate::logs::LogLimits;
+use crate::redaction::redact;
+
 /// Pause before a failed endpoint is probed for the first time; doubled at each further failure.
 const BACK_OFF_FIRST: Duration = Duration::from_secs(1);
 /// Longest pause between probes of a failed endpoint.
@@ -41,6 +44,8 @@ pub(crate) struct EndpointHead {
 pub(crate) struct Health {
     failures: u32,
     probe_at: Option<Instant>,
+    /// Until when it has asked to be left alone.
+    rests_until: Option<Instant>,
     last_error: Option<String>,
     head: Option<EndpointHead>,
     /// The chain that it serves, once it has said so.
@@ -82,7 +87,7 @@ impl Health {
     pub(crate) fn answered(&mut self) -> bool {
         let was_down = self.is_down();
         self.failures = 0;
-        self.probe_at = None;
+        (self.probe_at, self.rests_until) = (None, None);
         was_down
     }
 
@@ -94,6 +99,16 @@ impl Health {
         self.probe_at = Some(now + BACK_OFF_LONGEST.min(BACK_OFF_FIRST.saturating_mul(1 << doublings)));
         self.last_error = Some(reason);
         was_up
+    }
+
+    /// It has asked not to be asked for a while. A slot may hang on it, so that it never gets more than the longest back-off.
+    pub(crate) fn rest(&mut self, asked: Duration, now: Instant) {
+        self.rests_until = Some(now + asked.min(BACK_OFF_LONGEST));
+    }
+
+    /// What it said, while it is left alone for that.
+    pub(crate) fn resting(&self, now: Instant) -> Option<String> {
+        self.rests_until.filter(|until| now < *until).and_then(|_| self.last_error.clone())
     }
 
     /// Its head is known.
@@ -133,12 +148,13 @@ pub(crate) struct Endpoint {
     pub(crate) url: Url,
     pub(crate) redacted: String,
     pub(crate) health: Mutex<Health>,
+    pub(crate) logs: Mutex<LogLimits>,
 }
 
 impl Endpoint {
     pub(crate) fn new(url: Url) -> Self {
         let redacted = redact(&url);
-        Self { url, redacted, health: Mutex::default() }
+        Self { url, redacted, health: Mutex::default(), logs: Mutex::default() }
     }
 
     pub(crate) fn status(&self, best: Option<EndpointHead>, slot_duration: Option<u64>) -> EndpointStatus {
@@ -157,24 +173,9 @@ impl Endpoint {
     }
 }
 
-/// Scheme, host and port of a URL. Providers put keys in the user part, the path and the query.
-pub(crate) fn redact(url: &Url) -> String {
-    let host = url.host_str().unwrap_or("?");
-    let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
-    let rest = if url.path().len() > 1 || url.query().is_some() { "/..." } else { "" };
-    format!("{}://{host}{port}{rest}", url.scheme())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_redacted_url_shows_neither_user_nor_path_nor_query() {
-        let url = Url::parse("https://user:secret@l1.example.org:8545/v3/0123secret?key=secret").unwrap();
-        assert_eq!(redact(&url), "https://l1.example.org:8545/...");
-        assert_eq!(redact(&Url::parse("http://127.0.0.1:8545").unwrap()), "http://127.0.0.1:8545");
-    }
 
     #[test]
     fn back_off_doubles_up_to_its_limit_and_ends_with_an_answer() {

@@ -2,7 +2,15 @@
 
 use std::time::Duration;
 
-use reqwest::{RequestBuilder, Response};
+use reqwest::header::{HeaderMap, RETRY_AFTER};
+use reqwest::{Client, Response, StatusCode};
+use serde_json::Value;
+use url::Url;
+
+use crate::redaction::clean;
+
+/// Largest body of a refusal that is read.
+const REFUSAL_LIMIT: usize = 16 << 10;
 
 /// Why an HTTP peer gave no usable answer. Its text holds no URL: that may carry credentials.
 #[derive(Debug, thiserror::Error)]
@@ -11,12 +19,14 @@ pub(crate) enum HttpError {
     Timeout { waited_ms: u128 },
     #[error("{reason}")]
     Transport { reason: String },
-    #[error("HTTP {status}")]
-    Status { status: u16 },
+    #[error("HTTP {status}{}{said}", if said.is_empty() { "" } else { ": " })]
+    Status { status: u16, said: String, rest: Option<Duration> },
     #[error("HTTP {status} without a JSON-RPC answer")]
     NoJsonRpc { status: u16 },
-    #[error("rate limited (JSON-RPC error {code})")]
-    RateLimited { code: i64 },
+    #[error("rate limited (JSON-RPC error {code}): {said}")]
+    RateLimited { code: i64, said: String, rest: Option<Duration> },
+    #[error("{said}")]
+    Resting { said: String },
     #[error("body of more than {limit} bytes")]
     TooLarge { limit: usize },
 }
@@ -54,12 +64,43 @@ pub(crate) async fn read_body(mut response: Response, limit: usize) -> Result<Ve
     Ok(body)
 }
 
-/// The body of a successful answer; `None` on 404.
-pub(crate) async fn fetch(request: RequestBuilder, limit: usize) -> Result<Option<Vec<u8>>, HttpError> {
-    let response = request.send().await?;
+/// An answer that is no success, with the server's own words. `headers` are those that it was sent.
+pub(crate) async fn refusal(response: Response, url: &Url, headers: &HeaderMap) -> HttpError {
+    let status = response.status();
+    let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+    let body: Value = serde_json::from_slice(&read_body(response, REFUSAL_LIMIT).await.unwrap_or_default()).unwrap_or_default();
+    let message = body["error"]["message"].as_str().or(body["message"].as_str()).unwrap_or_default();
+    // Credits that are spent come back with the next day.
+    let spent = (status == StatusCode::PAYMENT_REQUIRED).then_some(Duration::MAX);
+    HttpError::Status {
+        status: status.as_u16(),
+        said: clean(message, url, headers.values().filter_map(|value| value.to_str().ok())),
+        rest: retry_after.map(Duration::from_secs).or(back_off(&body["error"]["data"])).or(spent),
+    }
+}
+
+/// The pause that Infura names in the `data` of an error.
+pub(crate) fn back_off(data: &Value) -> Option<Duration> {
+    data["backoff_seconds"].as_u64().or(data["rate"]["backoff_seconds"].as_u64()).map(Duration::from_secs)
+}
+
+/// The body at `path` below `base`, whose query is kept; `None` on 404.
+pub(crate) async fn fetch(
+    http: &Client,
+    base: &Url,
+    path: &str,
+    headers: &HeaderMap,
+    limit: usize,
+) -> Result<Option<Vec<u8>>, HttpError> {
+    let (path, query) = path.split_once('?').map_or((path, None), |(path, query)| (path, Some(query)));
+    let query = query.into_iter().chain(base.query()).collect::<Vec<_>>().join("&");
+    let mut url = base.clone();
+    url.set_path(&format!("{}/{path}", base.path().trim_end_matches('/')));
+    url.set_query(Some(query.as_str()).filter(|query| !query.is_empty()));
+    let response = http.get(url).headers(headers.clone()).send().await?;
     match response.status() {
-        reqwest::StatusCode::NOT_FOUND => Ok(None),
+        StatusCode::NOT_FOUND => Ok(None),
         status if status.is_success() => read_body(response, limit).await.map(Some),
-        status => Err(HttpError::Status { status: status.as_u16() }),
+        _ => Err(refusal(response, base, headers).await),
     }
 }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use alloy::rpc::json_rpc::{RequestPacket, ResponsePacket};
+use alloy::rpc::json_rpc::{RequestPacket, Response, ResponsePacket, ResponsePayload};
 use alloy::transports::{TransportError, TransportErrorKind, TransportFut};
 use reqwest::StatusCode;
 use tokio::time::Instant;
@@ -18,7 +18,8 @@ use tower::Service;
 use url::Url;
 
 use crate::endpoint::{Endpoint, EndpointHead, EndpointStatus, lag};
-use crate::http::{HttpError, read_body, within};
+use crate::http::{HttpError, back_off, read_body, refusal, within};
+use crate::redaction::clean;
 
 /// Largest JSON-RPC answer that is read.
 const ANSWER_LIMIT: usize = 64 << 20;
@@ -26,8 +27,12 @@ const ANSWER_LIMIT: usize = 64 << 20;
 const REVERTED: i64 = 3;
 /// Rank of an endpoint that serves another chain.
 const FOREIGN: u8 = 3;
-/// JSON-RPC codes with which providers say "too many requests" under HTTP 200 (EIP-1474: -32005).
-const RATE_LIMIT_CODES: [i64; 2] = [-32005, 429];
+/// "Limit exceeded" (EIP-1474): mostly that of requests.
+const LIMIT_EXCEEDED: i64 = -32005;
+/// What is always tried, also at an endpoint that rests: it decides a slot.
+const SEND: &str = "eth_sendRawTransaction";
+/// The methods for which Infura and Besu mean another limit: of blocks, of results, of gas.
+const WITH_OWN_LIMITS: [&str; 2] = ["eth_getLogs", SEND];
 
 /// One endpoint's failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,17 +132,17 @@ impl Pool {
     /// Endpoints in the order in which to ask them: those in step, those behind, those that are down. None of these is left out: when
     /// all are down, an attempt is better than an error. One of another chain is asked only where there is no other: its answers tell what is
     /// wrong.
-    fn order(&self) -> Vec<&Endpoint> {
+    pub(crate) fn order(&self) -> Vec<&Arc<Endpoint>> {
         let best = self.best_head();
         let slot_duration = self.slot_duration();
-        let mut ordered: Vec<(u8, &Endpoint)> = self
+        let mut ordered: Vec<(u8, &Arc<Endpoint>)> = self
             .endpoints()
             .iter()
             .map(|endpoint| {
                 let health = endpoint.health.lock();
                 let behind = health.head().zip(best).is_some_and(|(head, best)| lag(head, best, slot_duration).is_some());
                 let rank = if health.is_down() { 2 } else { u8::from(behind) };
-                (if health.is_foreign() { FOREIGN } else { rank }, endpoint.as_ref())
+                (if health.is_foreign() { FOREIGN } else { rank }, endpoint)
             })
             .collect();
         ordered.sort_by_key(|(rank, _)| *rank);
@@ -145,6 +150,11 @@ impl Pool {
             ordered.retain(|(rank, _)| *rank < FOREIGN);
         }
         ordered.into_iter().map(|(_, endpoint)| endpoint).collect()
+    }
+
+    /// How many of them are up and not behind.
+    pub(crate) fn in_step(&self) -> usize {
+        self.status().iter().filter(|status| status.healthy).count()
     }
 
     async fn walk(self, packet: RequestPacket) -> Result<ResponsePacket, TransportError> {
@@ -169,6 +179,10 @@ impl Pool {
 
     /// Asks one endpoint and notes its health.
     pub(crate) async fn ask(&self, endpoint: &Endpoint, packet: &RequestPacket) -> Result<ResponsePacket, HttpError> {
+        let resting = endpoint.health.lock().resting(Instant::now());
+        if let Some(said) = resting.filter(|_| packet.method_names().all(|method| method != SEND)) {
+            return Err(HttpError::Resting { said });
+        }
         let answer = within(self.inner.request_timeout, self.exchange(endpoint, packet)).await;
         match &answer {
             Ok(_) => {
@@ -181,6 +195,9 @@ impl Pool {
                 if endpoint.health.lock().failed(error.to_string(), Instant::now()) {
                     tracing::warn!(endpoint = %endpoint.redacted, %error, "L1 endpoint is passed over");
                 }
+                if let HttpError::Status { rest: Some(rest), .. } | HttpError::RateLimited { rest: Some(rest), .. } = error {
+                    endpoint.health.lock().rest(*rest, Instant::now());
+                }
             }
         }
         answer
@@ -191,16 +208,21 @@ impl Pool {
         let response = request.send().await?;
         let status = response.status();
         if is_endpoint_failure(status) {
-            return Err(HttpError::Status { status: status.as_u16() });
+            return Err(refusal(response, &endpoint.url, &packet.headers()).await);
         }
         let body = read_body(response, ANSWER_LIMIT).await?;
         // A JSON-RPC error may come under HTTP 400: what counts is that the body is a JSON-RPC answer.
-        let answer: ResponsePacket =
+        let mut answer: ResponsePacket =
             serde_json::from_slice(&body).map_err(|_| HttpError::NoJsonRpc { status: status.as_u16() })?;
-        match answer.first_error_code() {
-            Some(code) if RATE_LIMIT_CODES.contains(&code) => Err(HttpError::RateLimited { code }),
-            Some(_) | None => Ok(answer),
+        if let ResponsePacket::Single(Response { payload: ResponsePayload::Failure(error), .. }) = &mut answer {
+            error.message = clean(&error.message, &endpoint.url, []).into();
+            let rest = error.data.as_ref().and_then(|data| back_off(&serde_json::from_str(data.get()).ok()?));
+            let has_own_limits = packet.method_names().any(|method| WITH_OWN_LIMITS.contains(&method));
+            if error.code == 429 || rest.is_some() || (error.code == LIMIT_EXCEEDED && !has_own_limits) {
+                return Err(HttpError::RateLimited { code: error.code, said: error.message.to_string(), rest });
+            }
         }
+        Ok(answer)
     }
 }
 
@@ -213,6 +235,7 @@ fn is_final(answer: &ResponsePacket) -> bool {
 fn is_endpoint_failure(status: StatusCode) -> bool {
     let ours = [
         StatusCode::UNAUTHORIZED,
+        StatusCode::PAYMENT_REQUIRED,
         StatusCode::FORBIDDEN,
         StatusCode::PROXY_AUTHENTICATION_REQUIRED,
         StatusCode::REQUEST_TIMEOUT,

@@ -3,7 +3,7 @@
 use alloy::eips::{BlockId, BlockNumberOrTag};
 use alloy::primitives::{Address, B256, Bytes, FixedBytes, U256};
 use alloy::providers::Provider;
-use alloy::rpc::types::{Filter, Log, TransactionTrait};
+use alloy::rpc::types::{Filter, Log, Transaction, TransactionTrait};
 use alloy::sol_types::SolEvent;
 use ollin_protocol::field::Fr;
 use ollin_protocol::units::{CheckpointNumber, Epoch, L1BlockNumber};
@@ -12,6 +12,7 @@ use crate::client::{L1, answer};
 use crate::contract::{IEscapeHatch, IInbox, IRollup};
 use crate::discovery::{field, small};
 use crate::error::L1Error;
+use crate::logs::{Scrutiny, Shown};
 
 /// A block of L1, by number and hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -281,52 +282,59 @@ impl L1 {
     ///
     /// # Errors
     /// [`L1Error`].
-    pub async fn checkpoints_proposed(&self, from: L1BlockNumber, to: L1BlockNumber) -> Result<Vec<CheckpointProposed>, L1Error> {
+    pub async fn checkpoints_proposed(
+        &self,
+        from: L1BlockNumber,
+        to: L1BlockNumber,
+        scrutiny: Scrutiny,
+    ) -> Result<Shown<CheckpointProposed>, L1Error> {
         let filter = Filter::new().address(self.contracts().rollup).event_signature(IRollup::CheckpointProposed::SIGNATURE_HASH);
-        self.logs(filter, from, to).await?.iter().map(CheckpointProposed::read).collect()
+        self.logs(filter, from, to, scrutiny).await?.read(CheckpointProposed::read)
     }
 
     /// Messages that entered the inbox in L1 blocks `from..=to`, in the order of L1.
     ///
     /// # Errors
     /// [`L1Error`].
-    pub async fn messages_sent(&self, from: L1BlockNumber, to: L1BlockNumber) -> Result<Vec<MessageSent>, L1Error> {
+    pub async fn messages_sent(
+        &self,
+        from: L1BlockNumber,
+        to: L1BlockNumber,
+        scrutiny: Scrutiny,
+    ) -> Result<Shown<MessageSent>, L1Error> {
         let filter = Filter::new().address(self.contracts().inbox).event_signature(IInbox::MessageSent::SIGNATURE_HASH);
-        self.logs(filter, from, to).await?.iter().map(MessageSent::read).collect()
+        self.logs(filter, from, to, scrutiny).await?.read(MessageSent::read)
     }
 
-    /// A transaction by hash.
-    ///
-    /// # Errors
-    /// [`L1Error`].
-    pub async fn transaction_by_hash(&self, hash: B256) -> Result<Option<L1Transaction>, L1Error> {
-        let transaction = answer("eth_getTransactionByHash", self.provider().get_transaction_by_hash(hash).await)?;
-        Ok(transaction
-            .map(|transaction| L1Transaction { to: TransactionTrait::to(&transaction), input: transaction.input().clone() }))
-    }
-
-    /// The transaction of a log that was shown.
+    /// The transaction of a log that was shown in L1 block `block`.
     ///
     /// # Errors
     /// [`L1Error`], also where nothing is shown for it: the endpoint lags behind the one that gave the log, or a reorg took it. Whoever passed
     /// over it might never see it again; asked once more, L1 shows both or neither.
-    pub async fn logged_transaction(&self, hash: B256) -> Result<L1Transaction, L1Error> {
-        let reason = || format!("nothing for {hash}, whose log was shown");
-        let found = self.transaction_by_hash(hash).await?;
-        found.ok_or_else(|| L1Error::Malformed { call: "eth_getTransactionByHash", reason: reason() })
+    pub async fn logged_transaction(&self, block: L1BlockNumber, hash: B256) -> Result<L1Transaction, L1Error> {
+        const CALL: &str = "eth_getTransactionByHash";
+        let found = match answer(CALL, self.provider().get_transaction_by_hash(hash).await) {
+            Ok(None) | Err(L1Error::Rpc { .. }) => self.unindexed_transaction(block, hash).await,
+            found => found?,
+        };
+        let found =
+            found.ok_or_else(|| L1Error::Malformed { call: CALL, reason: format!("nothing for {hash}, whose log was shown") })?;
+        Ok(L1Transaction { to: TransactionTrait::to(&found), input: found.input().clone() })
     }
 
-    /// Logs of L1 blocks `from..=to`. An answer with logs of other blocks or addresses is refused.
-    pub(crate) async fn logs(&self, filter: Filter, from: L1BlockNumber, to: L1BlockNumber) -> Result<Vec<Log>, L1Error> {
-        let filter = filter.from_block(from.get()).to_block(to.get());
-        let logs = answer("eth_getLogs", self.provider().get_logs(&filter).await)?;
-        let asked = |log: &Log| {
-            log.block_number.is_some_and(|block| (from.get()..=to.get()).contains(&block))
-                && filter.address.matches(&log.address())
+    /// By its place in its block: Geth forgets hashes after 326 days, and a minimal Reth keeps none.
+    async fn unindexed_transaction(&self, block: L1BlockNumber, hash: B256) -> Option<Transaction> {
+        let in_block = async |one: Self| {
+            let block = one.block(BlockId::number(block.get())).await.ok()??;
+            let index = block.transactions.hashes().position(|listed| listed == hash)?;
+            one.provider().get_transaction_by_block_hash_and_index(block.header.hash, index).await.ok()?
         };
-        if !logs.iter().all(asked) {
-            return Err(L1Error::Malformed { call: "eth_getLogs", reason: "logs that were not asked for".to_owned() });
+        for endpoint in self.inner.reader.pool.order() {
+            let is_up = !endpoint.health.lock().is_down();
+            if is_up && let Some(found) = in_block(self.through(endpoint)).await {
+                return Some(found);
+            }
         }
-        Ok(logs)
+        None
     }
 }

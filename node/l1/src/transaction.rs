@@ -87,6 +87,8 @@ const REFUSALS: &[(&str, Class)] = &[
     ("already imported", |_| SendError::AlreadyKnown),
     ("already_exists", |_| SendError::AlreadyKnown),
     ("known transaction", |_| SendError::AlreadyKnown),
+    ("with same hash", |_| SendError::AlreadyKnown),
+    ("could not replace existing", SendError::Underpriced),
     ("underpriced", SendError::Underpriced),
     ("replacementnotallowed", SendError::Underpriced),
     ("feetoolow", SendError::Underpriced),
@@ -225,7 +227,8 @@ impl L1 {
         let limit = if suggestion == 0 { u128::MAX } else { suggestion.saturating_mul(TIP_LIMIT_FACTOR) };
         Ok(MarketFees {
             base_fee_wei: history.base_fee_per_gas.iter().rev().take(2).copied().max().unwrap_or(0),
-            blob_base_fee_wei: answer("eth_blobBaseFee", blob_base_fee_wei)?,
+            // Geth tells the head's; the history ends with the next block's at every client.
+            blob_base_fee_wei: answer("eth_blobBaseFee", blob_base_fee_wei)?.max(history.next_block_blob_base_fee().unwrap_or(0)),
             priority_fee_wei: median.max(suggestion).min(limit),
         })
     }
@@ -297,6 +300,8 @@ mod tests {
             ("FeeTooLowToCompete", "underpriced"),
             ("nonce too low: next nonce 4, tx nonce 3", "nonce"),
             ("Nonce too low", "nonce"),
+            ("existing txn with same hash", "known"),
+            ("could not replace existing tx", "underpriced"),
             ("OldNonce", "nonce"),
             ("insufficient funds for gas * price + value: balance 0", "funds"),
             ("Upfront cost exceeds account balance", "funds"),

@@ -8,6 +8,7 @@ use ollin_protocol::units::L1BlockNumber;
 use crate::client::L1;
 use crate::contract::{IEmpire, IGovernance, IRegistry, IRollup, ISlasher, ITallySlashingProposer};
 use crate::error::L1Error;
+use crate::logs::{Scrutiny, Shown};
 use crate::rollup::Place;
 
 /// A vote was counted: a signal for a governance payload, or a vote to slash.
@@ -38,10 +39,15 @@ impl L1 {
     ///
     /// # Errors
     /// [`L1Error`].
-    pub async fn votes_counted(&self, from: L1BlockNumber, to: L1BlockNumber) -> Result<Vec<VoteCounted>, L1Error> {
+    pub async fn votes_counted(
+        &self,
+        from: L1BlockNumber,
+        to: L1BlockNumber,
+        scrutiny: Scrutiny,
+    ) -> Result<Shown<VoteCounted>, L1Error> {
         let events = vec![IEmpire::SignalCast::SIGNATURE_HASH, ITallySlashingProposer::VoteCast::SIGNATURE_HASH];
         let filter = Filter::new().address(self.vote_contracts().await?.to_vec()).event_signature(events);
-        self.logs(filter, from, to).await?.iter().map(VoteCounted::read).collect()
+        self.logs(filter, from, to, scrutiny).await?.read(VoteCounted::read)
     }
 
     /// Governance may replace both: they are asked for anew. A rollup without a slasher has zero for the second.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use ollin_archiver::{AtWork, keys_at_work};
 use ollin_consensus::{Duty, DutyKind, Fault, SigningLog, planted};
-use ollin_l1::L1;
+use ollin_l1::{L1, Shown};
 use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_rpc::{CommandRefused, CreateOrder};
 
@@ -39,8 +39,18 @@ pub(super) async fn listen(
     }
     let heard = keys_at_work(l1, attesters, begun.saturating_sub(slots)).await;
     let heard = heard.map_err(|error| refused("l1", format!("L1 cannot be read for the keys at work: {error}")))?;
-    let imported = log.duties().into_iter().collect();
-    match heard.into_iter().find(|one| !is_handed_over(&imported, one)) {
+    judge(heard, &log.duties().into_iter().collect(), slots)
+}
+
+fn judge(heard: Shown<AtWork>, imported: &BTreeMap<Duty, SigningRoot>, slots: u64) -> Result<(), CommandRefused> {
+    match heard.events.into_iter().find(|one| !is_handed_over(imported, one)) {
+        None if heard.is_partial => Err(refused(
+            "l1",
+            format!(
+                "no L1 endpoint shows the logs of the last {slots} slots, so the keys may be at work unheard: add one that keeps \
+                 receipts to ETHEREUM_HOSTS. If you know that nothing else signs with them: `ollin cluster create --accept {AT_WORK}`"
+            ),
+        )),
         None => Ok(()),
         Some(one) => Err(refused(AT_WORK, says(&one, slots))),
     }
@@ -92,6 +102,12 @@ mod tests {
         assert!(is_known(ours, 20, root) && is_known(ours, 10, another), "it did not keep every duty");
         assert!(!is_known(ours, 20, another), "somebody else signed the same duty");
         assert!(!is_known(ours, 21, root) && !is_known(other, 10, root));
+    }
+
+    #[test]
+    fn the_silence_of_endpoints_that_have_pruned_their_logs_is_not_believed() {
+        let is_created = |is_partial| judge(Shown { events: Vec::new(), is_partial }, &BTreeMap::new(), 128).is_ok();
+        assert_eq!([false, true].map(is_created), [true, false]);
     }
 
     #[test]

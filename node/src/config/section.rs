@@ -7,6 +7,7 @@ use std::time::Duration;
 use alloy_primitives::Address;
 use anyhow::Context;
 use ollin_consensus::{TimerProfile, Timers};
+use ollin_l1::BeaconEndpoint;
 use ollin_mempool::{MAX_PENDING, PoolConfig};
 use ollin_protocol::genesis::GenesisSettings;
 use ollin_protocol::schedule::{Schedule, Timetable};
@@ -14,6 +15,7 @@ use ollin_protocol::units::ReplicaId;
 use ollin_publisher::fees::FeeCaps;
 use ollin_rpc::{AdminKeySource, KeyHash, Limits};
 use reqwest::Url;
+use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::fault::Expected;
 use super::log_filter;
@@ -100,7 +102,7 @@ pub(crate) struct L1Config {
     /// Execution endpoints, in order of use.
     pub(crate) rpc_urls: Vec<Url>,
     /// Consensus endpoints, in order of use.
-    pub(crate) consensus_urls: Vec<Url>,
+    pub(crate) consensus_urls: Vec<BeaconEndpoint>,
     /// Blob stores, in order of use.
     pub(crate) blob_file_store_urls: Vec<Url>,
     /// Time one endpoint has to answer.
@@ -127,7 +129,7 @@ impl L1Config {
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let rpc_urls = reader.required("l1.rpc_urls", parse::urls);
-        let consensus_urls = reader.optional("l1.consensus_urls", parse::urls);
+        let consensus_urls = beacon_endpoints(reader);
         let blob_file_store_urls = reader.optional("l1.blob_file_store_urls", parse::urls);
         if !reader.is_set("l1.consensus_urls") && !reader.is_set("l1.blob_file_store_urls") {
             let remedy = "set L1_CONSENSUS_HOST_URLS or BLOB_FILE_STORE_URLS, checkpoints cannot be read without their blobs";
@@ -147,7 +149,7 @@ impl L1Config {
         let prefund_addresses = reader.optional("genesis.prefund_addresses", parse::l2_addresses).unwrap_or_default();
         Some(Self {
             rpc_urls: rpc_urls?,
-            consensus_urls: consensus_urls.unwrap_or_default(),
+            consensus_urls,
             blob_file_store_urls: blob_file_store_urls.unwrap_or_default(),
             request_timeout: request_timeout?,
             chain_id: chain_id?,
@@ -157,6 +159,28 @@ impl L1Config {
             genesis: GenesisSettings { test_accounts: test_accounts?, sponsored_fpc: sponsored_fpc?, prefund_addresses },
         })
     }
+}
+
+/// Source: npm @aztec/blob-client 4.1.2, `src/client/http.ts`.
+fn beacon_endpoints(reader: &mut Reader<'_>) -> Vec<BeaconEndpoint> {
+    let urls = reader.optional("l1.consensus_urls", parse::urls).unwrap_or_default();
+    let mut keys = reader.optional("l1.consensus_api_keys", parse::places::<HeaderValue>).into_iter().flatten();
+    let mut names = reader.optional("l1.consensus_api_key_headers", parse::places::<HeaderName>).into_iter().flatten();
+    let endpoint = |mut url: Url| {
+        let mut headers = HeaderMap::new();
+        match (keys.next().flatten(), names.next().flatten()) {
+            (Some(mut key), Some(name)) => {
+                key.set_sensitive(true);
+                headers.insert(name, key);
+            }
+            (Some(key), None) => {
+                url.query_pairs_mut().append_pair("key", &String::from_utf8_lossy(key.as_bytes()));
+            }
+            (None, _) => {}
+        }
+        BeaconEndpoint { url, headers }
+    };
+    urls.into_iter().map(endpoint).collect()
 }
 
 /// Proposer's settings.

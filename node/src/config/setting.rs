@@ -117,6 +117,14 @@ pub(crate) static SETTINGS: &[Setting] = &[
     text("l1.consensus_urls", "L1_CONSENSUS_HOST_URLS", "L1 consensus endpoints, in order of use")
         .urls()
         .flag("l1-consensus-host-urls"),
+    text(
+        "l1.consensus_api_keys",
+        "L1_CONSENSUS_HOST_API_KEYS",
+        "Their keys, in the same order; sent as ?key= unless a header is named",
+    )
+    .list()
+    .hidden(),
+    text("l1.consensus_api_key_headers", "L1_CONSENSUS_HOST_API_KEY_HEADERS", "The headers that carry those keys").list(),
     text("l1.blob_file_store_urls", "BLOB_FILE_STORE_URLS", "HTTP stores of blobs, in order of use").urls(),
     text("l1.request_timeout_ms", "OLLIN_L1_REQUEST_TIMEOUT_MS", "Time one L1 endpoint has to answer").number().default("4000"),
     text("l1.chain_id", "L1_CHAIN_ID", "Chain id of L1").number().flag("l1-chain-id").default("31337"),

@@ -377,3 +377,18 @@ fn tempfile_directory(name: &str) -> PathBuf {
     fs::create_dir_all(&directory).unwrap();
     directory
 }
+
+#[test]
+fn a_beacon_key_goes_into_its_header_or_else_into_the_query() {
+    let environment = with(&[
+        ("L1_CONSENSUS_HOST_URLS", "http://a.example,http://b.example,http://c.example"),
+        ("L1_CONSENSUS_HOST_API_KEYS", ",SECOND,THIRD"),
+        ("L1_CONSENSUS_HOST_API_KEY_HEADERS", ",,X-Key"),
+    ]);
+    let config = NodeConfig::load(&request(), &environment).unwrap();
+    assert!(!config.print().contains("SECOND"));
+    let beacons = config.l1.unwrap().consensus_urls;
+    let sent: Vec<_> =
+        beacons.iter().map(|one| (one.url.query(), one.headers.get("x-key").map(|key| key.to_str().unwrap()))).collect();
+    assert_eq!(sent, [(None, None), (Some("key=SECOND"), None), (None, Some("THIRD"))]);
+}

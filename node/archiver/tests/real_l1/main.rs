@@ -2,8 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
-mod old_endpoint;
+mod limits;
 mod proposer;
+mod provider;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -103,7 +104,8 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
 
     // Refused before anything is sent, with the contract's reason; also at an endpoint without `eth_simulateV1`.
     let old = l1_config(&dev);
-    let old = L1Config { rpc_urls: vec![old_endpoint::in_front_of(&dev.info().rpc_url).await], ..old };
+    let old =
+        L1Config { rpc_urls: vec![provider::in_front_of(&dev.info().rpc_url, provider::Limit::NoSimulation).await.0], ..old };
     let old = L1::connect(old).await.unwrap();
     let publisher = dev.info().publisher_keys[0].address;
     for (l1, method) in [(&l1, SimulationMethod::Simulate), (&old, SimulationMethod::Call)] {
@@ -120,11 +122,11 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
 
     // Before a cluster begins to sign with these keys it hears that they are at work; a stranger's are not.
     let keys: BTreeSet<Address> = dev.info().validators.iter().map(|one| one.address).collect();
-    let heard = keys_at_work(&l1, &keys, first.slot).await.unwrap();
+    let heard = keys_at_work(&l1, &keys, first.slot).await.unwrap().events;
     let [heard] = heard.as_slice() else { panic!("one checkpoint, one validator: {heard:?}") };
     assert!(keys.contains(&heard.attester) && heard.slot == first.slot, "{heard:?}");
-    assert_eq!(keys_at_work(&l1, &keys, first.slot.next().unwrap()).await.unwrap(), [], "it was earlier");
-    assert_eq!(keys_at_work(&l1, &BTreeSet::from([Address::ZERO]), first.slot).await.unwrap(), []);
+    assert_eq!(keys_at_work(&l1, &keys, first.slot.next().unwrap()).await.unwrap().events, [], "it was earlier");
+    assert_eq!(keys_at_work(&l1, &BTreeSet::from([Address::ZERO]), first.slot).await.unwrap().events, []);
 
     // The second one, called directly, with the message in it.
     let published = proposer.publish(Manner::Direct).await;

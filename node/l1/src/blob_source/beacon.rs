@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use alloy::primitives::B256;
 use ollin_protocol::blob::Blob;
+use reqwest::header::{ACCEPT, HeaderValue};
 use serde::Deserialize;
-use url::Url;
 
 use super::file_store::BlobJson;
 use super::{SourceError, parse_blob};
+use crate::config::BeaconEndpoint;
 use crate::http::{HttpError, fetch, within};
 use crate::rollup::L1Block;
 
@@ -20,7 +21,7 @@ const GENESIS_LIMIT: usize = 16 << 10;
 /// A node behind `L1_CONSENSUS_HOST_URLS`.
 pub(super) struct BeaconNode<'a> {
     pub(super) http: &'a reqwest::Client,
-    pub(super) base: &'a Url,
+    pub(super) endpoint: &'a BeaconEndpoint,
     pub(super) timeout: Duration,
 }
 
@@ -56,8 +57,12 @@ impl BeaconNode<'_> {
         }
         match (self.get(&format!("eth/v1/beacon/blob_sidecars/{block}"), BLOBS_LIMIT).await, newer) {
             (Ok(Some(body)), _) => parse_sidecars(&body),
+            // Lighthouse's answers without enough data columns; Prysm's is 404.
+            (_, Err(error @ HttpError::Status { status: 400 | 500, .. })) => {
+                Err(SourceError::NotKept { said: error.to_string() })
+            }
             (_, Err(error)) | (Err(error), Ok(_)) => Err(error.into()),
-            (Ok(None), Ok(_)) => Err(SourceError::NotFound { what: "the block" }),
+            (Ok(None), Ok(_)) => Err(SourceError::NotKept { said: "the block is not found".to_owned() }),
         }
     }
 
@@ -70,8 +75,9 @@ impl BeaconNode<'_> {
     }
 
     async fn get(&self, path: &str, limit: usize) -> Result<Option<Vec<u8>>, HttpError> {
-        let url = format!("{}/{path}", self.base.as_str().trim_end_matches('/'));
-        within(self.timeout, fetch(self.http.get(url).header("accept", "application/json"), limit)).await
+        let mut headers = self.endpoint.headers.clone();
+        headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
+        within(self.timeout, fetch(self.http, &self.endpoint.url, path, &headers, limit)).await
     }
 }
 
@@ -99,10 +105,11 @@ mod tests {
     use ollin_protocol::units::L1BlockNumber;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
+    use url::Url;
 
     use super::*;
 
-    /// Serves what `respond` gives for a path; `None` is 404.
+    /// Serves what `respond` gives for a path to whoever has the key; `None` is 404, and a message 400.
     async fn serve(respond: fn(&str) -> Option<String>) -> Url {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = Url::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
@@ -112,7 +119,9 @@ mod tests {
                 let read = stream.read(&mut buffer).await.unwrap_or(0);
                 let request = String::from_utf8_lossy(&buffer[..read]).into_owned();
                 let path = request.split(' ').nth(1).unwrap_or_default();
-                let (status, body) = respond(path).map_or((404, String::new()), |body| (200, body));
+                let (status, body) =
+                    respond(path).map_or((404, String::new()), |body| (if body.contains("message") { 400 } else { 200 }, body));
+                let status = if request.contains("x-key: secret") { status } else { 401 };
                 let head = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", body.len());
                 let _ = stream.write_all(format!("{head}{body}").as_bytes()).await;
             }
@@ -122,8 +131,15 @@ mod tests {
 
     async fn blobs_of(url: &Url) -> Result<Vec<Blob>, SourceError> {
         let http = client();
-        let node = BeaconNode { http: &http, base: url, timeout: Duration::from_secs(5) };
+        let node = BeaconNode { http: &http, endpoint: &at(url), timeout: Duration::from_secs(5) };
         node.blobs(7, &[B256::repeat_byte(1), B256::repeat_byte(2)]).await
+    }
+
+    fn at(url: &Url) -> BeaconEndpoint {
+        BeaconEndpoint {
+            url: url.clone(),
+            headers: [("x-key".parse().unwrap(), HeaderValue::from_static("secret"))].into_iter().collect(),
+        }
     }
 
     fn client() -> reqwest::Client {
@@ -154,8 +170,24 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_key_in_the_query_stays_there() {
+        let url = serve(|path| {
+            (path.starts_with("/a/eth/v1/beacon/blobs/7?v") && path.ends_with("&key=K"))
+                .then(|| format!(r#"{{"data":["{}"]}}"#, blob()))
+        });
+        assert_eq!(blobs_of(&url.await.join("a/?key=K").unwrap()).await.unwrap().len(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_node_without_whole_blobs_is_quoted_with_the_flag_that_cures_it() {
+        let url = serve(|_| Some(r#"{"code":400,"message":"Insufficient data columns for secret"}"#.into()));
+        let said = blobs_of(&url.await).await.unwrap_err().to_string();
+        assert!(said.starts_with("HTTP 400: Insufficient data columns for ...;") && said.contains("--semi-supernode"), "{said}");
+    }
+
+    #[tokio::test]
     async fn an_unknown_block_and_noise_are_errors() {
-        assert!(matches!(blobs_of(&serve(|_| None).await).await, Err(SourceError::NotFound { .. })));
+        assert!(matches!(blobs_of(&serve(|_| None).await).await, Err(SourceError::NotKept { .. })));
         assert!(matches!(blobs_of(&serve(|_| Some("<html>".into())).await).await, Err(SourceError::Json(_))));
         let short = serve(|_| Some(r#"{"data":["0x00"]}"#.into()));
         assert!(matches!(blobs_of(&short.await).await, Err(SourceError::Length { .. })));
@@ -165,7 +197,7 @@ mod tests {
     async fn a_beacon_slot_follows_from_the_time_of_the_l1_block() {
         let url = serve(|_| Some(r#"{"data":{"genesis_time":"1000"}}"#.into())).await;
         let http = client();
-        let node = BeaconNode { http: &http, base: &url, timeout: Duration::from_secs(5) };
+        let node = BeaconNode { http: &http, endpoint: &at(&url), timeout: Duration::from_secs(5) };
         let block = |timestamp| L1Block { number: L1BlockNumber::new(1), hash: B256::ZERO, timestamp };
         assert_eq!(node.slot_of(&block(1120), 12).await.unwrap(), 10);
         assert!(matches!(node.slot_of(&block(999), 12).await, Err(SourceError::BeaconTime)));

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use alloy::primitives::{Address, B256};
 use ollin_protocol::blob::Blob;
+use reqwest::header::HeaderMap;
 use serde::Deserialize;
 use url::Url;
 
 use super::{SourceError, parse_blob};
-use crate::http::{fetch, within};
+use crate::http::{HttpError, fetch, within};
 
 /// Largest file of one blob: hex of 131,072 bytes, its commitment, and what raw snappy may add.
 const FILE_LIMIT: usize = 512 << 10;
@@ -38,15 +39,16 @@ impl FileStore<'_> {
     ///
     /// Source: npm @aztec/blob-client 4.1.2, `src/filestore/filestore_blob_client.ts`, `src/encoding/index.ts`.
     pub(super) async fn blobs(&self, folder: &str, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
-        let mut found = Vec::new();
+        let (mut found, mut forbidden) = (Vec::new(), None);
         for hash in hashes {
-            let url = format!("{}/{folder}/blobs/{hash}.data", self.base.as_str().trim_end_matches('/'));
-            let body = within(self.timeout, fetch(self.http.get(url), FILE_LIMIT)).await?;
-            if let Some(body) = body {
-                found.push(parse_file(&body)?);
+            let path = format!("{folder}/blobs/{hash}.data");
+            match within(self.timeout, fetch(self.http, self.base, &path, &HeaderMap::new(), FILE_LIMIT)).await {
+                // What S3 says of a missing file to whoever may not list the bucket.
+                Err(error @ HttpError::Status { status: 403, .. }) => forbidden = Some(error),
+                body => found.extend(body?.as_deref().map(parse_file).transpose()?),
             }
         }
-        Ok(found)
+        forbidden.filter(|_| found.is_empty()).map_or(Ok(found), |error| Err(error.into()))
     }
 }
 

@@ -1,0 +1,111 @@
+//! One chain, read through endpoints as people have them.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+
+use alloy::primitives::{Address, B256};
+use ollin_archiver::keys_at_work;
+use ollin_dev_l1::{DevL1, Profile, Prover};
+use ollin_l1::{L1, L1Config, Scrutiny};
+use ollin_protocol::units::{CheckpointNumber, L1BlockNumber, Slot};
+use url::Url;
+
+use crate::proposer::{Manner, Proposer, l1_config, until};
+use crate::provider::{KEY, Limit, in_front_of};
+use crate::{PATIENCE, Running, dev_l1};
+
+/// A message and a checkpoint, some blocks ago.
+struct Chain {
+    dev: DevL1,
+    slot: Slot,
+    block: L1BlockNumber,
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_chain_is_read_whole_through_the_limits_of_providers() {
+    let chain = Chain::make().await;
+    chain.ranges_are_divided().await;
+    chain.pruned_logs_are_not_taken_for_none().await;
+    chain.transactions_need_no_index().await;
+    chain.refusals_are_quoted_without_the_key().await;
+}
+
+impl Chain {
+    async fn make() -> Self {
+        let dev = dev_l1(Profile::Demo, Prover::Off).await;
+        let (l1, directory) = (L1::connect(l1_config(&dev)).await.unwrap(), tempfile::tempdir().unwrap());
+        let archiver = Running::start(directory.path(), &l1);
+        archiver.at_checkpoint(0).await;
+        dev.send_inbox_message(B256::with_last_byte(1), B256::with_last_byte(2), B256::with_last_byte(3)).await.unwrap();
+        let published =
+            Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None }.publish(Manner::Honest).await;
+        archiver.stop().await;
+        let block = published.receipt.block;
+        until("later blocks", PATIENCE, async || l1.block_at(block.saturating_add(3)).await.unwrap()).await;
+        Self { dev, slot: published.slot, block }
+    }
+
+    fn direct(&self) -> &Url {
+        &self.dev.info().rpc_url
+    }
+
+    async fn through(&self, urls: &[&Url]) -> L1 {
+        L1::connect(L1Config { rpc_urls: urls.iter().copied().cloned().collect(), ..l1_config(&self.dev) }).await.unwrap()
+    }
+
+    /// How many attestations are heard, and whether there may be more.
+    async fn heard(&self, l1: &L1) -> (usize, bool) {
+        let keys: BTreeSet<Address> = self.dev.info().validators.iter().map(|one| one.address).collect();
+        let heard = keys_at_work(l1, &keys, self.slot).await.unwrap();
+        (heard.events.len(), heard.is_partial)
+    }
+
+    async fn is_followed(&self, l1: &L1) {
+        let directory = tempfile::tempdir().unwrap();
+        let archiver = Running::start(directory.path(), l1);
+        archiver.at_checkpoint(1).await;
+        assert_eq!(archiver.handle.message_tree(CheckpointNumber::new(2)).unwrap().leaves.len(), 1);
+        archiver.stop().await;
+        assert_eq!(self.heard(l1).await, (1, false));
+    }
+
+    /// Alchemy's free plan, QuickNode's trial, Besu.
+    async fn ranges_are_divided(&self) {
+        for (blocks, code, status) in [(10, -32600, 400), (5, -32614, 413), (1, -32005, 200)] {
+            let (url, account) = in_front_of(self.direct(), Limit::Range { blocks, code, status }).await;
+            let l1 = self.through(&[&url]).await;
+            self.is_followed(&l1).await;
+            assert!((1..10).contains(&account.refused.swap(0, Ordering::Relaxed)));
+            self.is_followed(&l1).await;
+            assert_eq!(account.refused.load(Ordering::Relaxed), 0, "the limit is remembered");
+            assert!(
+                !format!("{:?}", l1.endpoints()).contains("too many blocks"),
+                "a refused range is no failure of the endpoint"
+            );
+        }
+    }
+
+    async fn pruned_logs_are_not_taken_for_none(&self) {
+        let (pruned, _) = in_front_of(self.direct(), Limit::LogsFrom(self.block.get() + 1)).await;
+        assert_eq!(self.heard(&self.through(&[&pruned]).await).await, (0, true));
+        assert_eq!(self.heard(&self.through(&[&pruned, self.direct()]).await).await, (1, false));
+        self.is_followed(&self.through(&[&pruned, self.direct()]).await).await;
+    }
+
+    async fn transactions_need_no_index(&self) {
+        self.is_followed(&self.through(&[&in_front_of(self.direct(), Limit::NoIndex).await.0]).await).await;
+    }
+
+    async fn refusals_are_quoted_without_the_key(&self) {
+        let (url, account) = in_front_of(self.direct(), Limit::Range { blocks: 0, code: -32600, status: 200 }).await;
+        let l1 = self.through(&[&url]).await;
+        let said = l1.messages_sent(self.block, self.block, Scrutiny::Believe).await.unwrap_err().to_string();
+        assert!(said.contains("too many blocks") && !said.contains(KEY), "{said}");
+        account.is_spent.store(true, Ordering::Relaxed);
+        for _ in 0..20 {
+            let said = l1.head().await.unwrap_err().to_string();
+            assert!(said.contains("HTTP 402: Payment Required") && !said.contains(KEY), "{said}");
+        }
+        assert!(account.refused.load(Ordering::Relaxed) < 5, "an endpoint whose credits are spent is left alone");
+    }
+}

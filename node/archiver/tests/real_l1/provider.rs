@@ -1,0 +1,108 @@
+//! An endpoint with the limit of a real provider or client, in front of the development L1.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use url::Url;
+
+/// In the path of every provider's URL, and repeated in its refusals.
+pub(crate) const KEY: &str = "0a1b2c3d4e5f";
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Limit {
+    /// It lacks `eth_simulateV1`.
+    NoSimulation,
+    /// It gives logs of so many blocks at a time, and refuses more with this code under this HTTP status.
+    Range { blocks: u64, code: i64, status: u16 },
+    /// It has pruned the logs before this block, and does not say so.
+    LogsFrom(u64),
+    /// It has no index of transactions.
+    NoIndex,
+}
+
+#[derive(Default)]
+pub(crate) struct Account {
+    pub(crate) refused: AtomicUsize,
+    /// Everything is refused, as by Infura when the day's credits are gone.
+    pub(crate) is_spent: AtomicBool,
+}
+
+/// Starts the endpoint; it lives as long as the test's runtime.
+pub(crate) async fn in_front_of(endpoint: &Url, limit: Limit) -> (Url, Arc<Account>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = Url::parse(&format!("http://{}/v3/{KEY}", listener.local_addr().unwrap())).unwrap();
+    let (address, account) = (endpoint.socket_addrs(|| None).unwrap()[0], Arc::<Account>::default());
+    let kept = Arc::clone(&account);
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            // A broken connection is the client's to notice.
+            tokio::spawn(answer(client, address, limit, Arc::clone(&kept)));
+        }
+    });
+    (url, account)
+}
+
+fn refusal(code: i64, message: &str) -> Value {
+    json!({"error": {"code": code, "message": format!("{message} at /v3/{KEY}")}})
+}
+
+/// What is answered without asking L1; else the call may be changed.
+fn impose(limit: Limit, call: &mut Value) -> Option<(u16, Value)> {
+    let block = |key: &str| u64::from_str_radix(&call["params"][0][key].as_str().unwrap()[2..], 16).unwrap();
+    match (limit, call["method"].as_str()?) {
+        (Limit::NoSimulation, "eth_simulateV1") => Some((200, refusal(-32601, "the method eth_simulateV1 does not exist"))),
+        (Limit::NoIndex, "eth_getTransactionByHash") => Some((200, json!({"result": null}))),
+        (Limit::Range { blocks, code, status }, "eth_getLogs") if block("toBlock") - block("fromBlock") >= blocks => {
+            Some((status, refusal(code, "too many blocks")))
+        }
+        (Limit::LogsFrom(first), "eth_getLogs") if block("toBlock") < first => Some((200, json!({"result": []}))),
+        (Limit::LogsFrom(first), "eth_getLogs") => {
+            call["params"][0]["fromBlock"] = format!("{:#x}", block("fromBlock").max(first)).into();
+            None
+        }
+        _ => None,
+    }
+}
+
+async fn answer(
+    mut client: TcpStream,
+    address: std::net::SocketAddr,
+    limit: Limit,
+    account: Arc<Account>,
+) -> std::io::Result<()> {
+    let mut request = Vec::new();
+    let body_start = loop {
+        if let Some(end) = request.windows(4).position(|window| window == b"\r\n\r\n") {
+            let head = String::from_utf8_lossy(&request[..end]).to_lowercase();
+            let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok());
+            if request.len() >= end + 4 + length.unwrap_or(0) {
+                break end + 4;
+            }
+        }
+        if client.read_buf(&mut request).await? == 0 {
+            return Ok(());
+        }
+    };
+    let mut call: Value = serde_json::from_slice(&request[body_start..])?;
+    let spent = account.is_spent.load(Ordering::Relaxed).then(|| (402, refusal(402, "Payment Required")));
+    let answer = if let Some((status, mut answer)) = spent.or_else(|| impose(limit, &mut call)) {
+        account.refused.fetch_add(1, Ordering::Relaxed);
+        (answer["jsonrpc"], answer["id"]) = ("2.0".into(), call["id"].take());
+        http(&format!("HTTP/1.1 {status} X"), &answer.to_string())
+    } else {
+        let mut upstream = TcpStream::connect(address).await?;
+        upstream.write_all(http("POST / HTTP/1.1\r\nhost: l1", &call.to_string()).as_bytes()).await?;
+        let mut answer = String::new();
+        upstream.read_to_string(&mut answer).await?;
+        answer
+    };
+    client.write_all(answer.as_bytes()).await
+}
+
+fn http(first_line: &str, body: &str) -> String {
+    let headers = format!("content-type: application/json\r\ncontent-length: {}\r\nconnection: close", body.len());
+    format!("{first_line}\r\n{headers}\r\n\r\n{body}")
+}
