@@ -70,7 +70,11 @@ impl StartArgs {
     /// What was asked for, for [`crate::config::NodeConfig::load`].
     pub(crate) fn request(&self) -> StartRequest {
         StartRequest {
-            modules: Modules { node: self.node, archiver: self.archiver, sequencer: self.sequencer },
+            modules: Modules {
+                node: self.node || self.print_config,
+                archiver: self.archiver,
+                sequencer: self.sequencer || self.print_config,
+            },
             file: self.config.clone(),
             flags: self.settings.clone(),
         }

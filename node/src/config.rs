@@ -14,6 +14,7 @@ mod reader;
 mod redaction;
 mod section;
 mod setting;
+mod slip;
 mod unused;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ use fault::Expected;
 pub(crate) use fault::{ConfigError, Fault};
 pub(crate) use section::{ClusterConfig, L1Config, LogConfig, P2pConfig, PublishingConfig, RpcConfig, SequencerConfig};
 pub(crate) use setting::SettingFlags;
+pub(crate) use slip::environment;
 
 use layer::Layers;
 use reader::Reader;
@@ -94,6 +96,7 @@ impl NodeConfig {
     /// # Errors
     /// [`ConfigError`] with every fault found.
     pub(crate) fn load(request: &StartRequest, environment: &Environment) -> Result<Self, ConfigError> {
+        let environment = &environment.iter().map(|(name, value)| (name.clone(), slip::unquoted(value).to_owned())).collect();
         let mut faults = Vec::new();
         faults.extend(request.modules.check());
         let layers = Layers::gather(request, environment, &mut faults);
@@ -102,6 +105,9 @@ impl NodeConfig {
 
         reader.check("network", network::parse);
         let data_directory = reader.required("data_directory", parse::path);
+        if let Some(slip) = data_directory.as_ref().and_then(|path| slip::of_path(path.to_str()?)) {
+            notes.push(format!("DATA_DIRECTORY is used as it is written, since a folder of that very name exists, but {slip}: is it on your volume?"));
+        }
         let log = LogConfig::read(&mut reader, &mut notes);
         let rpc = RpcConfig::read(&mut reader, data_directory.as_deref());
         let cluster = ClusterConfig::read(&mut reader);

@@ -18,6 +18,7 @@ mod members;
 mod order;
 mod recover;
 mod refusal;
+mod secret;
 mod signers;
 mod start;
 mod status;
@@ -30,7 +31,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Cli, ClusterCommand, Command};
-use config::{Environment, NodeConfig};
+use config::NodeConfig;
 
 fn main() -> ExitCode {
     // One crypto provider for every TLS of the process; another part may have installed it.
@@ -42,7 +43,7 @@ fn main() -> ExitCode {
     match run(cli) {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("ollin: {error:#}");
+            eprintln!("ollin: {}", secret::hide_arguments(&format!("{error:#}")));
             ExitCode::FAILURE
         }
     }
@@ -51,8 +52,12 @@ fn main() -> ExitCode {
 /// Help and version go to standard output and are no failure. A usage error ends with 2, but for `ollin status`: there it means that no quorum
 /// is left.
 fn misunderstood(error: &clap::Error) -> ExitCode {
-    // Nobody is left to be told.
-    let _ = error.print();
+    if error.use_stderr() {
+        eprint!("{}", secret::hide(&error.to_string()));
+    } else {
+        // Nobody is left to be told.
+        let _ = error.print();
+    }
     let is_status = std::env::args_os().nth(1).is_some_and(|command| command == "status");
     match error.use_stderr() {
         false => ExitCode::SUCCESS,
@@ -64,8 +69,7 @@ fn misunderstood(error: &clap::Error) -> ExitCode {
 fn run(cli: Cli) -> anyhow::Result<ExitCode> {
     match cli.command {
         Command::Start(arguments) => {
-            let environment: Environment = std::env::vars().collect();
-            let config = NodeConfig::load(&arguments.request(), &environment)?;
+            let config = NodeConfig::load(&arguments.request(), &config::environment())?;
             if arguments.print_config {
                 print!("{}", config.print());
                 return Ok(ExitCode::SUCCESS);

@@ -50,11 +50,12 @@ impl Refusal {
 
     /// Prints it, and returns its exit code.
     pub(crate) fn report(&self, json: bool) -> ExitCode {
+        let error = &Self { message: crate::secret::hide_arguments(&self.message), ..self.clone() };
         match self.code.as_str() {
-            "failed" => eprintln!("ollin: {}", self.message),
-            code => eprintln!("ollin: {} ({code})", self.message),
+            "failed" => eprintln!("ollin: {}", error.message),
+            code => eprintln!("ollin: {} ({code})", error.message),
         }
-        if json && let Ok(text) = serde_json::to_string(&Envelope { error: self }) {
+        if json && let Ok(text) = serde_json::to_string(&Envelope { error }) {
             println!("{text}");
         }
         ExitCode::from(self.exit)

@@ -26,12 +26,12 @@ pub(crate) struct Fault(String);
 impl Fault {
     /// A fault that is not about one value.
     pub(crate) fn plain(message: impl Into<String>) -> Self {
-        Self(message.into())
+        Self(crate::secret::hide(&message.into()))
     }
 
     /// `key (origin) is value, expected rule`.
     pub(crate) fn of_value(key: &str, origin: &Origin, shown: &str, expected: &Expected) -> Self {
-        Self(format!("{key} ({origin}) is {shown}, expected {expected}"))
+        Self::plain(format!("{key} ({origin}) is {shown}, expected {expected}"))
     }
 }
 

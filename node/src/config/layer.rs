@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::fault::Fault;
 use super::setting::{SETTINGS, Setting};
-use super::{Environment, StartRequest};
+use super::{Environment, StartRequest, slip};
 
 /// A configuration file larger than this is not one.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -52,7 +52,7 @@ impl Layers {
         let from_file = file.map(|path| read_file(path, faults)).unwrap_or_default();
         let strongest = |setting: &'static Setting| {
             let flag = setting.flag.and_then(|flag| {
-                let text = request.flags.get(setting.key)?.to_owned();
+                let text = slip::unquoted(request.flags.get(setting.key)?).to_owned();
                 Some(Sourced { text, origin: Origin::Flag(flag) })
             });
             let environment = || {
@@ -91,7 +91,7 @@ fn load(path: &Path) -> Result<toml::Table, Fault> {
             path.display()
         )));
     }
-    parse(path, &fs::read_to_string(path).map_err(failed)?)
+    parse(path, &ollin_text::read(path).map_err(failed)?)
 }
 
 fn parse(path: &Path, text: &str) -> Result<toml::Table, Fault> {

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::Duration;
 
 use alloy_primitives::Address;
@@ -9,12 +10,16 @@ use ollin_consensus::{Supported, TimerProfile};
 use reqwest::Url;
 
 use super::fault::Expected;
+use super::slip;
 
 /// Endpoints in one list.
 const URLS_MAX: usize = 16;
 
 /// A path; not empty.
 pub(crate) fn path(text: &str) -> Result<PathBuf, Expected> {
+    if let Some(slip) = slip::of_path(text).filter(|_| !slip::is_in_use(text)) {
+        return Err(Expected::rule("a path").remedy(slip));
+    }
     let is_placeholder = text.starts_with('[') && text.ends_with(']');
     if text.is_empty() || is_placeholder { Err(Expected::rule("a path")) } else { Ok(PathBuf::from(text)) }
 }
@@ -157,6 +162,12 @@ pub(crate) fn urls(text: &str) -> Result<Vec<Url>, Expected> {
         1..=URLS_MAX => Ok(urls),
         _ => Err(Expected::rule(format!("at most {URLS_MAX} URLs"))),
     }
+}
+
+/// A comma list with one place for each endpoint; a place may be empty.
+pub(crate) fn places<T: FromStr>(text: &str) -> Result<Vec<Option<T>>, Expected> {
+    let places = text.split(',').map(str::trim).map(|part| (!part.is_empty()).then(|| part.parse()).transpose());
+    places.collect::<Result<_, _>>().map_err(|_| Expected::rule("a comma list of what an HTTP header may hold"))
 }
 
 fn http_url(text: &str) -> Option<Url> {

@@ -2,8 +2,8 @@
 
 use super::fault::{Expected, Fault};
 use super::layer::Layers;
-use super::redaction;
 use super::setting::Setting;
+use super::{redaction, slip};
 
 /// Reads settings one by one; a fault does not stop the reading.
 pub(crate) struct Reader<'a> {
@@ -33,7 +33,7 @@ impl<'a> Reader<'a> {
     /// A setting whose absence has a meaning. A wrong value is a fault and reads as absent.
     pub(crate) fn optional<T>(&mut self, key: &str, parse: impl Fn(&str) -> Result<T, Expected>) -> Option<T> {
         let value = self.layers.get(key)?;
-        match parse(&value.text) {
+        match slip::check(&value.text).and_then(|()| parse(&value.text)) {
             Ok(parsed) => Some(parsed),
             Err(expected) => {
                 self.refuse(key, expected);

@@ -36,6 +36,7 @@ fn length(text: &str) -> String {
 }
 
 fn cut(text: &str) -> String {
+    let text = &crate::secret::hide(text);
     match text.char_indices().nth(SHOWN_CHARACTERS_MAX) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None if text.is_empty() => "empty".into(),

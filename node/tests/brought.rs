@@ -1,0 +1,97 @@
+//! The program, given settings as they arrive from env files, Kubernetes and the clipboard.
+
+#![allow(clippy::unwrap_used, reason = "tests, helpers included")]
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::process::Command;
+
+const SETTINGS: [(&str, &str); 7] = [
+    ("DATA_DIRECTORY", "/data"),
+    ("KEY_STORE_DIRECTORY", "/keys"),
+    ("OLLIN_CLUSTER_DIRECTORY", "/cluster"),
+    ("OLLIN_REPLICA_ID", "1"),
+    ("ETHEREUM_HOSTS", "http://l1.example"),
+    ("L1_CONSENSUS_HOST_URLS", "http://beacon.example"),
+    ("REGISTRY_CONTRACT_ADDRESS", "0x5fbdb2315678afecb367f032d93f642f64180aa3"),
+];
+const PRINT: [&str; 2] = ["start", "--print-config"];
+
+fn ollin(arguments: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ollin"));
+    command.args(arguments).env_clear().envs(SETTINGS);
+    command
+}
+
+#[track_caller]
+fn says(command: &mut Command, code: i32, words: &str) -> String {
+    let output = command.output().unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.code() == Some(code) && said.contains(words), "{}, expected {words:?}: {said}", output.status);
+    said
+}
+
+#[test]
+fn quotes_around_any_value_are_taken_off() {
+    let plain = says(&mut ollin(&PRINT), 0, r#"data_directory = "/data""#);
+    for quote in ['"', '\''] {
+        let quoted = SETTINGS.into_iter().chain([("P2P_IP", "")]).map(|(name, value)| (name, format!("{quote}{value}{quote}")));
+        says(ollin(&PRINT).envs(quoted), 0, &plain);
+    }
+}
+
+#[test]
+fn what_is_surely_not_meant_is_refused_with_its_cause() {
+    for (name, value, cause) in [
+        ("DATA_DIRECTORY", "~/data", "no shell has expanded it"),
+        ("DATA_DIRECTORY", "$HOME/data", "no shell has expanded it"),
+        ("KEY_STORE_DIRECTORY", "/home/${USER}/keys", "no shell has expanded it"),
+        ("DATA_DIRECTORY", "\"/data", "a quote"),
+        ("DATA_DIRECTORY", "\"/data\" # the volume", "no comment"),
+        ("ETHEREUM_SLOT_DURATION", "1   # seconds", "no comment"),
+        ("AZTEC_PORT", "tcp://10.96.14.7:8080", "enableServiceLinks: false"),
+    ] {
+        says(ollin(&PRINT).env(name, value), 1, cause);
+    }
+}
+
+#[test]
+fn a_store_in_a_folder_of_such_a_name_stays_in_use() {
+    let directory = tempfile::tempdir().unwrap();
+    for name in ["\"/data\"", "~/data", "data # the volume"] {
+        std::fs::create_dir_all(directory.path().join(name)).unwrap();
+        let printed = says(ollin(&PRINT).current_dir(&directory).env("DATA_DIRECTORY", name), 0, "data_directory");
+        assert_eq!(printed.parse::<toml::Table>().unwrap()["data_directory"].as_str(), Some(name));
+    }
+}
+
+#[test]
+fn a_variable_that_is_not_utf_8_is_ignored_unless_it_is_a_setting() {
+    let latin = OsStr::from_bytes(b"/caf\xe9");
+    says(ollin(&PRINT).env("OLDPWD", latin).env(latin, "1"), 0, "data_directory");
+    assert!(says(ollin(&PRINT).env("DATA_DIRECTORY", latin), 1, "expected text in UTF-8").contains("DATA_DIRECTORY"));
+}
+
+#[test]
+fn no_output_repeats_what_looks_like_a_key() {
+    let key = &format!("0x{}", "1f".repeat(32));
+    let hides = |command: &mut Command, code| assert!(!says(command, code, "looks like a key").contains("1f1f"));
+    hides(&mut ollin(&["start", "--node", key]), 2);
+    hides(&mut ollin(&["start", "--print-config", "--key-store-directory", key]), 1);
+    hides(&mut ollin(&["duties", "verify", "--json", key]), 1);
+    for name in ["KEY_STORE_DIRECTORY", "REGISTRY_CONTRACT_ADDRESS", "LOG_LEVEL", "OLLIN_CONFIG"] {
+        hides(ollin(&PRINT).env(name, key), 1);
+    }
+}
+
+#[test]
+fn an_interchange_file_is_judged_behind_its_byte_order_mark() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let verdict = |path: &Path, bytes: &[u8]| {
+        std::fs::write(path, bytes).unwrap();
+        format!("{:?}", ollin(&["duties", "verify"]).arg(path).output().unwrap())
+    };
+    assert_eq!(verdict(file.path(), "\u{feff}{}".as_bytes()), verdict(file.path(), b"{}"));
+    assert!(verdict(file.path(), b"\xff\xfe{\0}\0").contains("saved as UTF-16"));
+}
