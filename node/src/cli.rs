@@ -33,13 +33,13 @@ pub(crate) enum Command {
     Start(StartArgs),
     /// Show the state of the cluster as one replica sees it
     Status(StatusArgs),
-    /// Make a cluster
+    /// Create, change and recover the cluster; move its leadership
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// What was signed, what was missed, and moving keys between clusters
     #[command(subcommand)]
     Duties(duties::DutiesCommand),
-    /// Add or release an attester
+    /// Add, release or unfreeze an attester
     #[command(subcommand)]
     Attester(duties::AttesterCommand),
 }

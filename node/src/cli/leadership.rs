@@ -9,7 +9,7 @@ use reqwest::Url;
 /// How an admin port is reached.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct AdminAccess {
-    /// The admin port of any replica that takes part
+    /// A replica's admin port: the leader's for `attester` and `duties import`, the waiting one's for `proceed-without`, else any
     #[arg(long, default_value = "http://127.0.0.1:8880")]
     pub(crate) admin_url: Url,
     /// File that holds the admin key
