@@ -7,6 +7,7 @@
 
 #[cfg(test)]
 mod fuzz;
+mod gaps;
 mod signature;
 mod vote;
 
@@ -21,6 +22,7 @@ use ollin_protocol::units::{L1BlockNumber, Slot};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
+use gaps::Gaps;
 use vote::Ballot;
 
 /// Pause between two looks.
@@ -41,6 +43,16 @@ const WAITING: usize = 1_024;
 /// A checkpoint or a vote that was read: the block, the transaction, and of a vote the contract and who voted.
 type Read = (L1BlockNumber, B256, Option<(Address, Address)>);
 
+/// How far a range of blocks was read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reading {
+    Whole,
+    /// No endpoint that answered has all its logs.
+    Partial,
+    /// Too many signatures wait to be reported.
+    Interrupted,
+}
+
 /// Scans for one replica.
 pub(crate) struct EvidenceScan {
     log: SigningLog,
@@ -55,6 +67,7 @@ pub(crate) struct EvidenceScan {
     frozen: BTreeMap<Address, Slot>,
     /// When an endpoint last showed that it has logs.
     checked: Option<Instant>,
+    gaps: Gaps,
     said: Option<String>,
 }
 
@@ -70,6 +83,7 @@ impl EvidenceScan {
             waiting: BTreeMap::new(),
             frozen: BTreeMap::new(),
             checked: None,
+            gaps: Gaps::default(),
             said: None,
         }
     }
@@ -122,32 +136,46 @@ impl EvidenceScan {
             let is_recent = head.number <= from.saturating_add(2 * OVERLAP);
             let is_checked = is_recent && self.checked.is_some_and(|checked| checked.elapsed() < CHECK_EVERY);
             let scrutiny = if is_checked { Scrutiny::Believe } else { Scrutiny::Check };
-            let checkpoints = self.l1.checkpoints_proposed(from, to, scrutiny).await?;
-            for event in checkpoints.events {
-                if self.is_full() {
-                    return Ok(());
-                }
-                self.read_checkpoint(&event, &ours).await?;
-            }
-            let votes = self.l1.votes_counted(from, to, scrutiny).await?;
-            for vote in votes.events {
-                if self.is_full() {
-                    return Ok(());
-                }
-                if ours.contains(&vote.voter) {
-                    self.read_vote(&vote, &ours).await?;
-                }
-            }
-            if checkpoints.is_partial || votes.is_partial {
+            match self.read_blocks(from, to, scrutiny, &ours).await? {
+                Reading::Interrupted => return Ok(()),
+                Reading::Whole if is_checked => {}
+                Reading::Whole => self.checked = Some(Instant::now()),
                 // The scan goes on: a copy that signs now matters more than one that did.
-                tracing::warn!(%from, %to, "no L1 endpoint shows the logs of these blocks, foreign signatures in them are not seen: add one that keeps receipts to ETHEREUM_HOSTS");
-            } else if !is_checked {
-                self.checked = Some(Instant::now());
+                Reading::Partial => self.gaps.note(from, to, Instant::now()),
             }
             self.read_to = Some(block);
             from = to.saturating_add(1);
         }
+        if let Some((from, to)) = self.gaps.due(Instant::now())
+            && self.read_blocks(from, to, Scrutiny::Check, &ours).await? == Reading::Whole
+        {
+            self.gaps.close();
+        }
         Ok(())
+    }
+
+    async fn read_blocks(
+        &mut self,
+        from: L1BlockNumber,
+        to: L1BlockNumber,
+        scrutiny: Scrutiny,
+        ours: &BTreeSet<Address>,
+    ) -> Result<Reading, L1Error> {
+        let checkpoints = self.l1.checkpoints_proposed(from, to, scrutiny).await?;
+        for event in checkpoints.events {
+            if self.is_full() {
+                return Ok(Reading::Interrupted);
+            }
+            self.read_checkpoint(&event, ours).await?;
+        }
+        let votes = self.l1.votes_counted(from, to, scrutiny).await?;
+        for vote in votes.events.iter().filter(|vote| ours.contains(&vote.voter)) {
+            if self.is_full() {
+                return Ok(Reading::Interrupted);
+            }
+            self.read_vote(vote, ours).await?;
+        }
+        Ok(if checkpoints.is_partial || votes.is_partial { Reading::Partial } else { Reading::Whole })
     }
 
     /// The first block to read: behind the last read one, some way before it if that is gone, or where the memory begins.

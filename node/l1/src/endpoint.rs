@@ -14,6 +14,8 @@ use crate::redaction::redact;
 const BACK_OFF_FIRST: Duration = Duration::from_secs(1);
 /// Longest pause between probes of a failed endpoint.
 const BACK_OFF_LONGEST: Duration = Duration::from_secs(30);
+/// The longest that an endpoint is left alone at its own wish when no other one answers: a slot may hang on it.
+pub(crate) const LAST_RESORT_REST: Duration = Duration::from_secs(1);
 /// How many blocks an endpoint's head may be behind the best one before it is passed over.
 pub(crate) const LAG_BLOCKS: u64 = 4;
 /// And how many, and seconds, where blocks are slow: they reach endpoints at different times, but a slot begins within two of them.
@@ -101,9 +103,10 @@ impl Health {
         was_up
     }
 
-    /// It has asked not to be asked for a while. A slot may hang on it, so that it never gets more than the longest back-off.
+    /// It has asked not to be asked for a while.
     pub(crate) fn rest(&mut self, asked: Duration, now: Instant) {
-        self.rests_until = Some(now + asked.min(BACK_OFF_LONGEST));
+        self.probe_at = self.probe_at.max(Some(now + asked.min(BACK_OFF_LONGEST)));
+        self.rests_until = Some(now + asked.min(LAST_RESORT_REST));
     }
 
     /// What it said, while it is left alone for that.

@@ -10,13 +10,17 @@ use ollin_protocol::units::L1BlockNumber;
 use tokio::time::Instant;
 
 use crate::client::{L1, answer};
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, LAST_RESORT_REST};
 use crate::error::L1Error;
 use crate::pool::PoolExhausted;
 
 const CALL: &str = "eth_getLogs";
 /// For so long a limit that was met counts: plans change, and a slow moment looks like one.
 const REMEMBERED: Duration = Duration::from_secs(300);
+/// After so many pieces of one range a limit that was remembered is doubted.
+const WIDER_AFTER: u64 = 4;
+/// Blocks without any log, one after the other, that no public chain has.
+const QUIET_BLOCKS: u64 = 16;
 /// The last blocks of a range prove nothing: an endpoint may have a header before it has the logs.
 const UNSETTLED_BLOCKS: u64 = 2;
 
@@ -51,10 +55,8 @@ impl LogLimits {
         self.span.filter(|(_, learnt)| learnt.elapsed() < REMEMBERED).map_or(u64::MAX, |(span, _)| span)
     }
 
-    fn narrow(&mut self, span: u64) {
-        if span < self.span() {
-            self.span = Some((span, Instant::now()));
-        }
+    fn learn(&mut self, span: u64) {
+        self.span = Some((span, Instant::now()));
     }
 
     fn lacks_logs(&self) -> bool {
@@ -122,27 +124,36 @@ impl L1 {
     /// Halves the range at every refusal, whatever its code: providers differ in theirs, and change them.
     async fn divided(&self, endpoint: &Endpoint, filter: &Filter, mut from: u64, to: u64) -> Result<Vec<Log>, L1Error> {
         let (mut logs, mut span) = (Vec::new(), endpoint.logs.lock().span());
+        let (mut in_a_row, mut was_refused) = (0, false);
         while from <= to {
             let (end, asked) = (from.saturating_add(span - 1).min(to), Instant::now());
             let half = (end - from) / 2 + 1;
             match self.undivided(filter, from, end).await {
                 Ok(more) => {
                     logs.extend(more);
-                    let Some(next) = end.checked_add(1) else { break };
-                    from = next;
-                }
-                Err(L1Error::Rpc { .. }) if from < end => span = half,
-                Err(error) => {
-                    // A time-out is not waited for twice: the next endpoint is asked now, and this one for less next time.
-                    if asked.elapsed() >= self.inner.config.request_timeout {
-                        endpoint.logs.lock().narrow(half);
+                    if end == to {
+                        break;
                     }
+                    endpoint.logs.lock().learn(span);
+                    (from, in_a_row) = (end + 1, in_a_row + 1);
+                    if in_a_row >= WIDER_AFTER && !was_refused {
+                        span = span.saturating_mul(2);
+                    }
+                }
+                Err(L1Error::Rpc { .. }) if from < end => (span, was_refused) = (half, true),
+                // A time-out is not waited for twice: the next endpoint is asked now, and this one for less next time.
+                Err(error) if asked.elapsed() >= self.inner.config.request_timeout => {
+                    endpoint.logs.lock().learn(half);
                     return Err(error);
                 }
+                // Plans with small ranges also count requests a second: begun anew, the range would fail at the same place.
+                Err(L1Error::Unreachable(_)) if in_a_row > 0 => {
+                    in_a_row = 0;
+                    tokio::time::sleep(LAST_RESORT_REST).await;
+                }
+                Err(error) => return Err(error),
             }
         }
-        // Only now: an endpoint that refuses single blocks too has no limit, it is behind.
-        endpoint.logs.lock().narrow(span);
         Ok(logs)
     }
 
@@ -160,15 +171,27 @@ impl L1 {
 
     /// Whether logs are shown for the first of these blocks whose header says that it has some, of whatever contract.
     async fn keeps_logs(&self, blocks: std::ops::Range<u64>) -> Result<bool, L1Error> {
-        for number in blocks {
+        for number in blocks.clone() {
             let Some(block) = self.block(BlockId::number(number)).await? else { return Ok(false) };
             if !block.header.logs_bloom.is_zero() {
-                return match self.undivided(&Filter::new(), number, number).await {
-                    Err(L1Error::Rpc { .. }) => Ok(false),
-                    logs => Ok(!logs?.is_empty()),
-                };
+                return self.shows_logs(number).await;
+            }
+            // A chain so quiet may be so for days: the rollup's deployment is older, and has logs.
+            if number - blocks.start == QUIET_BLOCKS && self.shows_logs(self.constants().l1_start_block.get()).await? {
+                break;
             }
         }
         Ok(true)
+    }
+
+    async fn shows_logs(&self, block: u64) -> Result<bool, L1Error> {
+        match self.undivided(&Filter::new(), block, block).await {
+            // Some providers want an address in every filter.
+            Err(L1Error::Rpc { .. }) => {
+                let receipts = self.provider().get_block_receipts(BlockId::number(block)).await;
+                Ok(receipts.into_iter().flatten().flatten().any(|receipt| !receipt.logs().is_empty()))
+            }
+            logs => Ok(!logs?.is_empty()),
+        }
     }
 }

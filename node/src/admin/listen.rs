@@ -47,7 +47,7 @@ fn judge(heard: Shown<AtWork>, imported: &BTreeMap<Duty, SigningRoot>, slots: u6
         None if heard.is_partial => Err(refused(
             "l1",
             format!(
-                "no L1 endpoint shows the logs of the last {slots} slots, so the keys may be at work unheard: add one that keeps \
+                "no L1 endpoint that answers has the logs of the last {slots} slots, so the keys may be at work unheard: add one that keeps \
                  receipts to ETHEREUM_HOSTS. If you know that nothing else signs with them: `ollin cluster create --accept {AT_WORK}`"
             ),
         )),

@@ -25,6 +25,7 @@ struct Chain {
 async fn a_chain_is_read_whole_through_the_limits_of_providers() {
     let chain = Chain::make().await;
     chain.ranges_are_divided().await;
+    chain.a_rate_limit_costs_no_progress().await;
     chain.pruned_logs_are_not_taken_for_none().await;
     chain.transactions_need_no_index().await;
     chain.refusals_are_quoted_without_the_key().await;
@@ -75,14 +76,23 @@ impl Chain {
             let (url, account) = in_front_of(self.direct(), Limit::Range { blocks, code, status }).await;
             let l1 = self.through(&[&url]).await;
             self.is_followed(&l1).await;
-            assert!((1..10).contains(&account.refused.swap(0, Ordering::Relaxed)));
-            self.is_followed(&l1).await;
+            assert!(account.refused.swap(0, Ordering::Relaxed) > 0);
+            l1.messages_sent(self.block.saturating_sub(blocks), self.block, Scrutiny::Believe).await.unwrap();
             assert_eq!(account.refused.load(Ordering::Relaxed), 0, "the limit is remembered");
             assert!(
                 !format!("{:?}", l1.endpoints()).contains("too many blocks"),
                 "a refused range is no failure of the endpoint"
             );
         }
+    }
+
+    async fn a_rate_limit_costs_no_progress(&self) {
+        let (url, account) = in_front_of(self.direct(), Limit::Range { blocks: 1, code: -32600, status: 400 }).await;
+        account.limited_at.store(6, Ordering::Relaxed);
+        let l1 = self.through(&[&url]).await;
+        let shown = l1.checkpoints_proposed(self.block.saturating_sub(7), self.block, Scrutiny::Believe).await;
+        assert_eq!(shown.unwrap().events.len(), 1);
+        assert!(format!("{:?}", l1.endpoints()).contains("HTTP 429"));
     }
 
     async fn pruned_logs_are_not_taken_for_none(&self) {
@@ -106,6 +116,6 @@ impl Chain {
             let said = l1.head().await.unwrap_err().to_string();
             assert!(said.contains("HTTP 402: Payment Required") && !said.contains(KEY), "{said}");
         }
-        assert!(account.refused.load(Ordering::Relaxed) < 5, "an endpoint whose credits are spent is left alone");
+        assert!(account.refused.load(Ordering::Relaxed) < 15, "an endpoint whose credits are spent is left alone");
     }
 }

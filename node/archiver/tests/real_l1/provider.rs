@@ -26,6 +26,8 @@ pub(crate) enum Limit {
 #[derive(Default)]
 pub(crate) struct Account {
     pub(crate) refused: AtomicUsize,
+    /// Which request for logs, counted from now, meets a rate limit; 0 for none.
+    pub(crate) limited_at: AtomicUsize,
     /// Everything is refused, as by Infura when the day's credits are gone.
     pub(crate) is_spent: AtomicBool,
 }
@@ -88,7 +90,9 @@ async fn answer(
     };
     let mut call: Value = serde_json::from_slice(&request[body_start..])?;
     let spent = account.is_spent.load(Ordering::Relaxed).then(|| (402, refusal(402, "Payment Required")));
-    let answer = if let Some((status, mut answer)) = spent.or_else(|| impose(limit, &mut call)) {
+    let is_limited = call["method"] == "eth_getLogs" && account.limited_at.fetch_sub(1, Ordering::Relaxed) == 1;
+    let limited = is_limited.then(|| (429, refusal(429, "Too Many Requests")));
+    let answer = if let Some((status, mut answer)) = spent.or(limited).or_else(|| impose(limit, &mut call)) {
         account.refused.fetch_add(1, Ordering::Relaxed);
         (answer["jsonrpc"], answer["id"]) = ("2.0".into(), call["id"].take());
         http(&format!("HTTP/1.1 {status} X"), &answer.to_string())

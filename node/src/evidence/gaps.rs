@@ -1,0 +1,69 @@
+//! Blocks whose logs no endpoint showed. They are asked for again, in turn: the one that has them may only have been down.
+
+use std::collections::VecDeque;
+
+use ollin_protocol::units::L1BlockNumber;
+use tokio::time::Instant;
+
+use super::{BATCH, CHECK_EVERY};
+
+/// Batches that are remembered: years of L1.
+const KEPT: usize = 8_192;
+
+#[derive(Debug, Default)]
+pub(super) struct Gaps {
+    ranges: VecDeque<(L1BlockNumber, L1BlockNumber)>,
+    failed: Option<Instant>,
+}
+
+impl Gaps {
+    pub(super) fn note(&mut self, from: L1BlockNumber, to: L1BlockNumber, now: Instant) {
+        self.failed = Some(now);
+        if let Some((first, last)) = self.ranges.back_mut()
+            && (*first..=*last).contains(&from)
+            && to < first.saturating_add(BATCH)
+        {
+            *last = to.max(*last);
+            return;
+        }
+        tracing::warn!(%from, %to, "foreign signatures in these L1 blocks are not seen until an endpoint answers that keeps their logs");
+        if self.ranges.len() == KEPT {
+            self.ranges.pop_front();
+        }
+        self.ranges.push_back((from, to));
+    }
+
+    /// The range to try now. The try counts as failed unless [`Self::close`] follows.
+    pub(super) fn due(&mut self, now: Instant) -> Option<(L1BlockNumber, L1BlockNumber)> {
+        if self.failed.is_some_and(|failed| now < failed + CHECK_EVERY) {
+            return None;
+        }
+        let range = self.ranges.pop_front()?;
+        self.ranges.push_back(range);
+        self.failed = Some(now);
+        Some(range)
+    }
+
+    /// The range that was due has been read.
+    pub(super) fn close(&mut self) {
+        self.ranges.pop_back();
+        self.failed = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gap_that_stays_keeps_no_other_from_being_closed() {
+        let (mut gaps, start) = (Gaps::default(), Instant::now());
+        for (from, to) in [(1, 1_000), (1_001, 1_010), (1_002, 1_011)] {
+            gaps.note(L1BlockNumber::new(from), L1BlockNumber::new(to), start);
+        }
+        let due = |gaps: &mut Gaps, pauses: u32| gaps.due(start + CHECK_EVERY * pauses).map(|(from, to)| (from.get(), to.get()));
+        assert_eq!([0, 1, 1, 2].map(|pauses| due(&mut gaps, pauses)), [None, Some((1, 1_000)), None, Some((1_001, 1_011))]);
+        gaps.close();
+        assert_eq!([2, 3].map(|pauses| due(&mut gaps, pauses)), [Some((1, 1_000)); 2]);
+    }
+}
