@@ -96,7 +96,7 @@ impl NodeConfig {
     /// # Errors
     /// [`ConfigError`] with every fault found.
     pub(crate) fn load(request: &StartRequest, environment: &Environment) -> Result<Self, ConfigError> {
-        let environment = &environment.iter().map(|(name, value)| (name.clone(), slip::unquoted(value).to_owned())).collect();
+        let environment = &environment.iter().map(|(name, value)| (name.clone(), slip::unquoted(value))).collect();
         let mut faults = Vec::new();
         faults.extend(request.modules.check());
         let layers = Layers::gather(request, environment, &mut faults);

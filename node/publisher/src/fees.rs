@@ -33,12 +33,18 @@ pub struct FeeCaps {
     pub max_fee_wei: u128,
     /// `L1_BLOB_FEE_PER_GAS_MAX`, 3,000 gwei by default.
     pub max_blob_fee_wei: u128,
+    /// `OLLIN_L1_TX_FEE_CAP`: gas limit times price, in wei. Geth, Reth, Besu and Erigon refuse more than one ether by default.
+    pub transaction_wei: u128,
 }
 
 impl FeeCaps {
     /// The caps of a cancellation. It must pay twice what no bundle may pay any more; at a fraction of a bundle's gas it still costs less.
     pub fn of_cancellation(&self) -> Self {
-        Self { max_fee_wei: self.max_fee_wei.saturating_mul(2), max_blob_fee_wei: self.max_blob_fee_wei.saturating_mul(2) }
+        Self {
+            max_fee_wei: self.max_fee_wei.saturating_mul(2),
+            max_blob_fee_wei: self.max_blob_fee_wei.saturating_mul(2),
+            ..*self
+        }
     }
 }
 
@@ -48,13 +54,13 @@ impl FeeCaps {
         let max_blob_fee_wei = self.max_blob_fee_wei.min(market.blob_base_fee_wei.saturating_mul(9).div_ceil(8).max(1));
         let of_blobs = U256::from(gas_per_blob) * U256::from(blobs) * U256::from(max_blob_fee_wei);
         let left = balance.saturating_sub(of_blobs) / U256::from(gas.max(1));
-        Self { max_fee_wei: self.max_fee_wei.min(left.saturating_to()), max_blob_fee_wei }
+        Self { max_fee_wei: self.max_fee_wei.min(left.saturating_to()), max_blob_fee_wei, ..*self }
     }
 }
 
 impl Default for FeeCaps {
     fn default() -> Self {
-        Self { max_fee_wei: 2_000 * GWEI, max_blob_fee_wei: 3_000 * GWEI }
+        Self { max_fee_wei: 2_000 * GWEI, max_blob_fee_wei: 3_000 * GWEI, transaction_wei: GWEI * GWEI }
     }
 }
 
@@ -73,8 +79,6 @@ pub struct AboveCap {
 }
 
 const GWEI: u128 = 1_000_000_000;
-/// Gas limit times fee cap above which Geth, Reth, Besu and Erigon refuse a transaction over RPC: one ether.
-const CLIENTS_CAP_WEI: u128 = GWEI * GWEI;
 
 /// As operators set it: without zeros at the end.
 fn gwei(wei: u128) -> String {
@@ -90,9 +94,9 @@ fn gwei(wei: u128) -> String {
 /// [`AboveCap`].
 pub fn next_fees_for(gas_limit: u64, market: &Market, earlier: &[Fees], caps: &FeeCaps) -> Result<Fees, AboveCap> {
     next_fees(market, earlier, caps)?;
-    let max_fee_wei = caps.max_fee_wei.min(CLIENTS_CAP_WEI / u128::from(gas_limit.max(1)));
+    let max_fee_wei = caps.max_fee_wei.min(caps.transaction_wei / u128::from(gas_limit.max(1)));
     next_fees(market, earlier, &FeeCaps { max_fee_wei, ..*caps })
-        .map_err(|above| AboveCap { setting: "the L1 clients' cap of 1 ether a transaction", ..above })
+        .map_err(|above| AboveCap { setting: "OLLIN_L1_TX_FEE_CAP", ..above })
 }
 
 /// Fees of the next attempt at a nonce, given all earlier recorded ones there (none: the first attempt).
@@ -145,7 +149,7 @@ mod tests {
     fn nothing_is_offered_that_clients_refuse_as_too_dear() {
         let at = |gwei| next_fees_for(10_000_000, &Market { base_fee_wei: gwei * GWEI, ..MARKET }, &[], &FeeCaps::default());
         assert_eq!(at(80).unwrap().max_fee_per_gas, 100 * GWEI);
-        assert!(at(101).unwrap_err().to_string().ends_with("1 ether a transaction allows 100"));
+        assert!(at(101).unwrap_err().to_string().ends_with("OLLIN_L1_TX_FEE_CAP allows 100"));
         assert_eq!(at(2_001).unwrap_err().setting, "L1_GAS_PRICE_MAX");
     }
 

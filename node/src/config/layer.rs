@@ -52,7 +52,7 @@ impl Layers {
         let from_file = file.map(|path| read_file(path, faults)).unwrap_or_default();
         let strongest = |setting: &'static Setting| {
             let flag = setting.flag.and_then(|flag| {
-                let text = slip::unquoted(request.flags.get(setting.key)?).to_owned();
+                let text = slip::unquoted(request.flags.get(setting.key)?);
                 Some(Sourced { text, origin: Origin::Flag(flag) })
             });
             let environment = || {

@@ -95,6 +95,12 @@ pub(crate) fn gwei(text: &str) -> Result<u128, Expected> {
     }
 }
 
+/// Likewise, written in ether.
+pub(crate) fn ether(text: &str) -> Result<u128, Expected> {
+    let gwei = gwei(text).map_err(|_| Expected::rule("an amount of ether such as 1 or 0.5, or 0 for no bound"))?;
+    Ok(gwei.saturating_mul(1_000_000_000))
+}
+
 /// The name of a set of Raft's timers.
 pub(crate) fn timer_profile(text: &str) -> Result<TimerProfile, Expected> {
     TimerProfile::named(text).ok_or_else(|| Expected::rule("one-region or multi-region"))

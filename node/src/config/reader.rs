@@ -63,7 +63,7 @@ impl<'a> Reader<'a> {
             true => expected.remedy("this is the guide's placeholder, put your own value in its place"),
             false => expected,
         };
-        let shown = redaction::show(key, &value.text);
+        let shown = redaction::show_refused(key, &value.text);
         self.faults.push(Fault::of_value(key, &value.origin, &shown, &expected));
     }
 }

@@ -16,6 +16,12 @@ pub(crate) fn show(key: &str, text: &str) -> String {
     }
 }
 
+/// Likewise for a value that is wrong, and so may be a key in the wrong place.
+pub(crate) fn show_refused(key: &str, text: &str) -> String {
+    let is_open = Setting::of(key).is_some_and(|setting| setting.secrecy == Secrecy::Open);
+    if is_open { cut(&crate::secret::hide(text)) } else { show(key, text) }
+}
+
 /// Scheme, host and port; `<hidden>` stands for everything else.
 pub(crate) fn url(text: &str) -> String {
     // The guide's placeholders are no secret, and showing them helps.
@@ -36,7 +42,6 @@ fn length(text: &str) -> String {
 }
 
 fn cut(text: &str) -> String {
-    let text = &crate::secret::hide(text);
     match text.char_indices().nth(SHOWN_CHARACTERS_MAX) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None if text.is_empty() => "empty".into(),

@@ -254,11 +254,12 @@ impl PublishingConfig {
     pub(super) fn read(reader: &mut Reader<'_>, l1: Option<&L1Config>) -> Option<Self> {
         let max_fee = reader.required("publisher.gas_price_max_gwei", parse::gwei);
         let max_blob_fee = reader.required("publisher.blob_fee_max_gwei", parse::gwei);
+        let transaction = reader.required("publisher.transaction_fee_cap_ether", parse::ether);
         let stall = reader.optional("publisher.stall_ms", parse::milliseconds(1_000, 3_600_000));
         let max_raises = reader.required("publisher.max_raises", parse::number(0, 10));
         let l1_slot = Duration::from_secs(l1.map_or(0, |l1| l1.slot_duration_s)).max(SHORTEST_STALL);
         Some(Self {
-            caps: FeeCaps { max_fee_wei: max_fee?, max_blob_fee_wei: max_blob_fee? },
+            caps: FeeCaps { max_fee_wei: max_fee?, max_blob_fee_wei: max_blob_fee?, transaction_wei: transaction? },
             stall: Duration::from_secs(stall.unwrap_or(l1_slot).as_millis().div_ceil(1_000).try_into().unwrap_or(u64::MAX)),
             max_raises: usize::try_from(max_raises?).unwrap_or(usize::MAX),
         })

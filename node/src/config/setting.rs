@@ -169,6 +169,8 @@ pub(crate) static SETTINGS: &[Setting] = &[
     text("publisher.blob_fee_max_gwei", "L1_BLOB_FEE_PER_GAS_MAX", "Most that they pay for a unit of blob gas")
         .number()
         .default("3000"),
+    text("publisher.transaction_fee_cap_ether", "OLLIN_L1_TX_FEE_CAP", "The --rpc.txfeecap of your L1 clients; 0: none")
+        .default("1"),
     text(
         "publisher.stall_ms",
         "L1_TX_MONITOR_STALL_TIME_MS",

@@ -382,7 +382,7 @@ fn tempfile_directory(name: &str) -> PathBuf {
 fn a_beacon_key_goes_into_its_header_or_else_into_the_query() {
     let environment = with(&[
         ("L1_CONSENSUS_HOST_URLS", "http://a.example,http://b.example,http://c.example"),
-        ("L1_CONSENSUS_HOST_API_KEYS", ",SECOND,THIRD"),
+        ("L1_CONSENSUS_HOST_API_KEYS", "'','SECOND','THIRD'"),
         ("L1_CONSENSUS_HOST_API_KEY_HEADERS", ",,X-Key"),
     ]);
     let config = NodeConfig::load(&request(), &environment).unwrap();

@@ -4,7 +4,7 @@ use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use nix::unistd::Group;
+use nix::unistd::{Group, Uid, User};
 
 use super::Warning;
 use crate::fault::{Fault, Place};
@@ -35,8 +35,7 @@ impl Reading {
 
     pub(super) fn warn_about_mode(&mut self, file: &Path, metadata: &Metadata) {
         let (mode, name) = (metadata.mode() & 0o777, file.display());
-        let members = || Group::from_gid(metadata.gid().into()).ok().flatten().map_or(0, |group| group.mem.len());
-        if is_open_to_others(mode, metadata.uid(), members) {
+        if is_open_to_others(mode, metadata.uid(), || has_other_members(metadata.gid())) {
             let remedy =
                 format!("run chmod 600 {name}, or give a Kubernetes Secret `defaultMode: 0440` and the pod an `fsGroup`");
             self.warn(super::MODE, format!("{name} has mode {mode:o}, others can read it: {remedy}"));
@@ -49,6 +48,11 @@ impl Reading {
 }
 
 /// Whether anybody but root and this replica may read or change a file. Root lends one to a service through the service's own group.
-pub(super) fn is_open_to_others(mode: u32, owner: u32, group_members: impl Fn() -> usize) -> bool {
-    mode & 0o037 != 0 || (mode & 0o040 != 0 && (owner != 0 || group_members() > 1))
+pub(super) fn is_open_to_others(mode: u32, owner: u32, is_group_shared: impl Fn() -> bool) -> bool {
+    mode & 0o037 != 0 || (mode & 0o040 != 0 && (owner != 0 || is_group_shared()))
+}
+
+fn has_other_members(group: u32) -> bool {
+    let own = User::from_uid(Uid::effective()).ok().flatten().map(|user| user.name);
+    Group::from_gid(group.into()).ok().flatten().is_some_and(|group| group.mem.into_iter().any(|member| Some(member) != own))
 }

@@ -463,14 +463,14 @@ fn no_cut_of_a_good_file_panics_or_loads() {
 fn a_secret_that_root_lends_to_this_replica_alone_is_not_open() {
     let cases = [
         (0o440, 0, 0, false),
-        (0o640, 0, 1, false),
-        (0o640, 0, 2, true),
+        (0o640, 0, 0, false),
+        (0o640, 0, 1, true),
         (0o640, 1000, 0, true),
         (0o444, 0, 0, true),
         (0o660, 0, 0, true),
     ];
-    for (mode, owner, members, is_open) in cases {
-        assert_eq!(reading::is_open_to_others(mode, owner, || members), is_open, "{mode:o} of {owner}");
+    for (mode, owner, others, is_open) in cases {
+        assert_eq!(reading::is_open_to_others(mode, owner, || others > 0), is_open, "{mode:o} of {owner}");
     }
 }
 
