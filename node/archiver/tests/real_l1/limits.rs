@@ -42,7 +42,9 @@ impl Chain {
             Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None }.publish(Manner::Honest).await;
         archiver.stop().await;
         let block = published.receipt.block;
-        until("later blocks", PATIENCE, async || l1.block_at(block.saturating_add(3)).await.unwrap()).await;
+        // More blocks than the widest limit takes.
+        let later = block.saturating_add(3).max(l1.constants().l1_start_block.saturating_add(12));
+        until("later blocks", PATIENCE, async || l1.block_at(later).await.unwrap()).await;
         Self { dev, slot: published.slot, block }
     }
 
