@@ -74,7 +74,8 @@ impl Artifacts {
             };
             let directory = manifest.parent().map(Path::to_owned).unwrap_or_default();
             let kind = target.kind.into_iter().next().unwrap_or_default();
-            binaries.insert((kind, target.name), Binary { executable, directory });
+            let earlier = binaries.insert((kind, target.name.clone()), Binary { executable, directory });
+            ensure!(earlier.is_none(), "two packages have tests named {}: rename one, for catchers are found by it", target.name);
         }
         ensure!(!binaries.is_empty(), "cargo's messages name no compiled test");
         Ok(Self { binaries })
@@ -106,5 +107,6 @@ mod tests {
         );
         assert!(artifacts.binary(Suite::Guard).is_err(), "a library is no set of tests");
         assert!(Artifacts::parse("").is_err());
+        assert!(Artifacts::parse(&text.repeat(2)).is_err(), "two sets of one name");
     }
 }
