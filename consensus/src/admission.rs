@@ -13,7 +13,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::causes::in_full;
+use crate::chain::Place;
 use crate::halt::Halt;
+use crate::incarnation::RaftId;
 use crate::membership::{EnlistToken, Member, Retirement};
 use crate::rules::{RulesVersion, Supported};
 use crate::runtime;
@@ -29,9 +31,9 @@ pub(crate) struct Testimony {
     pub(crate) has_log: bool,
     pub(crate) standing: Standing,
     /// The members that it has applied, by Raft id; only for a member.
-    pub(crate) members: BTreeMap<u64, Member>,
+    pub(crate) members: BTreeMap<RaftId, Member>,
     /// Term and index of the entry that made them the members.
-    pub(crate) set_by: Option<(u64, u64)>,
+    pub(crate) set_by: Option<Place>,
 }
 
 /// What a certificate is to a cluster.
@@ -39,12 +41,12 @@ pub(crate) struct Testimony {
 pub(crate) enum Standing {
     Stranger,
     Member {
-        id: u64,
+        id: RaftId,
         /// Whether no store has taken the id yet.
         open: bool,
     },
     Retired {
-        id: u64,
+        id: RaftId,
         index: u64,
     },
 }
@@ -56,7 +58,7 @@ pub(crate) enum Admission {
     Fresh,
     /// The replica was added, or renewed: this id waits for its store.
     Join {
-        id: u64,
+        id: RaftId,
     },
     Refused(AdmissionRefusal),
 }
@@ -66,25 +68,25 @@ pub(crate) enum Admission {
 pub enum AdmissionRefusal {
     /// The replica has taken part before, with a store that is not this one.
     #[error(
-        "the store of replica {replica} is empty, but it has taken part as Raft id {id}: what it promised then is forgotten. Bring it \
+        "the store of replica {replica} is empty, but it has taken part as {id}: what it promised then is forgotten. Bring it \
          back under a new Raft id: `ollin cluster heal {replica}` on any other replica; this one then joins by itself"
     )]
     Wiped {
         /// Its name.
         replica: ReplicaId,
         /// What it was.
-        id: u64,
+        id: RaftId,
     },
     /// It was removed.
     #[error(
-        "replica {replica} was removed from the cluster (Raft id {id}, at log index {index}). To take it in again: \
+        "replica {replica} was removed from the cluster ({id}, at log index {index}). To take it in again: \
          `ollin cluster add {replica}` on a member; this one then joins by itself"
     )]
     Retired {
         /// Its name.
         replica: ReplicaId,
         /// What it was.
-        id: u64,
+        id: RaftId,
         /// When it was removed.
         index: u64,
     },
@@ -125,14 +127,14 @@ pub enum AdmissionRefusal {
     },
     /// Another store has taken the id.
     #[error(
-        "another store of replica {replica} has taken Raft id {id}, and this one is not it. If that store is lost, \
+        "another store of replica {replica} has taken {id}, and this one is not it. If that store is lost, \
          `ollin cluster heal {replica}` on any other replica gives it a new one"
     )]
     Taken {
         /// Its name.
         replica: ReplicaId,
         /// The id.
-        id: u64,
+        id: RaftId,
     },
 }
 
@@ -156,7 +158,7 @@ impl Testimony {
 /// id, being removed comes after being a member, and being taken after being open is decided by the log itself.
 pub(crate) fn decide((cluster, name): ([u8; 16], ReplicaId), testimonies: &[Testimony]) -> Admission {
     let rank = |standing: &Standing| match standing {
-        Standing::Stranger => (0, 0),
+        Standing::Stranger => (RaftId::default(), 0),
         Standing::Member { id, open: false } => (*id, 1),
         Standing::Member { id, open: true } => (*id, 2),
         Standing::Retired { id, .. } => (*id, 3),
@@ -240,33 +242,33 @@ mod tests {
 
     #[test]
     fn a_reserved_id_is_taken_and_one_that_was_taken_means_that_the_store_is_lost() {
-        let open = says(Standing::Member { id: 57, open: true });
-        assert_eq!(decide(OWN, std::slice::from_ref(&open)), Admission::Join { id: 57 });
-        let taken = says(Standing::Member { id: 57, open: false });
-        let wiped = Admission::Refused(AdmissionRefusal::Wiped { replica: NAME, id: 57 });
+        let open = says(Standing::Member { id: RaftId::new(57), open: true });
+        assert_eq!(decide(OWN, std::slice::from_ref(&open)), Admission::Join { id: RaftId::new(57) });
+        let taken = says(Standing::Member { id: RaftId::new(57), open: false });
+        let wiped = Admission::Refused(AdmissionRefusal::Wiped { replica: NAME, id: RaftId::new(57) });
         assert_eq!(decide(OWN, &[says(Standing::Stranger), taken.clone()]), wiped);
-        let renewed = says(Standing::Member { id: 90, open: true });
-        assert_eq!(decide(OWN, &[taken, renewed]), Admission::Join { id: 90 });
+        let renewed = says(Standing::Member { id: RaftId::new(90), open: true });
+        assert_eq!(decide(OWN, &[taken, renewed]), Admission::Join { id: RaftId::new(90) });
     }
 
     #[test]
     fn a_cluster_file_of_a_retired_cluster_is_named_and_whoever_is_of_the_own_cluster_counts_first() {
-        let elsewhere = Testimony { cluster: [9; 16], ..says(Standing::Member { id: 57, open: true }) };
+        let elsewhere = Testimony { cluster: [9; 16], ..says(Standing::Member { id: RaftId::new(57), open: true }) };
         let (listed, found) = ("07".repeat(16), "09".repeat(16));
         let refused = AdmissionRefusal::OtherCluster { replica: NAME, listed, found };
         assert_eq!(decide(OWN, std::slice::from_ref(&elsewhere)), Admission::Refused(refused));
-        let own = says(Standing::Member { id: 60, open: true });
-        assert_eq!(decide(OWN, &[elsewhere.clone(), own]), Admission::Join { id: 60 });
+        let own = says(Standing::Member { id: RaftId::new(60), open: true });
+        assert_eq!(decide(OWN, &[elsewhere.clone(), own]), Admission::Join { id: RaftId::new(60) });
         let without_log = Testimony { has_log: false, ..elsewhere };
         assert_eq!(decide(OWN, &[without_log]), Admission::Fresh);
     }
 
     #[test]
     fn whoever_lags_does_not_outvote_whoever_has_seen_the_removal() {
-        let open = says(Standing::Member { id: 57, open: true });
-        let retired = says(Standing::Retired { id: 57, index: 60 });
+        let open = says(Standing::Member { id: RaftId::new(57), open: true });
+        let retired = says(Standing::Retired { id: RaftId::new(57), index: 60 });
         for order in [[open.clone(), retired.clone()], [retired, open]] {
-            let expected = Admission::Refused(AdmissionRefusal::Retired { replica: NAME, id: 57, index: 60 });
+            let expected = Admission::Refused(AdmissionRefusal::Retired { replica: NAME, id: RaftId::new(57), index: 60 });
             assert_eq!(decide(OWN, &order), expected);
         }
     }

@@ -7,6 +7,9 @@ use ollin_guard::{Fault, planted};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+/// Term and index of an entry; ordered as Raft orders logs.
+pub(crate) type Place = (u64, u64);
+
 /// The hash of everything in the log up to and including one entry:
 /// `SHA-256(chain before ‖ term ‖ index ‖ entry body)`, numbers as eight big-endian bytes.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

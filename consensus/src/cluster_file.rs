@@ -6,6 +6,7 @@ use std::path::Path;
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
+use crate::incarnation::RaftId;
 use crate::membership::{Member, MemberKind};
 
 /// The cluster as its certificates were made for it. Once the cluster exists, the membership in the log takes its place.
@@ -115,14 +116,14 @@ impl ClusterFile {
     }
 
     /// The first members by Raft id, which is their name.
-    pub(crate) fn members(&self) -> Result<BTreeMap<u64, Member>, ClusterFileError> {
+    pub(crate) fn members(&self) -> Result<BTreeMap<RaftId, Member>, ClusterFileError> {
         let mut members = BTreeMap::new();
         for replica in &self.replicas {
             let mut fingerprint = [0; 32];
             hex::decode_to_slice(&replica.fingerprint, &mut fingerprint)
                 .map_err(|_| ClusterFileError::Fingerprint { replica: replica.id, found: replica.fingerprint.clone() })?;
             let member = Member { name: replica.id, address: replica.address.clone(), fingerprint, kind: replica.kind };
-            members.insert(replica.id.get(), member);
+            members.insert(RaftId::of_founder(replica.id), member);
         }
         for (position, one) in self.replicas.iter().enumerate() {
             for earlier in &self.replicas[..position] {

@@ -6,6 +6,7 @@ use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
 use crate::attempt::{AttemptRefusal, AttemptRequest, Outcome};
+use crate::incarnation::{Incarnation, RaftId};
 use crate::membership::{EnlistRefusal, EnlistToken};
 use crate::rules::RulesVersion;
 use crate::sealed::{self, SealError};
@@ -25,10 +26,8 @@ pub struct Envelope {
 /// Names one proposal of one process. The answer carries it back, so that no process takes another's answer for its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
-    /// The replica that proposed.
-    pub replica: u64,
-    /// The boot nonce of its process.
-    pub boot: u64,
+    /// The process that proposed.
+    pub process: Incarnation,
     /// The proposal's number in that process.
     pub sequence: u64,
 }
@@ -50,7 +49,7 @@ pub enum Command {
     /// A store takes a reserved id.
     Enlist {
         /// The id.
-        id: u64,
+        id: RaftId,
         /// The store.
         token: EnlistToken,
     },
@@ -58,8 +57,8 @@ pub enum Command {
     Close {
         /// The last closed slot.
         slot: Slot,
-        /// The processes that had demanded it: Raft id and boot nonce.
-        settles: Vec<(u64, u64)>,
+        /// The processes that had demanded it.
+        settles: Vec<Incarnation>,
     },
     /// The quorum of a cluster is lost for good, and one replica goes on as a new cluster (safety rule R12). Written by
     /// `ollin cluster recover` into the log of that replica; the entry after it makes it the only member.
@@ -99,7 +98,7 @@ pub enum Reply {
     /// Whether the outcome was recorded.
     Outcome(Result<(), AttemptRefusal>),
     /// The id that was reserved, or that a survivor goes on under.
-    Reserved(u64),
+    Reserved(RaftId),
     /// Whether the store has the id.
     Enlisted(Result<(), EnlistRefusal>),
     /// The version of the rules that is in force.
@@ -146,9 +145,10 @@ impl Envelope {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::incarnation::tests::incarnation;
 
     fn envelope() -> Envelope {
-        let origin = Origin { replica: 1, boot: u64::MAX, sequence: 3 };
+        let origin = Origin { process: incarnation(1, u64::MAX), sequence: 3 };
         Envelope { origin, command: Command::Guard(GuardCommand::RaiseFloor { slot: Slot::new(7) }) }
     }
 

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use ollin_guard::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
-use crate::chain::Chain;
+use crate::chain::{Chain, Place};
+use crate::incarnation::RaftId;
 use crate::membership::Member;
 use crate::sealed::{self, SealError};
 
@@ -39,16 +40,16 @@ pub(crate) enum Body {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MembershipRecord {
     /// Voters; two sets while one configuration gives way to another.
-    pub(crate) configurations: Vec<BTreeSet<u64>>,
+    pub(crate) configurations: Vec<BTreeSet<RaftId>>,
     /// Everyone, voter or not.
-    pub(crate) members: BTreeMap<u64, Member>,
+    pub(crate) members: BTreeMap<RaftId, Member>,
 }
 
 /// A membership and the entry that set it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredMembership {
     /// Term and index of the entry.
-    pub(crate) set_by: Option<(u64, u64)>,
+    pub(crate) set_by: Option<Place>,
     pub(crate) membership: MembershipRecord,
 }
 
@@ -133,11 +134,12 @@ impl Entry {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::incarnation::tests::raft_ids;
 
     fn entries() -> Vec<Entry> {
         let member = Member { address: "127.0.0.1:1".to_owned(), fingerprint: [3; 32], ..Member::default() };
         let membership =
-            MembershipRecord { configurations: vec![BTreeSet::from([1, 2])], members: BTreeMap::from([(1, member)]) };
+            MembershipRecord { configurations: vec![raft_ids([1, 2])], members: BTreeMap::from([(RaftId::new(1), member)]) };
         let bodies = [Body::Blank, Body::Command(Bytes::from_static(b"command")), Body::Membership(membership)];
         bodies.into_iter().map(|body| Entry { term: 4, index: 9, body }).collect()
     }

@@ -23,6 +23,8 @@ use crate::chain::{Base, Chain, Position};
 use crate::cluster_file::{ClusterFile, ReplicaAddress};
 use crate::command::{Command, Envelope, Origin};
 use crate::entry::{Body, Entry, EntryError, MembershipRecord, StoredMembership};
+use crate::incarnation::RaftId;
+use crate::incarnation::tests::incarnation;
 use crate::membership::{EnlistToken, Member, MemberKind};
 use crate::raft::VoteRecord;
 use crate::recovery::{Promise, Seen};
@@ -43,8 +45,8 @@ pub(crate) fn member(id: u64) -> Member {
 
 pub(crate) fn membership(ids: &[u64]) -> MembershipRecord {
     MembershipRecord {
-        configurations: vec![ids.iter().copied().collect()],
-        members: ids.iter().map(|id| (*id, member(*id))).collect(),
+        configurations: vec![ids.iter().copied().map(RaftId::new).collect()],
+        members: ids.iter().map(|id| (RaftId::new(*id), member(*id))).collect(),
     }
 }
 
@@ -74,8 +76,8 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::Attempt(attempt(2, AttemptContent::Cancellation)),
         Command::Outcome(mined),
         Command::ReserveId { replica: ReplicaId::new(4) },
-        Command::Enlist { id: 4, token: EnlistToken::new([7; 16]) },
-        Command::Close { slot: Slot::new(5), settles: vec![(1, 11), (2, 22)] },
+        Command::Enlist { id: RaftId::new(4), token: EnlistToken::new([7; 16]) },
+        Command::Close { slot: Slot::new(5), settles: vec![incarnation(1, 11), incarnation(2, 22)] },
         Command::Upgrade { version: RulesVersion::NEXT },
         Command::Recover { retired: [9; 16], replica: ReplicaId::new(1), token: EnlistToken::new([8; 16]) },
         Command::Guard(GuardCommand::RaiseWatermark { slot: Slot::new(4) }),
@@ -104,7 +106,7 @@ pub(crate) fn entry(index: u64, body: Body) -> Entry {
 }
 
 fn command_body(index: u64, command: Command) -> Body {
-    let origin = Origin { replica: 1, boot: 2, sequence: index };
+    let origin = Origin { process: incarnation(1, 2), sequence: index };
     Body::Command(Bytes::from(Envelope { origin, command }.encode()))
 }
 
@@ -148,11 +150,16 @@ pub(crate) fn check_sealed<T: Serialize + DeserializeOwned + PartialEq + Debug>(
 
 #[test]
 fn stored_values_that_are_accepted_are_read_as_they_are_written() {
-    let vote = VoteRecord { term: 3, voted_for: 2, committed: true };
+    let vote = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
     let position = Position { term: 3, index: 9, chain: Chain::from_bytes([8; 32]) };
     let promise = Promise { vote: Some(vote), last: Some(position) };
-    let identity =
-        Identity { cluster: [1; 16], name: ReplicaId::new(2), id: 2, token: Some(EnlistToken::new([3; 16])), enlisted: true };
+    let identity = Identity {
+        cluster: [1; 16],
+        name: ReplicaId::new(2),
+        id: RaftId::new(2),
+        token: Some(EnlistToken::new([3; 16])),
+        enlisted: true,
+    };
     let base = Base { term: 1, index: 2, chain: Some(Chain::from_bytes([4; 32])) };
     let seeds = [
         sealed::to_bytes(&vote),
@@ -198,7 +205,7 @@ fn a_stored_entry_that_is_accepted_is_spelled_as_it_was_hashed() {
 
 #[test]
 fn a_command_that_is_accepted_is_read_as_it_is_written() {
-    let envelope = |command| Envelope { origin: Origin { replica: 1, boot: u64::MAX, sequence: 3 }, command }.encode();
+    let envelope = |command| Envelope { origin: Origin { process: incarnation(1, u64::MAX), sequence: 3 }, command }.encode();
     Fuzz::new("command").seeds(commands().into_iter().map(envelope)).run(|bytes| {
         let Ok(command) = Envelope::decode(bytes) else { return };
         assert_eq!(Envelope::decode(&command.encode()), Ok(command));
@@ -241,7 +248,7 @@ fn no_log_leads_to_a_state_that_is_refused() {
                     .members
                     .keys()
                     .any(|id| ids.contains(id) && !state.membership().membership.members.contains_key(id));
-                let far = membership.members.keys().any(|id| *id >= 1 << 62);
+                let far = membership.members.keys().any(|id| *id >= RaftId::new(1 << 62));
                 if far || reused || membership.clone().into_raft().is_err() {
                     continue;
                 }
@@ -314,6 +321,6 @@ pub(crate) fn stored_membership() -> StoredMembership {
     StoredMembership { set_by: Some((1, 0)), membership: membership(&[1, 2, 3]) }
 }
 
-pub(crate) fn members() -> BTreeMap<u64, Member> {
+pub(crate) fn members() -> BTreeMap<RaftId, Member> {
     membership(&[1, 2, 3]).members
 }

@@ -35,6 +35,7 @@ pub use timers::{Measured, Misfit, TimerProfile, Timers};
 pub(crate) use watchdog::Watchdog;
 pub(crate) use witness::hand_over_as_witness;
 
+use crate::incarnation::RaftId;
 use crate::runtime;
 
 /// Asks of operators, and broken connections, that may wait.
@@ -51,8 +52,8 @@ struct Inner {
     reports: Mutex<Reports>,
     asks: mpsc::Sender<Asked>,
     asks_taken: Mutex<Option<mpsc::Receiver<Asked>>>,
-    broken: mpsc::Sender<u64>,
-    broken_taken: Mutex<Option<mpsc::Receiver<u64>>>,
+    broken: mpsc::Sender<RaftId>,
+    broken_taken: Mutex<Option<mpsc::Receiver<RaftId>>>,
     /// Whether a slot may be begun here: not while a hand-over is being prepared.
     starts: watch::Sender<bool>,
     /// A write or sync of the log does not end.
@@ -78,7 +79,7 @@ impl Leadership {
     }
 
     /// A connection to that member broke by itself.
-    pub(crate) fn connection_broke(&self, member: u64) {
+    pub(crate) fn connection_broke(&self, member: RaftId) {
         // A full queue holds the same news.
         let _ = self.inner.broken.try_send(member);
     }

@@ -34,6 +34,7 @@ pub mod fitness;
 mod fuzz;
 mod grant;
 mod halt;
+mod incarnation;
 mod leadership;
 mod lineage;
 mod link;
@@ -68,6 +69,7 @@ pub use directory::{DirectoryError, require_unused};
 pub use discard::{DiscardError, discard_store};
 pub use entry::EntryError;
 pub use grant::{AttemptGrant, Grant};
+pub use incarnation::{Incarnation, RaftId};
 pub use leadership::{
     Answer, Ask, AskError, Asked, HandOverError, HandedOver, Measured, Misfit, Peer, TimerProfile, Timers, Timings,
 };

@@ -17,7 +17,6 @@ mod tests;
 mod upgrade;
 mod watch;
 
-use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -38,6 +37,7 @@ use crate::audit::{AuditHead, AuditPage};
 use crate::cluster_file::ClusterFile;
 use crate::command::Command;
 use crate::config::ConsensusConfig;
+use crate::incarnation::RaftId;
 use crate::membership::MemberKind;
 use crate::raft::Raft;
 use crate::recovery::Memory;
@@ -236,7 +236,7 @@ impl SigningLog {
     /// [`ProceedError`]: this process waits for nobody, or not for that one.
     pub fn proceed_without(&self, replica: ReplicaId) -> Result<(), ProceedError> {
         let recovery = &self.inner.shared.recovery;
-        let missing = self.waits_for();
+        let missing = recovery.missing();
         if missing.is_empty() && recovery.memory() != Memory::Recovering {
             return Err(ProceedError::NotRecovering { replica: self.inner.config.replica });
         }
@@ -245,13 +245,6 @@ impl SigningLog {
         };
         recovery.excuse(*id);
         Ok(())
-    }
-
-    /// Whose answers or newest entries it waits for: Raft ids and names.
-    fn waits_for(&self) -> BTreeMap<u64, ReplicaId> {
-        let members = self.inner.shared.members();
-        let name = |id: u64| members.get(&id).map_or(ReplicaId::new(id), |member| member.name);
-        self.inner.shared.recovery.missing().into_iter().map(|id| (id, name(id))).collect()
     }
 
     /// This replica's stable name.
@@ -264,14 +257,14 @@ impl SigningLog {
         let inner = &self.inner;
         let metrics = inner.raft.metrics().borrow_watched().clone();
         let state = inner.state.read();
-        let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
-        let member = |(id, member): (u64, crate::membership::Member)| {
+        let voters: BTreeSet<RaftId> = metrics.membership_config.voter_ids().collect();
+        let member = |(id, member): (RaftId, crate::membership::Member)| {
             let matched = metrics.replication.as_ref().and_then(|replication| replication.get(&id));
             let lag = matched.map(|matched| {
                 let next = |index: Option<u64>| index.map_or(0, |index| index + 1);
                 next(metrics.last_log_index).saturating_sub(next(matched.as_ref().map(|id| id.index)))
             });
-            let heard = inner.shared.last_heard(id).filter(|_| id != inner.shared.me.replica);
+            let heard = inner.shared.last_heard(id).filter(|_| id != inner.shared.me.raft_id);
             MemberView {
                 id: member.name,
                 raft_id: id,
@@ -286,7 +279,7 @@ impl SigningLog {
         ClusterView {
             cluster_id: inner.cluster.cluster_id.clone(),
             replica: inner.config.replica,
-            raft_id: inner.shared.me.replica,
+            raft_id: inner.shared.me.raft_id,
             phase: state.guard().phase(),
             rules: state.rules(),
             supported: inner.config.rules,
@@ -298,7 +291,7 @@ impl SigningLog {
             floor: state.guard().floor(),
             closed: state.guard().closed(),
             memory: inner.shared.recovery.memory(),
-            waits_for: self.waits_for().into_values().collect(),
+            waits_for: self.inner.shared.recovery.missing().into_values().collect(),
             diverged: self.inner.shared.dissenters(),
             watermark: state.guard().watermark(),
             members: inner.shared.members().into_iter().map(member).collect(),
@@ -318,7 +311,7 @@ impl SigningLog {
     /// that this replica has applied, and the last one in its log, which counts from when it is there. Each is two sets while one
     /// configuration gives way to another.
     #[cfg(any(test, feature = "simulation"))]
-    pub fn voters(&self) -> [Vec<BTreeSet<u64>>; 2] {
+    pub fn voters(&self) -> [Vec<BTreeSet<RaftId>>; 2] {
         let applied = self.inner.state.read().membership().membership.configurations.clone();
         let in_log = self.inner.raft.metrics().borrow_watched().membership_config.membership().get_joint_config().clone();
         [applied, in_log]

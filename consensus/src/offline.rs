@@ -9,6 +9,7 @@ use ollin_protocol::units::{ReplicaId, Slot};
 
 use crate::chain::Position;
 use crate::directory::{DirectoryError, ReadLock};
+use crate::incarnation::RaftId;
 use crate::state::{ApplyError, State};
 use crate::store::{Database, RocksDisk, StoreError};
 
@@ -17,7 +18,7 @@ use crate::store::{Database, RocksDisk, StoreError};
 pub struct OfflineLog {
     cluster: [u8; 16],
     replica: ReplicaId,
-    raft_id: u64,
+    raft_id: RaftId,
     /// What is known there to be committed.
     state: State,
     /// The highest slot that anything is bound in, also by entries that may never have been committed.
@@ -88,7 +89,7 @@ impl OfflineLog {
     }
 
     /// Under which Raft id.
-    pub const fn raft_id(&self) -> u64 {
+    pub const fn raft_id(&self) -> RaftId {
         self.raft_id
     }
 

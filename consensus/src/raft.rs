@@ -7,7 +7,9 @@ use bytes::Bytes;
 use openraft::entry::RaftEntry;
 use serde::{Deserialize, Serialize};
 
+use crate::chain::Place;
 use crate::entry::{Body, Entry, MembershipRecord, StoredMembership};
+use crate::incarnation::RaftId;
 use crate::membership::Member;
 use crate::state::Applied;
 
@@ -16,7 +18,7 @@ openraft::declare_raft_types!(
     pub(crate) Raft:
         D = CommandBytes,
         R = ApplyReply,
-        NodeId = u64,
+        NodeId = RaftId,
         Node = Member,
         Term = u64,
         LeaderId = openraft::impls::leader_id_std::LeaderId<Self::Term, Self::NodeId>,
@@ -26,7 +28,7 @@ openraft::declare_raft_types!(
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<Raft>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<Raft>;
 pub(crate) type RaftEntryOf = openraft::type_config::alias::EntryOf<Raft>;
-pub(crate) type Membership = openraft::Membership<u64, Member>;
+pub(crate) type Membership = openraft::Membership<RaftId, Member>;
 pub(crate) type RaftMembership = openraft::type_config::alias::StoredMembershipOf<Raft>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Raft>;
 
@@ -54,7 +56,7 @@ impl fmt::Display for CommandBytes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoteRecord {
     pub(crate) term: u64,
-    pub(crate) voted_for: u64,
+    pub(crate) voted_for: RaftId,
     pub(crate) committed: bool,
 }
 
@@ -74,7 +76,7 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new_term_index(term, index)
 }
 
-pub(crate) fn from_log_id(id: &LogId) -> (u64, u64) {
+pub(crate) fn from_log_id(id: &LogId) -> Place {
     (id.leader_id.term, id.index)
 }
 

@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::incarnation::RaftId;
 use crate::log::SigningLog;
 use crate::membership::MemberKind;
 use crate::runtime;
@@ -203,7 +204,13 @@ impl SigningLog {
         Err(Unprotected(lacks))
     }
 
-    async fn executed_by(&self, id: u64, replica: ReplicaId, draft: &Draft, wait: Duration) -> Result<(ReplicaId, Ready), Lack> {
+    async fn executed_by(
+        &self,
+        id: RaftId,
+        replica: ReplicaId,
+        draft: &Draft,
+        wait: Duration,
+    ) -> Result<(ReplicaId, Ready), Lack> {
         let request = Request::Draft(Box::new(draft.clone()));
         match self.inner().client.call(id, Lane::Heartbeat, request, wait).await {
             Ok(Response::Ready(Ok(ready))) => Ok((replica, ready)),
@@ -216,12 +223,12 @@ impl SigningLog {
     }
 
     /// Who could finish a slot that is begun here, by Raft id and name.
-    fn successors(&self) -> Vec<(u64, ReplicaId)> {
+    fn successors(&self) -> Vec<(RaftId, ReplicaId)> {
         let inner = self.inner();
         let metrics = inner.raft.metrics().borrow_watched().clone();
-        let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
+        let voters: BTreeSet<RaftId> = metrics.membership_config.voter_ids().collect();
         let members = inner.shared.members().into_iter();
-        let others = members.filter(|(id, _)| *id != inner.shared.me.replica && voters.contains(id));
+        let others = members.filter(|(id, _)| *id != inner.shared.me.raft_id && voters.contains(id));
         let able = others.filter(|(id, member)| could_finish(member.kind, inner.shared.last_heard(*id)));
         able.map(|(id, member)| (id, member.name)).collect()
     }

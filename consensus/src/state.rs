@@ -10,6 +10,7 @@ use crate::audit::AuditTrail;
 use crate::chain::{Chain, Position};
 use crate::command::{Command, CommandBytesError, Envelope, Origin, Reply};
 use crate::entry::{Body, Entry, StoredMembership};
+use crate::incarnation::Incarnation;
 use crate::lineage::Lineage;
 use crate::membership::Roster;
 use crate::rules::{RulesVersion, Supported};
@@ -30,7 +31,7 @@ pub struct State {
     attempts: AttemptLedger,
     audit: AuditTrail,
     roster: Roster,
-    settled: VecDeque<(u64, u64)>,
+    settled: VecDeque<Incarnation>,
     lineage: Lineage,
 }
 
@@ -140,7 +141,7 @@ struct Record {
     attempts: AttemptLedger,
     audit: AuditTrail,
     roster: Roster,
-    settled: VecDeque<(u64, u64)>,
+    settled: VecDeque<Incarnation>,
     lineage: Lineage,
 }
 
@@ -287,8 +288,8 @@ impl State {
         &self.audit
     }
 
-    /// The processes whose demands for a closing were settled last: Raft ids and boot nonces.
-    pub(crate) fn settled(&self) -> &VecDeque<(u64, u64)> {
+    /// The processes whose demands for a closing were settled last.
+    pub(crate) fn settled(&self) -> &VecDeque<Incarnation> {
         &self.settled
     }
 

@@ -30,6 +30,7 @@ use crate::audit::file::{AuditCheck, AuditFault};
 use crate::cluster_file::{ClusterFile, ReplicaAddress};
 use crate::config::ConsensusConfig;
 use crate::entry::MembershipRecord;
+use crate::incarnation::RaftId;
 use crate::log::Parts;
 use crate::membership::{Member, MemberKind};
 use crate::recovery::{Promise, StartRefusal, continuity};
@@ -60,7 +61,7 @@ pub struct Recovered {
     /// The replica that went on.
     pub replica: ReplicaId,
     /// The Raft id that it has now.
-    pub raft_id: u64,
+    pub raft_id: RaftId,
     /// The new cluster's id, 32 hexadecimal digits.
     pub cluster_id: String,
     /// That of the retired one.
@@ -212,7 +213,7 @@ impl Survivor<'_> {
     }
 
     /// Only a replica that voted and holds keys can go on.
-    fn require_voter(&self, held: &Held, id: u64) -> Result<Member, RecoverError> {
+    fn require_voter(&self, held: &Held, id: RaftId) -> Result<Member, RecoverError> {
         let replica = self.replica;
         if held.state.guard().phase() != Phase::Open {
             return Err(RecoverError::Sealed);
@@ -233,7 +234,7 @@ impl Survivor<'_> {
     /// Asks all other members. Returns the voters that answer with a log of this cluster.
     ///
     /// An answer that is not understood is one: whoever gives it may sign.
-    async fn ask_others(&self, held: &Held, own: u64, wire: &dyn Wire) -> Result<BTreeSet<u64>, RecoverError> {
+    async fn ask_others(&self, held: &Held, own: RaftId, wire: &dyn Wire) -> Result<BTreeSet<RaftId>, RecoverError> {
         let others = held.membership.members.iter().filter(|(id, _)| **id != own);
         let asked = others.map(|(id, member)| async move { (*id, member.name, testimony(wire, member, WAIT).await) });
         let mut answering = BTreeSet::new();
@@ -317,19 +318,19 @@ impl Survivor<'_> {
 }
 
 /// The other voters' names.
-fn names(membership: &MembershipRecord, own: u64) -> BTreeSet<ReplicaId> {
+fn names(membership: &MembershipRecord, own: RaftId) -> BTreeSet<ReplicaId> {
     let own_name = membership.members.get(&own).map(|member| member.name);
     let voters = membership.configurations.iter().flatten().filter_map(|id| membership.members.get(id));
     voters.map(|member| member.name).filter(|name| Some(*name) != own_name).collect()
 }
 
 /// Whether `answering` and the replica itself are a majority of each configuration.
-fn is_quorum(membership: &MembershipRecord, answering: &BTreeSet<u64>, own: u64) -> bool {
-    let present = |voters: &BTreeSet<u64>| voters.iter().filter(|id| **id == own || answering.contains(id)).count();
+fn is_quorum(membership: &MembershipRecord, answering: &BTreeSet<RaftId>, own: RaftId) -> bool {
+    let present = |voters: &BTreeSet<RaftId>| voters.iter().filter(|id| **id == own || answering.contains(id)).count();
     membership.configurations.iter().all(|voters| present(voters) > voters.len() / 2)
 }
 
-fn named(membership: &MembershipRecord, ids: &BTreeSet<u64>) -> Vec<ReplicaId> {
+fn named(membership: &MembershipRecord, ids: &BTreeSet<RaftId>) -> Vec<ReplicaId> {
     ids.iter().filter_map(|id| membership.members.get(id)).map(|member| member.name).collect()
 }
 

@@ -28,7 +28,7 @@ pub(crate) use frame::{AppendAsked, VoteAsked};
 pub(crate) use frame::{Refused, Request, Response, answered, asked};
 pub(crate) use greeter::greet;
 pub(crate) use network::Network;
-pub(crate) use peers::{Self_, Shared};
+pub(crate) use peers::{LocalProcess, Shared};
 pub use server::Server;
 pub(crate) use server::{Order, Sources};
 pub use tls::Fingerprint;

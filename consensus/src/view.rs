@@ -3,6 +3,7 @@
 use ollin_guard::{Binding, Evidence, Phase};
 use ollin_protocol::units::{ReplicaId, Slot};
 
+use crate::incarnation::RaftId;
 use crate::membership::MemberKind;
 use crate::recovery::Memory;
 use crate::role::{LogIndex, Term};
@@ -16,7 +17,7 @@ pub struct ClusterView {
     /// This replica.
     pub replica: ReplicaId,
     /// Its Raft id.
-    pub raft_id: u64,
+    pub raft_id: RaftId,
     /// How far the cluster has been set up.
     pub phase: Phase,
     /// The version of the rules in force.
@@ -61,7 +62,7 @@ pub struct MemberView {
     /// Its stable name. A replica that is being healed is listed twice, under two Raft ids.
     pub id: ReplicaId,
     /// Its Raft id.
-    pub raft_id: u64,
+    pub raft_id: RaftId,
     /// What it is for.
     pub kind: MemberKind,
     /// Where it listens, `host:port`.

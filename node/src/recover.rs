@@ -86,9 +86,8 @@ fn as_json(recovered: &Recovered) -> serde_json::Value {
 fn in_words(recovered: &Recovered, arguments: &RecoverArgs) -> String {
     let Recovered { replica, raft_id, cluster_id, retired, uncommitted, attesters, audit, already, .. } = recovered;
     let file = arguments.cluster_directory.join("cluster.json").display().to_string();
-    let mut text = format!(
-        "cluster {retired} is retired; replica {replica} (Raft id {raft_id}) is the only member of cluster {cluster_id}\n"
-    );
+    let mut text =
+        format!("cluster {retired} is retired; replica {replica} ({raft_id}) is the only member of cluster {cluster_id}\n");
     if *already {
         text += "an earlier call had done it; cluster.json was still the old one\n";
     }

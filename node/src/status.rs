@@ -170,7 +170,7 @@ impl StatusFeed {
             rules: RulesSection { version: view.rules.get(), supported: versions(view.supported) },
             replica: ReplicaSection {
                 id: view.replica,
-                raft_id: view.raft_id,
+                raft_id: view.raft_id.get(),
                 role: role_word(view, leads),
                 duty_state: match role {
                     Role::Standby => DutyState::Standby,
@@ -405,7 +405,7 @@ fn members(view: &ClusterView, leads: bool) -> Vec<Member> {
     };
     let member = |member: &ollin_consensus::MemberView| Member {
         id: member.id,
-        raft_id: member.raft_id,
+        raft_id: member.raft_id.get(),
         address: Some(member.address.clone()),
         voter: member.voter,
         witness: member.kind == MemberKind::Witness,

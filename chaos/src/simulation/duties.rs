@@ -110,7 +110,7 @@ pub(super) async fn live(site: Arc<Site>, plug: Plug) {
     };
     site.refused.store(false, Ordering::Relaxed);
     *site.log.lock() = Some(log.clone());
-    let raft_id = log.view().raft_id;
+    let raft_id = log.view().raft_id.get();
     site.disks.opened(raft_id, site.host, site.disk.clone());
     site.tell(Event::Opened { host: site.host, raft_id, memory: *log.memory().borrow() });
     drop(world().spawn(watch_role(Arc::clone(&site), log.clone())));

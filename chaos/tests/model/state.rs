@@ -3,7 +3,7 @@
 use alloy_primitives::{Address, B256};
 use ollin_consensus::command::{Command, Envelope, Origin, Reply};
 use ollin_consensus::simulation::LoneState;
-use ollin_consensus::{Duty, DutyKind, Refusal, RulesVersion, Sighting};
+use ollin_consensus::{Duty, DutyKind, Incarnation, RaftId, Refusal, RulesVersion, Sighting};
 use ollin_guard::{Binding, Claim, GuardCommand, GuardReply, Usage, Verdict};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
@@ -95,7 +95,7 @@ fn command(text: &str) -> Option<Vec<u8>> {
         ["watermark", number] => Command::Guard(GuardCommand::RaiseWatermark { slot: slot(number)? }),
         _ => return None,
     };
-    Some(Envelope { origin: Origin { replica: 1, boot: 1, sequence: 1 }, command }.encode())
+    Some(Envelope { origin: Origin { process: Incarnation { raft_id: RaftId::new(1), boot: 1 }, sequence: 1 }, command }.encode())
 }
 
 fn answer(reply: Option<Reply>) -> String {

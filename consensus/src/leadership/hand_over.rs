@@ -8,6 +8,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;
 
 use crate::fitness::{Assessment, Class, Reference};
+use crate::incarnation::RaftId;
 use crate::log::SigningLog;
 use crate::membership::MemberKind;
 use crate::raft::{Raft, Vote, log_id};
@@ -90,7 +91,7 @@ impl SigningLog {
         let _turn = leadership.inner.turn.lock().await;
         let started = runtime::now();
         let metrics = self.metrics();
-        let own = self.inner().shared.me.replica;
+        let own = self.inner().shared.me.raft_id;
         if metrics.current_leader != Some(own) {
             return Err(HandOverError::NotLeader { leader: metrics.current_leader.and_then(|id| self.name(id)) });
         }
@@ -112,8 +113,9 @@ impl SigningLog {
             drop(runtime::timeout(TRY, stood_down).await);
             let took = runtime::elapsed(started);
             metrics::counter!("ollin_hand_overs_total").increment(1);
-            tracing::info!(to = leader, took_ms = took.as_millis(), "leadership handed over");
-            return Ok(HandedOver { to: self.name(leader).unwrap_or(to), took });
+            let to = self.name(leader).unwrap_or(to);
+            tracing::info!(%to, took_ms = took.as_millis(), "leadership handed over");
+            return Ok(HandedOver { to, took });
         }
         tracing::warn!(%to, "leadership was not taken over in time: an election is held");
         self.step_down(id, metrics.current_term).await;
@@ -146,10 +148,10 @@ impl SigningLog {
     /// Ends this replica's leadership of that term without a successor: it casts its vote of the next term for `other`, as it could if that one
     /// had asked, and so becomes a follower. `other` gains nothing from it that it could not have asked for: a vote request of it
     /// is still judged by its log.
-    async fn step_down(&self, other: u64, term: u64) {
+    async fn step_down(&self, other: RaftId, term: u64) {
         let metrics = self.metrics();
         // In another term it was elected again, and may propose.
-        if metrics.current_leader != Some(self.inner().shared.me.replica) || metrics.current_term != term {
+        if metrics.current_leader != Some(self.inner().shared.me.raft_id) || metrics.current_term != term {
             return;
         }
         let last = self.inner().shared.chain.read().last_position().map(|last| log_id(last.term, last.index));
@@ -162,20 +164,20 @@ impl SigningLog {
         }
     }
 
-    fn name(&self, id: u64) -> Option<ReplicaId> {
+    fn name(&self, id: RaftId) -> Option<ReplicaId> {
         self.inner().shared.name(id)
     }
 
-    async fn another_leader(&self, wait: Duration) -> Option<u64> {
-        let own = self.inner().shared.me.replica;
+    async fn another_leader(&self, wait: Duration) -> Option<RaftId> {
+        let own = self.inner().shared.me.raft_id;
         self.leader_that(wait, |metrics| metrics.current_leader.filter(|leader| *leader != own)).await
     }
 
-    async fn any_leader(&self, wait: Duration, after: u64) -> Option<u64> {
+    async fn any_leader(&self, wait: Duration, after: u64) -> Option<RaftId> {
         self.leader_that(wait, |metrics| metrics.current_leader.filter(|_| metrics.current_term > after)).await
     }
 
-    async fn leader_that(&self, wait: Duration, found: impl Fn(&RaftMetrics<Raft>) -> Option<u64>) -> Option<u64> {
+    async fn leader_that(&self, wait: Duration, found: impl Fn(&RaftMetrics<Raft>) -> Option<RaftId>) -> Option<RaftId> {
         let deadline = runtime::now() + wait;
         let mut metrics = self.inner().raft.metrics();
         loop {
@@ -211,7 +213,7 @@ impl SigningLog {
     pub fn leaderless(&self) -> Option<Duration> {
         let metrics = self.metrics();
         match metrics.current_leader {
-            Some(leader) if leader == self.inner().shared.me.replica => None,
+            Some(leader) if leader == self.inner().shared.me.raft_id => None,
             Some(leader) => Some(self.inner().shared.last_heard(leader).unwrap_or(Duration::MAX)),
             None => Some(Duration::MAX),
         }

@@ -8,10 +8,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use ollin_protocol::units::ReplicaId;
 
-use crate::failpoint;
+use crate::incarnation::RaftId;
 use crate::log::SigningLog;
-use crate::runtime;
 use crate::transport::{Lane, Request};
+use crate::{failpoint, runtime};
 
 /// Tries of each measurement. The best counts, for it shows what disk and network can do; how they do on the whole is the status'
 /// to tell.
@@ -57,7 +57,7 @@ impl SigningLog {
     /// The round trips to all members that answer.
     pub(crate) async fn measure_round_trips(&self) -> Vec<(ReplicaId, Duration)> {
         let shared = &self.inner().shared;
-        let own = shared.me.replica;
+        let own = shared.me.raft_id;
         let others = shared.members().into_keys().filter(|id| *id != own);
         let trips = join_all(others.map(|id| async move { (shared.name(id), best(self.trips(id).await)) })).await;
         trips.into_iter().filter_map(|(name, took)| name.zip(took)).collect()
@@ -71,7 +71,7 @@ impl SigningLog {
     }
 
     /// The first call makes the connection, and does not count.
-    async fn trips(&self, to: u64) -> Vec<Duration> {
+    async fn trips(&self, to: RaftId) -> Vec<Duration> {
         let mut samples = Vec::new();
         for attempt in 0..=TRIES {
             let started = runtime::now();

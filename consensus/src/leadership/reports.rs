@@ -8,6 +8,7 @@ use openraft::async_runtime::WatchReceiver;
 
 use super::{Leadership, Samples};
 use crate::fitness::Report;
+use crate::incarnation::RaftId;
 use crate::log::SigningLog;
 use crate::membership::{Member, MemberKind};
 use crate::recovery::Memory;
@@ -17,8 +18,8 @@ use crate::runtime;
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     own: Report,
-    others: BTreeMap<u64, (Report, Instant)>,
-    round_trips: BTreeMap<u64, Samples>,
+    others: BTreeMap<RaftId, (Report, Instant)>,
+    round_trips: BTreeMap<RaftId, Samples>,
     hand_overs: VecDeque<Instant>,
 }
 
@@ -68,20 +69,20 @@ impl Leadership {
     }
 
     /// Takes another member's report.
-    pub(crate) fn hear_report(&self, from: u64, mut report: Report) {
+    pub(crate) fn hear_report(&self, from: RaftId, mut report: Report) {
         report.hand_overs_ms.truncate(Report::HAND_OVERS);
         self.inner.reports.lock().others.insert(from, (report, runtime::now()));
     }
 
-    pub(crate) fn note_round_trip(&self, to: u64, took: Duration) {
+    pub(crate) fn note_round_trip(&self, to: RaftId, took: Duration) {
         self.inner.reports.lock().round_trips.entry(to).or_default().add(took);
     }
 
-    pub(crate) fn report_of(&self, member: u64) -> Option<(Report, Duration)> {
+    pub(crate) fn report_of(&self, member: RaftId) -> Option<(Report, Duration)> {
         self.inner.reports.lock().others.get(&member).map(|(report, at)| (report.clone(), runtime::elapsed(*at)))
     }
 
-    pub(crate) fn round_trip(&self, to: u64) -> Option<Duration> {
+    pub(crate) fn round_trip(&self, to: RaftId) -> Option<Duration> {
         self.inner.reports.lock().round_trips.get(&to).and_then(Samples::median)
     }
 }
@@ -109,10 +110,10 @@ impl SigningLog {
     pub fn peers(&self) -> Vec<Peer> {
         let inner = self.inner();
         let metrics = inner.raft.metrics().borrow_watched().clone();
-        let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
-        let own = inner.shared.me.replica;
+        let voters: Vec<RaftId> = metrics.membership_config.voter_ids().collect();
+        let own = inner.shared.me.raft_id;
         let next = |index: Option<u64>| index.map_or(0, |index| index + 1);
-        let peer = |(id, member): (u64, Member)| {
+        let peer = |(id, member): (RaftId, Member)| {
             let matched = metrics.replication.as_ref().and_then(|replication| replication.get(&id));
             let matched = matched.map(|matched| matched.as_ref().map(|id| id.index));
             Peer {

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::fitness::{Assessment, Class, Reference};
+use crate::incarnation::RaftId;
 use crate::raft::{Raft, log_id};
 use crate::runtime;
 use crate::store::StateMachine;
@@ -55,10 +56,10 @@ impl Suspicion {
         }
     }
 
-    async fn look(&self, member: u64) {
+    async fn look(&self, member: RaftId) {
         let metrics = self.metrics();
-        let own = self.shared.me.replica;
-        let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
+        let own = self.shared.me.raft_id;
+        let voters: Vec<RaftId> = metrics.membership_config.voter_ids().collect();
         if !self.shared.recovery.could_lead() {
             return;
         }
@@ -67,12 +68,16 @@ impl Suspicion {
         }
         // A refusal is its kernel's word that nobody listens; silence may be the way there, and an answer is the leader's own.
         let Err(CallError::Unreachable { reason, .. }) = self.client.hello(member, DIAL_BACK).await else { return };
-        tracing::warn!(leader = member, reason, "the leader's process has ended: campaigning without waiting for its lease");
+        tracing::warn!(
+            leader = self.shared.name(member).map(|name| name.get()),
+            reason,
+            "the leader's process has ended: campaigning without waiting for its lease"
+        );
         let others = voters.into_iter().filter(|id| *id != member);
         self.campaign(&metrics, member, others.collect()).await;
     }
 
-    async fn campaign(&self, seen: &RaftMetrics<Raft>, leader: u64, voters: Vec<u64>) {
+    async fn campaign(&self, seen: &RaftMetrics<Raft>, leader: RaftId, voters: Vec<RaftId>) {
         let round_trip = voters.iter().filter_map(|id| self.shared.leadership.round_trip(*id)).max().unwrap_or_default();
         let round = ROUND.max(round_trip * 2);
         let last = self.shared.chain.read().last_position().map(|last| log_id(last.term, last.index));
@@ -98,8 +103,8 @@ impl Suspicion {
     }
 
     /// How many voters should campaign before this replica: fitter ones, and of equals those with smaller ids.
-    fn place(&self, voters: &[u64]) -> u32 {
-        let own = self.shared.me.replica;
+    fn place(&self, voters: &[RaftId]) -> u32 {
+        let own = self.shared.me.raft_id;
         let own_report = self.shared.leadership.own_report();
         let reports: Vec<_> = voters
             .iter()
@@ -108,7 +113,7 @@ impl Suspicion {
             .chain([(own, own_report)])
             .collect();
         let reference = Reference::of(reports.iter().map(|(_, report)| report), u64::MAX, u32::MAX);
-        let rank = |id: u64| {
+        let rank = |id: RaftId| {
             let report = reports.iter().find(|(of, _)| *of == id).map(|(_, report)| report);
             let class = report.map_or(Class::Unable, |report| Assessment::of(report, &reference).class);
             (std::cmp::Reverse(class), id)

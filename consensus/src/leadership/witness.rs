@@ -16,7 +16,7 @@ const AGAIN: Duration = Duration::from_millis(20);
 pub(crate) async fn hand_over_as_witness(log: SigningLog, stop: CancellationToken) {
     // They change with the leader and the members only, unlike the whole of them, which comes with every heartbeat.
     let mut metrics = log.inner().raft.server_metrics();
-    let own = log.inner().shared.me.replica;
+    let own = log.inner().shared.me.raft_id;
     loop {
         let leads = {
             let metrics = metrics.borrow_and_update();

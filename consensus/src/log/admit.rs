@@ -11,7 +11,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::OpenError;
 use crate::admission::{self, Admission, AdmissionRefusal, Enlistment, Testimony};
+use crate::chain::Place;
 use crate::halt::Halt;
+use crate::incarnation::RaftId;
 use crate::membership::{EnlistRefusal, Member};
 use crate::rules::Supported;
 use crate::runtime;
@@ -29,9 +31,9 @@ const EVERY: Duration = Duration::from_millis(500);
 pub(super) struct Admitted {
     pub(super) identity: Identity,
     /// The members by Raft id.
-    pub(super) members: BTreeMap<u64, Member>,
+    pub(super) members: BTreeMap<RaftId, Member>,
     /// The entry that made them the members, as a member says who has applied it: the own log has to come as far.
-    pub(super) set_by: Option<(u64, u64)>,
+    pub(super) set_by: Option<Place>,
     /// Whether the store knows its id; until it does the process takes no part.
     pub(super) has_id: bool,
     pub(super) refusal: Option<AdmissionRefusal>,
@@ -42,7 +44,7 @@ pub(super) async fn admit(
     database: &Database,
     wire: &dyn Wire,
     (cluster, name): ([u8; 16], ReplicaId),
-    listed: BTreeMap<u64, Member>,
+    listed: BTreeMap<RaftId, Member>,
 ) -> Result<Admitted, OpenError> {
     let known = database.membership()?.map(|stored| stored.membership.members);
     let identity = database.identity(cluster, name)?;
@@ -57,12 +59,12 @@ pub(super) async fn admit(
     if let Some(identity) = identity {
         return Ok(Admitted { identity, members, set_by, has_id: true, refusal: None });
     }
-    let unnamed = Identity { cluster, name, id: name.get(), token: None, enlisted: true };
+    let unnamed = Identity { cluster, name, id: RaftId::of_founder(name), token: None, enlisted: true };
     Ok(match admission::decide((cluster, name), &testimonies) {
         Admission::Join { id } => {
             let identity = Identity { id, token: Some(admission::new_token()), enlisted: false, ..unnamed };
             database.adopt(&identity)?;
-            tracing::info!(id, "this replica was added: its new store takes the Raft id");
+            tracing::info!(raft_id = id.get(), "this replica was added: its new store takes the Raft id");
             Admitted { identity, members, set_by, has_id: true, refusal: None }
         }
         Admission::Fresh => Admitted { identity: unnamed, members, set_by, has_id: false, refusal: None },
@@ -70,7 +72,7 @@ pub(super) async fn admit(
     })
 }
 
-async fn ask(wire: &dyn Wire, name: ReplicaId, listed: &BTreeMap<u64, Member>) -> Vec<Testimony> {
+async fn ask(wire: &dyn Wire, name: ReplicaId, listed: &BTreeMap<RaftId, Member>) -> Vec<Testimony> {
     let others = listed.values().filter(|member| member.name != name);
     let answers = join_all(others.map(|member| testimony(wire, member, WAIT))).await;
     answers.into_iter().flatten().collect()
@@ -101,7 +103,7 @@ pub(super) async fn enlist(
                 Ok(Response::Enlist(Err(EnlistRefusal::Rules { version, supported }))) => {
                     return Ok(Some(AdmissionRefusal::Rules { replica: name, version, supported }));
                 }
-                Ok(_) => reason = format!("an answer of another kind from Raft id {peer}"),
+                Ok(_) => reason = format!("an answer of another kind from {peer}"),
                 Err(error) => reason = error.to_string(),
             }
         }
@@ -115,7 +117,7 @@ pub(super) struct Applicant {
     pub(super) wire: Arc<dyn Wire>,
     pub(super) cluster: [u8; 16],
     pub(super) name: ReplicaId,
-    pub(super) listed: BTreeMap<u64, Member>,
+    pub(super) listed: BTreeMap<RaftId, Member>,
     pub(super) enlistment: Enlistment,
     pub(super) halt: Halt,
     /// Set when there is an id to take: the process must start anew for it.
@@ -137,7 +139,7 @@ impl Applicant {
                 Admission::Fresh => {}
                 Admission::Refused(refusal) => self.halt.halt(refusal.to_string()),
                 Admission::Join { id } => {
-                    tracing::info!(id, "this replica was added: it starts anew under its Raft id");
+                    tracing::info!(raft_id = id.get(), "this replica was added: it starts anew under its Raft id");
                     self.admitted.send_replace(true);
                     return;
                 }

@@ -134,22 +134,10 @@ fn held(bound: Option<&[u8]>, asked: &Arc<DutyPayload>) -> Arc<DutyPayload> {
     held.map_or_else(|| Arc::clone(asked), Arc::new)
 }
 
-/// The kind of duty that a payload is for.
-fn kind(payload: &DutyPayload) -> DutyKind {
-    match payload {
-        DutyPayload::Block(block) => DutyKind::BlockProposal { index: block.index },
-        DutyPayload::Checkpoint(_) => DutyKind::CheckpointProposal,
-        DutyPayload::Attestation(_) => DutyKind::Attestation,
-        DutyPayload::Bundle(_) => DutyKind::AttestationsAndSigners,
-        DutyPayload::GovernanceVote(_) => DutyKind::GovernanceVote,
-        DutyPayload::SlashingVote(_) => DutyKind::SlashingVote,
-    }
-}
-
 fn check(request: ClaimRequest) -> Result<Asked, InvalidClaim> {
     let ClaimRequest { duties, payload } = request;
     payload.check()?;
-    let (kind, slot) = (kind(&payload), payload.slot());
+    let (kind, slot) = (payload.kind(), payload.slot());
     if let Some(duty) = duties.iter().find(|duty| duty.kind != kind || duty.slot != slot) {
         return Err(InvalidClaim::Mismatch { duty: *duty, kind, slot });
     }
@@ -176,6 +164,7 @@ mod tests {
     use super::*;
     use crate::command::{Envelope, Origin};
     use crate::entry::{Body, Entry};
+    use crate::incarnation::tests::incarnation;
 
     const ATTESTER: Address = Address::repeat_byte(1);
     const GRANTED: Verdict = Verdict::Granted { newly_bound: true };
@@ -203,7 +192,7 @@ mod tests {
             [GuardCommand::Bind(binding), GuardCommand::Open { floor: Slot::new(3) }, GuardCommand::Claim(vec![claim])];
         let mut state = State::default();
         for (index, command) in (0..).zip(commands.into_iter().chain(later)) {
-            let origin = Origin { replica: 1, boot: 2, sequence: index };
+            let origin = Origin { process: incarnation(1, 2), sequence: index };
             let command = Command::Guard(command);
             let body = Body::Command(Bytes::from(Envelope { origin, command }.encode()));
             state.apply(&Entry { term: 1, index, body }, None).unwrap();

@@ -12,6 +12,7 @@ use openraft::raft::ClientWriteResult;
 use super::SigningLog;
 use super::horizon::Horizon;
 use crate::command::{Command, Envelope, Origin};
+use crate::incarnation::Incarnation;
 use crate::raft::{CommandBytes, Raft};
 use crate::role::Term;
 use crate::runtime;
@@ -46,13 +47,13 @@ pub(super) struct Closer {
 
 impl Closer {
     /// The demands that are open: while there are any, this replica acts for nobody.
-    pub(super) fn demands(&self) -> Vec<(u64, u64)> {
+    pub(super) fn demands(&self) -> Vec<Incarnation> {
         self.shared.recovery.demands().open(self.state.read().settled())
     }
 
     /// Proposes under `term` what settles `demands`, and waits until it is applied here or comes to nothing; then whoever asked
     /// looks again. Nothing is proposed while the present is not known.
-    pub(super) async fn close(&self, term: Term, demands: Vec<(u64, u64)>) {
+    pub(super) async fn close(&self, term: Term, demands: Vec<Incarnation>) {
         self.propose(term, demands).await;
         // What came of it is seen in the state; where nothing did, it is tried again, and not at once.
         if !self.demands().is_empty() {
@@ -60,7 +61,7 @@ impl Closer {
         }
     }
 
-    async fn propose(&self, term: Term, demands: Vec<(u64, u64)>) {
+    async fn propose(&self, term: Term, demands: Vec<Incarnation>) {
         let highest = self.state.read().guard().highest_slot();
         let begun = self.shared.recovery.demands().begun();
         let Some(slot) = self.horizon.closing(highest, begun, runtime::now()) else {
@@ -72,7 +73,7 @@ impl Closer {
         };
         let me = self.shared.me;
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
-        let origin = Origin { replica: me.replica, boot: me.boot, sequence };
+        let origin = Origin { process: me.incarnation(), sequence };
         tracing::warn!(%slot, %term, ?demands, "closing the slots that have begun: a replica's memory may have a gap");
         let bytes = Envelope { origin, command: Command::Close { slot, settles: demands } }.encode();
         let (responder, answer) = ProgressResponder::<Raft, ClientWriteResult<Raft>>::complete_only();

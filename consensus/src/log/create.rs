@@ -12,6 +12,7 @@ use super::error::CommandError;
 use super::propose::elapsed_ms;
 use super::{CreateError, SigningLog};
 use crate::command::Command;
+use crate::incarnation::RaftId;
 use crate::membership::Member;
 use crate::recovery::Memory;
 use crate::role::Role;
@@ -128,14 +129,14 @@ impl SigningLog {
         let mut memory = recovery.watch_memory();
         let recovered = memory.wait_for(|memory| *memory != Memory::Recovering);
         if runtime::timeout_at(deadline, recovered).await.is_err() {
-            return Err(CreateError::Recovering { missing: self.waits_for().into_values().collect() });
+            return Err(CreateError::Recovering { missing: self.inner.shared.recovery.missing().into_values().collect() });
         }
         Ok(())
     }
 
     /// Every other replica must answer, and none may hold a log: a cluster is created once.
     async fn require_fresh_members(&self) -> Result<(), CreateError> {
-        let own = self.inner.shared.me.replica;
+        let own = self.inner.shared.me.raft_id;
         let others = self.inner.shared.members().into_iter().filter(|(id, _)| *id != own);
         let greetings = others.map(|(id, member)| async move { (member, self.inner.client.hello(id, GREETING).await) });
         for (member, answer) in join_all(greetings).await {
@@ -154,7 +155,7 @@ impl SigningLog {
 
     /// Every store's Raft id becomes its own: from here on an emptied one is known by having none (safety rule R6).
     async fn found(&self) -> Result<(), CreateError> {
-        let own = self.inner.shared.me.replica;
+        let own = self.inner.shared.me.raft_id;
         let others = self.inner.shared.members().into_iter().filter(|(id, _)| *id != own);
         let asked = others.map(|(id, member)| async move {
             (member, self.inner.client.call(id, Lane::Heartbeat, Request::Found, GREETING).await)
@@ -191,7 +192,8 @@ impl SigningLog {
             match leader {
                 // Before the cluster exists, Raft ids are names.
                 Some(leader) if leader != self.inner.config.replica => {
-                    let asked = self.inner.client.call(leader.get(), Lane::Heartbeat, Request::Yield, GREETING).await;
+                    let asked =
+                        self.inner.client.call(RaftId::of_founder(leader), Lane::Heartbeat, Request::Yield, GREETING).await;
                     if let Err(error) = asked {
                         tracing::debug!(%error, "the leader did not hand over");
                     }

@@ -12,6 +12,7 @@ use crate::attempt::AttemptRefusal;
 use crate::cluster_file::ClusterFileError;
 use crate::config::ConfigError;
 use crate::directory::DirectoryError;
+use crate::incarnation::RaftId;
 use crate::leadership::Misfit;
 use crate::membership::MemberRefusal;
 use crate::recovery::StartRefusal;
@@ -102,13 +103,13 @@ pub enum OpenError {
     },
     /// The log could not be asked to let this store take its Raft id. The next start asks again.
     #[error(
-        "replica {replica} was added as Raft id {id}, but no leader could be asked for it: {reason}. Start it again when a leader is known"
+        "replica {replica} was added as {id}, but no leader could be asked for it: {reason}. Start it again when a leader is known"
     )]
     NotEnlisted {
         /// Its name.
         replica: ReplicaId,
         /// The id.
-        id: u64,
+        id: RaftId,
         /// What happened.
         reason: String,
     },

@@ -73,7 +73,7 @@ impl SigningLog {
             return self.command(foreign(&seen), started + DEADLINE).await;
         }
         let not_leader = || CommandError::NotLeader { leader: self.view().leader };
-        let own = self.inner.shared.me.replica;
+        let own = self.inner.shared.me.raft_id;
         let leader = self.leader_id().filter(|leader| *leader != own).ok_or_else(not_leader)?;
         match self.inner.client.call(leader, Lane::Heartbeat, Request::Evidence(seen), PASSED_ON).await {
             Ok(Response::Evidence(answer)) => Ok(answer?),

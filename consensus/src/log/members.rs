@@ -17,14 +17,14 @@ use super::error::MemberError;
 use super::propose::{ProposeError, elapsed_ms};
 use crate::command::{Command, Reply};
 use crate::entry::MembershipRecord;
-use crate::failpoint;
+use crate::incarnation::RaftId;
 use crate::membership::rule::{self, Answering, Health, Plan, Situation};
 use crate::membership::{EnlistRefusal, EnlistToken, Member, MemberChanged, MemberOrder, MemberRefusal};
 use crate::raft::{LogId, Raft, from_log_id};
 use crate::recovery::Memory;
 use crate::rules::Supported;
-use crate::runtime;
 use crate::transport::{Answered, CallError, Lane, Order, Refused, Request, Response};
+use crate::{failpoint, runtime};
 
 /// How long one change may take: two entries and their quorums.
 const DEADLINE: Duration = Duration::from_secs(15);
@@ -82,7 +82,7 @@ impl SigningLog {
         drop(runtime::timeout(APPLIED, applied.wait_for(|applied| *applied >= index)).await);
     }
 
-    pub(super) fn leader_id(&self) -> Option<u64> {
+    pub(super) fn leader_id(&self) -> Option<RaftId> {
         self.inner.raft.metrics().borrow_watched().current_leader
     }
 
@@ -123,7 +123,11 @@ impl SigningLog {
     }
 
     /// Who does not support the rules in force would stop at once, and might count as a voter until it is noticed (safety rule R13).
-    async fn enlist(&self, (id, token): (u64, EnlistToken), rules: Supported) -> Result<Result<(), EnlistRefusal>, MemberError> {
+    async fn enlist(
+        &self,
+        (id, token): (RaftId, EnlistToken),
+        rules: Supported,
+    ) -> Result<Result<(), EnlistRefusal>, MemberError> {
         let started = runtime::now();
         if self.inner.role.borrow().active_term().is_none() {
             return Err(self.not_leader().into());
@@ -195,7 +199,7 @@ impl SigningLog {
         failpoint::reach("members-changed", Slot::new(0)).await;
         let (raft_id, replica) = subject;
         let voters = self.voter_names();
-        tracing::info!(?order, raft_id, index, ?voters, "members changed");
+        tracing::info!(?order, raft_id = raft_id.get(), index, ?voters, "members changed");
         Ok(MemberChanged { replica, raft_id, index, voters, already: false, warnings })
     }
 
@@ -244,7 +248,7 @@ impl SigningLog {
 
     /// A leader that the change it has finished leaves without a vote hands over.
     async fn leave_to_a_voter(&self) {
-        let own = self.inner.shared.me.replica;
+        let own = self.inner.shared.me.raft_id;
         let is_voter = self.inner.raft.metrics().borrow_watched().membership_config.voter_ids().any(|id| id == own);
         if !is_voter
             && let Some(successor) = self.best_successor()
@@ -263,7 +267,7 @@ impl SigningLog {
         let committed = set_by.as_ref().map(from_log_id) <= metrics.cluster_committed.as_ref().map(from_log_id);
         let matched = metrics.replication.unwrap_or_default();
         let next = |index: Option<u64>| index.map_or(0, |index| index + 1);
-        let health = |id: u64| {
+        let health = |id: RaftId| {
             let matched = matched.get(&id).and_then(Option::as_ref).map(|matched| matched.index);
             let behind = matched.map(|matched| next(metrics.last_log_index).saturating_sub(next(Some(matched))));
             let silent = inner.shared.last_heard(id).map(|heard| u64::try_from(heard.as_millis()).unwrap_or(u64::MAX));
@@ -278,7 +282,7 @@ impl SigningLog {
             configurations,
             members,
             committed,
-            leader: inner.shared.me.replica,
+            leader: inner.shared.me.raft_id,
             answers: BTreeMap::new(),
         };
         (situation, set_by)
@@ -286,10 +290,10 @@ impl SigningLog {
 
     /// Who answers now: at the address of a replica that is to come back, whose silence alone does not say what runs there, and before a
     /// change of the voters at all addresses.
-    pub(super) async fn answers_of(&self, order: &MemberOrder) -> BTreeMap<u64, Answering> {
+    pub(super) async fn answers_of(&self, order: &MemberOrder) -> BTreeMap<RaftId, Answering> {
         let is_to_return = |member: &Member| matches!(order, MemberOrder::Renew { replica } if member.name == *replica);
         let is_asked = |member: &Member| order.changes_voters() || is_to_return(member);
-        let own = self.inner.shared.me.replica;
+        let own = self.inner.shared.me.raft_id;
         let members = self.inner.shared.members().into_iter();
         let asked = members.filter(|(id, member)| is_asked(member) && *id != own).map(|(id, _)| async move {
             let answering = match self.inner.client.hello(id, GREETING).await {

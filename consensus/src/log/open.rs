@@ -25,6 +25,7 @@ use crate::directory::{DirectoryError, DirectoryLock};
 use crate::entry::{MembershipRecord, StoredMembership};
 use crate::fitness::Report;
 use crate::halt::Halt;
+use crate::incarnation::RaftId;
 use crate::leadership::{
     Measured, PAUSE, ROUNDS, Suspicion, Watchdog, exchange, hand_over_as_witness, hand_over_when_stalled, measure_sync,
 };
@@ -43,7 +44,7 @@ use crate::store::{
     abort_process,
 };
 use crate::transport::{
-    CallError, Client, Fingerprint, Network, Refused, Self_, Server, Shared, Sources, TlsIdentity, TlsWire, Wire, greet,
+    CallError, Client, Fingerprint, LocalProcess, Network, Refused, Server, Shared, Sources, TlsIdentity, TlsWire, Wire, greet,
 };
 
 /// How long another process under our id has to answer.
@@ -177,7 +178,7 @@ impl SigningLog {
         let Verified { cluster, database, index, wire, anchor, fatal } = verified;
         let raft_config = raft_config(&config)?;
         let (id, name, listed) = (cluster.cluster_id_bytes()?, config.replica, cluster.members()?);
-        let kind = listed.get(&name.get()).map_or(MemberKind::Full, |member| member.kind);
+        let kind = listed.get(&RaftId::of_founder(name)).map_or(MemberKind::Full, |member| member.kind);
         require_rules(&database, config.rules)?;
         let recovery = Recovery::new(database.promise(&index).await?);
         if !config.campaigns {
@@ -185,7 +186,7 @@ impl SigningLog {
         }
         let (database, chain) = (Arc::new(database), Arc::new(RwLock::new(index)));
         let admitted = admit(&database, wire.as_ref(), (id, name), listed.clone()).await?;
-        let me = Self_ { cluster: id, name, replica: admitted.identity.id, boot: runtime::random() };
+        let me = LocalProcess { cluster: id, name, raft_id: admitted.identity.id, boot: runtime::random() };
         let closed = database.closed();
         let halt = Halt::new();
         let membership = stored_membership(&database, &admitted.members)?;
@@ -237,11 +238,11 @@ impl SigningLog {
         let sync = sync.map_err(|error| OpenError::Raft { reason: error.to_string() })?;
         let sync_clock = database.clock().clone();
         let log_store =
-            LogStore::new(Arc::clone(&database), Arc::clone(&chain), Arc::clone(&state), sync.clone(), durable, me.replica)?;
+            LogStore::new(Arc::clone(&database), Arc::clone(&chain), Arc::clone(&state), sync.clone(), durable, me.raft_id)?;
         let store = (Arc::clone(&database), sync.clone());
         let machine = StateMachine::new(database, chain, Arc::clone(&state), sync, progress.clone(), halt, config.rules);
         let network = Network::new(client.clone(), shared.clone());
-        let raft = openraft::Raft::new(me.replica, Arc::new(raft_config), network, log_store, machine).await;
+        let raft = openraft::Raft::new(me.raft_id, Arc::new(raft_config), network, log_store, machine).await;
         let cannot_apply = |error: &dyn std::error::Error| match shared.halt.reason() {
             Some(reason) => OpenError::Apply { reason },
             None => OpenError::Raft { reason: error.to_string() },
@@ -397,7 +398,7 @@ fn anchor(config: &ConsensusConfig, cluster: &ClusterFile) -> Result<Option<Box<
 
 /// A process that starts over a store.
 struct Start<'a> {
-    me: &'a Self_,
+    me: &'a LocalProcess,
     /// Whether the store has its Raft id.
     has_id: bool,
     recovery: &'a Recovery,
@@ -414,7 +415,7 @@ impl Start<'_> {
         let mut descent = database.descent()?;
         let Some(anchor) = anchor else { return Ok(descent) };
         let store = recovery.promise();
-        let continuity = match anchor.read(me.replica) {
+        let continuity = match anchor.read(me.raft_id) {
             Some(word) if has_id => continuity(Some(&word), &descent, &store, log),
             Some(_) | None => Continuity::Unknown,
         };
@@ -426,15 +427,15 @@ impl Start<'_> {
             // Both: this process may end before the store names it.
             let left_by = descent.last().into_iter().chain([me.boot]).collect();
             let word = LastWord { promise: store, left_by, successions };
-            replace(anchor.as_ref(), me.replica, &word).map_err(stale)?;
+            replace(anchor.as_ref(), me.raft_id, &word).map_err(stale)?;
             descent.pass_to(me.boot);
             database.write_descent(&descent)?;
             database.flush()?;
-            recovery.anchored(anchor, me.replica, me.boot);
+            recovery.anchored(anchor, me.raft_id, me.boot);
             recovery.continues(&word.successions);
         } else {
             anchor.remove().map_err(stale)?;
-            recovery.anchored(anchor, me.replica, me.boot);
+            recovery.anchored(anchor, me.raft_id, me.boot);
         }
         Ok(descent)
     }
@@ -450,7 +451,7 @@ fn require_rules(database: &Database, supported: Supported) -> Result<(), OpenEr
 }
 
 /// The latest membership that the store holds: of the log, or of the snapshot; the cluster file's while there is none.
-fn stored_membership(database: &Database, members: &BTreeMap<u64, Member>) -> Result<StoredMembership, OpenError> {
+fn stored_membership(database: &Database, members: &BTreeMap<RaftId, Member>) -> Result<StoredMembership, OpenError> {
     if let Some(stored) = database.membership()? {
         return Ok(stored);
     }
@@ -458,9 +459,9 @@ fn stored_membership(database: &Database, members: &BTreeMap<u64, Member>) -> Re
     Ok(StoredMembership { set_by: None, membership: MembershipRecord { configurations, members: members.clone() } })
 }
 
-fn check_certificate(config: &ConsensusConfig, members: &BTreeMap<u64, Member>, found: Fingerprint) -> Result<(), OpenError> {
+fn check_certificate(config: &ConsensusConfig, members: &BTreeMap<RaftId, Member>, found: Fingerprint) -> Result<(), OpenError> {
     let replica = config.replica;
-    let member = members.get(&replica.get()).ok_or(OpenError::NotInCluster { replica })?;
+    let member = members.get(&RaftId::of_founder(replica)).ok_or(OpenError::NotInCluster { replica })?;
     if member.fingerprint != found {
         let (found, expected) = (hex::encode(found), hex::encode(member.fingerprint));
         return Err(OpenError::OtherCertificate { replica, found, expected });
@@ -470,7 +471,7 @@ fn check_certificate(config: &ConsensusConfig, members: &BTreeMap<u64, Member>, 
 
 /// Asks our own address whether somebody is there already, and the others whether they know another live process with our id.
 async fn refuse_second_process(config: &ConsensusConfig, client: &Client, shared: &Shared) -> Result<(), OpenError> {
-    let own = shared.me.replica;
+    let own = shared.me.raft_id;
     let greetings =
         shared.members().into_iter().map(|(id, member)| async move { (id, member, client.hello(id, GREETING).await) });
     for (id, member, answer) in join_all(greetings).await {

@@ -49,7 +49,7 @@ impl SigningLog {
         let started = runtime::now();
         let me = self.inner.shared.me;
         let sequence = self.inner.sequence.fetch_add(1, Ordering::Relaxed);
-        let origin = Origin { replica: me.replica, boot: me.boot, sequence };
+        let origin = Origin { process: me.incarnation(), sequence };
         let bytes = Bytes::from(Envelope { origin, command }.encode());
         if bytes.len() > MAX_COMMAND_BYTES {
             return Err(ProposeError::TooLarge { bytes: bytes.len() });
@@ -118,7 +118,7 @@ impl SigningLog {
         match answer {
             Err(_) | Ok(Err(ClientWriteError::LogEntryDiscarded(_))) => Ok(Tried::Lost),
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => match forward.leader_id {
-                Some(leader) if leader != origin.replica => {
+                Some(leader) if leader != origin.process.raft_id => {
                     Err(ProposeError::NotLeader { leader: self.inner.shared.name(leader) })
                 }
                 Some(_) | None => Ok(Tried::NotTaken),
@@ -213,17 +213,18 @@ impl From<ProposeError> for CommandError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::incarnation::tests::incarnation;
 
     #[test]
     fn the_answer_at_a_proposals_index_counts_only_if_it_is_the_answer_to_this_proposal() {
-        let origin = Origin { replica: 1, boot: 20, sequence: 3 };
+        let origin = Origin { process: incarnation(1, 20), sequence: 3 };
         let reply = Reply::Guard(GuardReply::Done);
         let answer = |origin| Applied { origin, reply: reply.clone() };
         assert_eq!(tried(Some(&answer(origin)), origin), Tried::Applied(reply.clone()));
         let others = [
-            Origin { replica: 2, ..origin },
+            Origin { process: incarnation(2, 20), ..origin },
             // What an earlier process of this replica proposed is applied again after a restart.
-            Origin { boot: 10, ..origin },
+            Origin { process: incarnation(1, 10), ..origin },
             Origin { sequence: 2, ..origin },
         ];
         for other in others {

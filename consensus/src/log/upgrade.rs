@@ -8,6 +8,7 @@ use super::SigningLog;
 use super::error::UpgradeError;
 use super::propose::elapsed_ms;
 use crate::command::{Command, Reply};
+use crate::incarnation::RaftId;
 use crate::membership::rule::Situation;
 use crate::rules::upgrade::{FRESH_MS, Plan, Standing, plan};
 use crate::rules::{RulesVersion, Supported, UpgradeRefusal, Upgraded};
@@ -88,8 +89,8 @@ impl SigningLog {
     }
 
     /// What a member's program supports, if it has said so lately.
-    pub(super) fn supported_by(&self, id: u64) -> Option<Supported> {
-        if id == self.inner.shared.me.replica {
+    pub(super) fn supported_by(&self, id: RaftId) -> Option<Supported> {
+        if id == self.inner.shared.me.raft_id {
             return Some(self.inner.config.rules);
         }
         let (report, age) = self.inner.shared.leadership.report_of(id)?;

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::close::Closer;
 use crate::entry::MembershipRecord;
+use crate::incarnation::Incarnation;
 use crate::membership::MemberKind;
 use crate::raft::{Raft, from_log_id};
 use crate::role::{Action, Event, LogIndex, Role, Term};
@@ -84,7 +85,7 @@ impl RoleLoop {
 
     /// Takes over what Raft reports. What it returns is to be closed before this replica acts. `known`: the entry that set the
     /// members that were taken over last; metrics come with every heartbeat, and mostly with the same members.
-    fn observe(&self, metrics: &RaftMetrics<Raft>, known: &mut Option<SetBy>) -> Option<(Term, Vec<(u64, u64)>)> {
+    fn observe(&self, metrics: &RaftMetrics<Raft>, known: &mut Option<SetBy>) -> Option<(Term, Vec<Incarnation>)> {
         if let Err(fatal) = &metrics.running_state
             && !self.stop.is_cancelled()
         {
@@ -128,13 +129,13 @@ impl RoleLoop {
     /// A witness by the membership or by its own cluster file: the one must not act, the other holds no keys.
     fn kind(&self, metrics: &RaftMetrics<Raft>) -> MemberKind {
         let membership = metrics.membership_config.membership();
-        let listed = membership.get_node(&self.shared.me.replica).map_or(MemberKind::Full, |member| member.kind);
+        let listed = membership.get_node(&self.shared.me.raft_id).map_or(MemberKind::Full, |member| member.kind);
         if self.kind == MemberKind::Witness { self.kind } else { listed }
     }
 
     /// A leader that has lost its quorum still reports that it leads: it counts only while a quorum has answered within the lease.
     fn leads(&self, metrics: &RaftMetrics<Raft>) -> bool {
-        let own = self.shared.me.replica;
+        let own = self.shared.me.raft_id;
         let is_leader = metrics.state == ServerState::Leader
             && metrics.vote.committed
             && metrics.vote.leader_id.voted_for == own

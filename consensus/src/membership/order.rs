@@ -4,6 +4,7 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use super::MemberKind;
+use crate::incarnation::RaftId;
 
 /// One change of the membership. Replicas are called by their names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +85,7 @@ pub struct MemberChanged {
     /// The replica that was changed, or the new one of two.
     pub replica: ReplicaId,
     /// Its Raft id; of a removed one, the last that it had.
-    pub raft_id: u64,
+    pub raft_id: RaftId,
     /// The log index of the membership in force.
     pub index: u64,
     /// The names of all voters now.
@@ -152,43 +153,43 @@ pub enum MemberRefusal {
     },
     /// It comes back under a new Raft id already.
     #[error(
-        "replica {replica} has a second Raft id {raft_id} already: start it, and `ollin cluster promote {replica}` when it has caught up"
+        "replica {replica} has a second {raft_id} already: start it, and `ollin cluster promote {replica}` when it has caught up"
     )]
     Renewed {
         /// Its name.
         replica: ReplicaId,
         /// The new id.
-        raft_id: u64,
+        raft_id: RaftId,
     },
     /// It is alive under its id: nothing is lost that would have to be healed.
     #[error(
-        "replica {replica} runs and takes part, under Raft id {raft_id}: nothing is to be healed. If its store is in doubt all the same, \
+        "replica {replica} runs and takes part, under {raft_id}: nothing is to be healed. If its store is in doubt all the same, \
          stop it and lay the store aside (`ollin cluster discard`) first"
     )]
     Alive {
         /// Its name.
         replica: ReplicaId,
         /// The id.
-        raft_id: u64,
+        raft_id: RaftId,
     },
     /// It was heard a moment ago, and answers no more.
-    #[error("replica {replica} was heard a moment ago, under Raft id {raft_id}: it is healed once it is silent")]
+    #[error("replica {replica} was heard a moment ago, under {raft_id}: it is healed once it is silent")]
     Recent {
         /// Its name.
         replica: ReplicaId,
         /// The id.
-        raft_id: u64,
+        raft_id: RaftId,
     },
     /// It runs, and does not know yet what it has forgotten.
     #[error(
-        "replica {replica} runs, under Raft id {raft_id}, and is recovering: it waits for the answers of other replicas (`ollin status` \
+        "replica {replica} runs, under {raft_id}, and is recovering: it waits for the answers of other replicas (`ollin status` \
          there names them). Start those; or, if they are down for good, `ollin cluster proceed-without` there. Nothing is to be healed"
     )]
     Recovering {
         /// Its name.
         replica: ReplicaId,
         /// The id.
-        raft_id: u64,
+        raft_id: RaftId,
     },
     /// It runs over a store that is of no use and cannot take the new Raft id.
     #[error(

@@ -7,6 +7,7 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::MembershipRecord;
+use crate::incarnation::RaftId;
 use crate::rules::{RulesVersion, Supported};
 
 /// Reservations that are kept. An older one can no longer be enlisted: its replica is added again.
@@ -29,9 +30,9 @@ impl EnlistToken {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Roster {
     /// The greatest id that was ever reserved or a member's.
-    highest: u64,
-    reserved: BTreeMap<u64, Reservation>,
-    retired: BTreeMap<u64, Retirement>,
+    highest: RaftId,
+    reserved: BTreeMap<RaftId, Reservation>,
+    retired: BTreeMap<RaftId, Retirement>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,10 +57,10 @@ pub struct Retirement {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum EnlistRefusal {
     /// Another store has taken it: the one that asks is new, or a copy.
-    #[error("Raft id {id} was taken by another store of replica {replica}, which this one is not")]
+    #[error("{id} was taken by another store of replica {replica}, which this one is not")]
     Taken {
         /// The id.
-        id: u64,
+        id: RaftId,
         /// Whose it is.
         replica: ReplicaId,
     },
@@ -72,18 +73,18 @@ pub enum EnlistRefusal {
         supported: Supported,
     },
     /// It was never reserved, or so long ago that the reservation is forgotten, or its member was removed.
-    #[error("Raft id {id} is not reserved")]
+    #[error("{id} is not reserved")]
     NotReserved {
         /// The id.
-        id: u64,
+        id: RaftId,
     },
 }
 
 impl Roster {
     /// Gives out the next id: the log index of the reservation, or more if a greater one was used already. Never one twice, also
     /// across snapshots, since the greatest is kept.
-    pub(crate) fn reserve(&mut self, name: ReplicaId, index: u64) -> u64 {
-        let id = index.max(self.highest.saturating_add(u64::from(!planted(Fault::IdGivenTwice))));
+    pub(crate) fn reserve(&mut self, name: ReplicaId, index: u64) -> RaftId {
+        let id = RaftId::new(index.max(self.highest.get().saturating_add(u64::from(!planted(Fault::IdGivenTwice)))));
         self.highest = id;
         self.reserved.insert(id, Reservation { name, taken_by: None });
         while self.reserved.len() > RESERVED_MAX {
@@ -93,7 +94,7 @@ impl Roster {
     }
 
     /// Lets one store take a reserved id; the same store may ask again.
-    pub(crate) fn enlist(&mut self, id: u64, token: EnlistToken) -> Result<(), EnlistRefusal> {
+    pub(crate) fn enlist(&mut self, id: RaftId, token: EnlistToken) -> Result<(), EnlistRefusal> {
         let Some(reservation) = self.reserved.get_mut(&id) else {
             return Err(EnlistRefusal::NotReserved { id });
         };
@@ -124,27 +125,27 @@ impl Roster {
     }
 
     /// The greatest id that was ever given.
-    pub(crate) const fn highest(&self) -> u64 {
+    pub(crate) const fn highest(&self) -> RaftId {
         self.highest
     }
 
     /// Whether `id` is reserved and no store has taken it yet.
-    pub(crate) fn is_open(&self, id: u64) -> bool {
+    pub(crate) fn is_open(&self, id: RaftId) -> bool {
         self.reserved.get(&id).is_some_and(|reservation| reservation.taken_by.is_none())
     }
 
     /// What is known of an id that is gone.
-    pub(crate) fn retirement(&self, id: u64) -> Option<&Retirement> {
+    pub(crate) fn retirement(&self, id: RaftId) -> Option<&Retirement> {
         self.retired.get(&id)
     }
 
     /// The last id of every replica that has a retired one.
-    pub(crate) fn retired_replicas(&self) -> BTreeMap<ReplicaId, u64> {
+    pub(crate) fn retired_replicas(&self) -> BTreeMap<ReplicaId, RaftId> {
         self.retired.iter().map(|(id, retired)| (retired.replica, *id)).collect()
     }
 
     /// The latest retired id under a certificate.
-    pub(crate) fn retired_certificate(&self, fingerprint: &[u8; 32]) -> Option<(u64, &Retirement)> {
+    pub(crate) fn retired_certificate(&self, fingerprint: &[u8; 32]) -> Option<(RaftId, &Retirement)> {
         let mut of_certificate = self.retired.iter().filter(|(_, retired)| retired.fingerprint == *fingerprint);
         of_certificate.next_back().map(|(id, retired)| (*id, retired))
     }
@@ -166,6 +167,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::incarnation::tests::raft_ids;
     use crate::membership::{Member, MemberKind};
 
     fn membership(ids: &[u64]) -> MembershipRecord {
@@ -176,8 +178,8 @@ mod tests {
             kind: MemberKind::Full,
         };
         MembershipRecord {
-            configurations: vec![ids.iter().copied().collect::<BTreeSet<_>>()],
-            members: ids.iter().map(|id| (*id, member(*id))).collect(),
+            configurations: vec![ids.iter().copied().map(RaftId::new).collect::<BTreeSet<_>>()],
+            members: ids.iter().map(|id| (RaftId::new(*id), member(*id))).collect(),
         }
     }
 
@@ -185,9 +187,9 @@ mod tests {
     fn an_id_is_the_index_of_its_reservation_unless_that_was_used() {
         let mut roster = Roster::default();
         roster.note(&MembershipRecord::default(), &membership(&[1, 2, 70]), 0);
-        assert_eq!(roster.reserve(ReplicaId::new(4), 57), 71, "70 was a member's");
-        assert_eq!(roster.reserve(ReplicaId::new(4), 90), 90);
-        assert_eq!(roster.reserve(ReplicaId::new(4), 90), 91);
+        assert_eq!(roster.reserve(ReplicaId::new(4), 57), RaftId::new(71), "70 was a member's");
+        assert_eq!(roster.reserve(ReplicaId::new(4), 90), RaftId::new(90));
+        assert_eq!(roster.reserve(ReplicaId::new(4), 90), RaftId::new(91));
     }
 
     #[test]
@@ -200,19 +202,19 @@ mod tests {
         assert_eq!(roster.enlist(id, own), Ok(()), "a crash between question and answer");
         assert_eq!(roster.enlist(id, other), Err(EnlistRefusal::Taken { id, replica: ReplicaId::new(4) }));
         assert!(!roster.is_open(id));
-        assert_eq!(roster.enlist(58, own), Err(EnlistRefusal::NotReserved { id: 58 }));
+        assert_eq!(roster.enlist(RaftId::new(58), own), Err(EnlistRefusal::NotReserved { id: RaftId::new(58) }));
     }
 
     #[test]
     fn who_left_is_retired_and_cannot_enlist_again() {
         let mut roster = Roster::default();
         let id = roster.reserve(ReplicaId::new(4), 57);
-        roster.note(&membership(&[1]), &membership(&[1, id]), 58);
-        roster.note(&membership(&[1, id]), &membership(&[1]), 60);
+        roster.note(&membership(&[1]), &membership(&[1, id.get()]), 58);
+        roster.note(&membership(&[1, id.get()]), &membership(&[1]), 60);
         assert_eq!(roster.retirement(id).map(|retired| retired.index), Some(60));
         assert_eq!(roster.retired_certificate(&[57; 32]).map(|(found, _)| found), Some(id));
         assert_eq!(roster.enlist(id, EnlistToken::new([1; 16])), Err(EnlistRefusal::NotReserved { id }));
-        assert!(roster.is_consistent(&membership(&[1])) && !roster.is_consistent(&membership(&[1, id])));
+        assert!(roster.is_consistent(&membership(&[1])) && !roster.is_consistent(&membership(&[1, id.get()])));
     }
 
     proptest! {
@@ -222,7 +224,7 @@ mod tests {
             let mut roster = Roster::default();
             let mut members = vec![1, 2, 3];
             roster.note(&MembershipRecord::default(), &membership(&members), 0);
-            let (mut index, mut given) = (0, BTreeSet::from([1, 2, 3]));
+            let (mut index, mut given) = (0, raft_ids([1, 2, 3]));
             for (what, number) in steps {
                 index += 1;
                 match what {
@@ -230,7 +232,7 @@ mod tests {
                         let id = roster.reserve(ReplicaId::new(number), index);
                         prop_assert!(given.insert(id), "{id} was given before");
                         let before = membership(&members);
-                        members.push(id);
+                        members.push(id.get());
                         roster.note(&before, &membership(&members), index);
                     }
                     1 if members.len() > 1 => {

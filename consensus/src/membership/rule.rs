@@ -16,6 +16,7 @@ use ollin_protocol::units::ReplicaId;
 
 use super::order::{MemberOrder, MemberRefusal};
 use super::{Member, MemberKind};
+use crate::incarnation::RaftId;
 
 /// How many entries a learner may be behind when it is promoted, and a voter when it counts as present.
 pub(crate) const LAG_MAX: u64 = 64;
@@ -27,21 +28,21 @@ const SILENT_MS: u64 = 3_000;
 pub(crate) struct Situation {
     pub(crate) open: bool,
     /// The voters; two sets while a joint change is under way.
-    pub(crate) configurations: Vec<BTreeSet<u64>>,
+    pub(crate) configurations: Vec<BTreeSet<RaftId>>,
     /// Everyone by Raft id.
-    pub(crate) members: BTreeMap<u64, Member>,
+    pub(crate) members: BTreeMap<RaftId, Member>,
     /// Whether the entry with this membership is committed.
     pub(crate) committed: bool,
     /// The Raft id of the leader, which is asked.
-    pub(crate) leader: u64,
+    pub(crate) leader: RaftId,
     /// What was heard of the others.
-    pub(crate) health: BTreeMap<u64, Health>,
+    pub(crate) health: BTreeMap<RaftId, Health>,
     /// What answers now at the address of whoever was asked, under each of its ids.
-    pub(crate) answers: BTreeMap<u64, Answering>,
+    pub(crate) answers: BTreeMap<RaftId, Answering>,
     /// Reserved ids that no store has taken yet.
-    pub(crate) untaken: BTreeSet<u64>,
+    pub(crate) untaken: BTreeSet<RaftId>,
     /// Replicas that were members, with the last Raft id that each had.
-    pub(crate) retired: BTreeMap<ReplicaId, u64>,
+    pub(crate) retired: BTreeMap<ReplicaId, RaftId>,
 }
 
 /// What the leader knows of one member.
@@ -68,13 +69,13 @@ pub(crate) enum Answering {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Plan {
     /// A learner enters under a new Raft id, in place of the learners in `dropped`.
-    Learner { member: Member, dropped: BTreeSet<u64> },
+    Learner { member: Member, dropped: BTreeSet<RaftId> },
     /// Voters change, by a joint configuration; `dropped` and, unless `keep`, the removed voters leave.
-    Voters { added: BTreeSet<u64>, removed: BTreeSet<u64>, dropped: BTreeSet<u64>, keep: bool },
+    Voters { added: BTreeSet<RaftId>, removed: BTreeSet<RaftId>, dropped: BTreeSet<RaftId>, keep: bool },
     /// Learners leave.
-    Dropped(BTreeSet<u64>),
+    Dropped(BTreeSet<RaftId>),
     /// The members are as they are to be; the Raft id is that of the order's replica.
-    Already(u64),
+    Already(RaftId),
 }
 
 /// Decides about an order.
@@ -135,11 +136,11 @@ impl Situation {
         }
     }
 
-    fn voters(&self) -> BTreeSet<u64> {
+    fn voters(&self) -> BTreeSet<RaftId> {
         self.configurations.iter().flatten().copied().collect()
     }
 
-    fn voters_after(&self, plan: &Plan) -> BTreeSet<u64> {
+    fn voters_after(&self, plan: &Plan) -> BTreeSet<RaftId> {
         let mut voters = self.voters();
         if let Plan::Voters { added, removed, .. } = plan {
             voters.extend(added);
@@ -150,7 +151,7 @@ impl Situation {
 
     /// Whether the members are as `order` would make them: it was carried out before, and its answer was lost. The Raft id is that
     /// of its replica.
-    fn is_done(&self, order: &MemberOrder) -> Option<u64> {
+    fn is_done(&self, order: &MemberOrder) -> Option<RaftId> {
         let newest = |replica: ReplicaId| self.members.iter().rfind(|(_, member)| member.name == replica).map(|(id, _)| *id);
         let is_one = |replica: ReplicaId| self.members.values().filter(|member| member.name == replica).count() == 1;
         let voter = |replica: ReplicaId| newest(replica).filter(|id| is_one(replica) && self.voters().contains(id));
@@ -172,8 +173,8 @@ impl Situation {
     }
 
     /// All Raft ids of a replica, the newest last.
-    fn ids_of(&self, replica: ReplicaId) -> Result<BTreeSet<u64>, MemberRefusal> {
-        let ids: BTreeSet<u64> = self.members.iter().filter(|(_, member)| member.name == replica).map(|(id, _)| *id).collect();
+    fn ids_of(&self, replica: ReplicaId) -> Result<BTreeSet<RaftId>, MemberRefusal> {
+        let ids: BTreeSet<RaftId> = self.members.iter().filter(|(_, member)| member.name == replica).map(|(id, _)| *id).collect();
         if ids.is_empty() {
             let members: BTreeSet<ReplicaId> = self.members.values().map(|member| member.name).collect();
             return Err(MemberRefusal::Unknown { replica, members: members.into_iter().collect() });
@@ -181,31 +182,31 @@ impl Situation {
         Ok(ids)
     }
 
-    fn voters_of(&self, replica: ReplicaId) -> Result<BTreeSet<u64>, MemberRefusal> {
-        let voters: BTreeSet<u64> = self.ids_of(replica)?.intersection(&self.voters()).copied().collect();
+    fn voters_of(&self, replica: ReplicaId) -> Result<BTreeSet<RaftId>, MemberRefusal> {
+        let voters: BTreeSet<RaftId> = self.ids_of(replica)?.intersection(&self.voters()).copied().collect();
         if voters.is_empty() { Err(MemberRefusal::Learner { replica }) } else { Ok(voters) }
     }
 
     /// The newest id of a replica, if it is a learner's.
-    fn learner_of(&self, replica: ReplicaId) -> Result<u64, MemberRefusal> {
+    fn learner_of(&self, replica: ReplicaId) -> Result<RaftId, MemberRefusal> {
         let newest = self.ids_of(replica)?.into_iter().next_back();
         newest.filter(|id| !self.voters().contains(id)).ok_or(MemberRefusal::Voter { replica })
     }
 
-    fn names(&self, ids: &BTreeSet<u64>) -> Vec<ReplicaId> {
+    fn names(&self, ids: &BTreeSet<RaftId>) -> Vec<ReplicaId> {
         let names: BTreeSet<ReplicaId> = ids.iter().filter_map(|id| self.members.get(id)).map(|member| member.name).collect();
         names.into_iter().collect()
     }
 
-    fn is_heard(&self, id: u64) -> bool {
+    fn is_heard(&self, id: RaftId) -> bool {
         self.health.get(&id).and_then(|health| health.silent_ms).is_some_and(|silent| silent <= SILENT_MS)
     }
 
-    fn behind(&self, id: u64) -> Option<u64> {
+    fn behind(&self, id: RaftId) -> Option<u64> {
         self.health.get(&id).filter(|_| self.is_heard(id)).and_then(|health| health.behind)
     }
 
-    fn is_present(&self, id: u64) -> bool {
+    fn is_present(&self, id: RaftId) -> bool {
         id == self.leader || self.behind(id).is_some_and(|behind| behind <= LAG_MAX)
     }
 
@@ -230,12 +231,12 @@ impl Situation {
 
     fn renew(&self, replica: ReplicaId) -> Result<Plan, MemberRefusal> {
         let ids = self.ids_of(replica)?;
-        let voters: BTreeSet<u64> = ids.intersection(&self.voters()).copied().collect();
+        let voters: BTreeSet<RaftId> = ids.intersection(&self.voters()).copied().collect();
         if voters.contains(&self.leader) {
             return Err(MemberRefusal::Leads { replica });
         }
         // An earlier order was interrupted: the new id waits for its store, or the store has taken it.
-        let newest_serves = |id: u64| ids.last() == Some(&id) && self.answers.get(&id) == Some(&Answering::Serves);
+        let newest_serves = |id: RaftId| ids.last() == Some(&id) && self.answers.get(&id) == Some(&Answering::Serves);
         let renewed = ids.iter().copied().find(|id| self.untaken.contains(id) || newest_serves(*id));
         if let Some(raft_id) = renewed.filter(|_| ids.len() > 1) {
             return Err(MemberRefusal::Renewed { replica, raft_id });
@@ -269,13 +270,13 @@ impl Situation {
         let caught_up = self.require_caught_up(replica, learner);
         caught_up.or_else(|lags| self.refuse_doubtful(replica, &earlier).and(Err(lags)))?;
         earlier.remove(&learner);
-        let removed: BTreeSet<u64> = earlier.intersection(&self.voters()).copied().collect();
+        let removed: BTreeSet<RaftId> = earlier.intersection(&self.voters()).copied().collect();
         let dropped = earlier.difference(&removed).copied().collect();
         Ok(Plan::Voters { added: BTreeSet::from([learner]), removed, dropped, keep: false })
     }
 
     /// A process that runs over a store of no use would be waited for in vain: its store takes no new id.
-    fn refuse_doubtful(&self, replica: ReplicaId, ids: &BTreeSet<u64>) -> Result<(), MemberRefusal> {
+    fn refuse_doubtful(&self, replica: ReplicaId, ids: &BTreeSet<RaftId>) -> Result<(), MemberRefusal> {
         let doubtful = ids.iter().find_map(|id| match self.answers.get(id) {
             Some(Answering::Halted { reason, has_id: true }) => Some(reason.clone()),
             Some(Answering::Halted { has_id: false, .. } | Answering::Serves | Answering::Recovers) | None => None,
@@ -285,8 +286,8 @@ impl Situation {
 
     fn remove(&self, replica: ReplicaId) -> Result<Plan, MemberRefusal> {
         let ids = self.ids_of(replica)?;
-        let removed: BTreeSet<u64> = ids.intersection(&self.voters()).copied().collect();
-        let dropped: BTreeSet<u64> = ids.difference(&removed).copied().collect();
+        let removed: BTreeSet<RaftId> = ids.intersection(&self.voters()).copied().collect();
+        let dropped: BTreeSet<RaftId> = ids.difference(&removed).copied().collect();
         if removed.is_empty() {
             return Ok(Plan::Dropped(dropped));
         }
@@ -309,7 +310,7 @@ impl Situation {
         Ok(Plan::Voters { added: BTreeSet::from([learner]), removed, dropped, keep: false })
     }
 
-    fn require_caught_up(&self, replica: ReplicaId, id: u64) -> Result<(), MemberRefusal> {
+    fn require_caught_up(&self, replica: ReplicaId, id: RaftId) -> Result<(), MemberRefusal> {
         match self.behind(id) {
             Some(behind) if behind <= LAG_MAX || planted(Fault::LaggingPromoted) => Ok(()),
             behind => Err(MemberRefusal::Lags { replica, behind, limit: LAG_MAX }),
@@ -318,8 +319,8 @@ impl Situation {
 
     fn check_voters(&self, plan: &Plan) -> Result<(), MemberRefusal> {
         let leads = || {
-            let replica = self.members.get(&self.leader).map_or(ReplicaId::new(self.leader), |member| member.name);
-            Err(MemberRefusal::Leads { replica })
+            let leader = self.members.get(&self.leader);
+            Err(leader.map_or(MemberRefusal::UnderWay, |member| MemberRefusal::Leads { replica: member.name }))
         };
         let removed = match plan {
             Plan::Voters { removed, .. } => removed,
@@ -339,7 +340,7 @@ impl Situation {
         }
         // Of both: a joint change is committed by a majority of each.
         for voters in [&after, &self.voters()] {
-            let present: BTreeSet<u64> = voters.iter().copied().filter(|id| self.is_present(*id)).collect();
+            let present: BTreeSet<RaftId> = voters.iter().copied().filter(|id| self.is_present(*id)).collect();
             let needed = majority(voters.len());
             if present.len() < needed {
                 return Err(MemberRefusal::QuorumLost { voters: self.names(voters), present: self.names(&present), needed });
@@ -348,7 +349,7 @@ impl Situation {
         if removed.contains(&self.leader) { leads() } else { Ok(()) }
     }
 
-    fn kind(&self, id: u64) -> MemberKind {
+    fn kind(&self, id: RaftId) -> MemberKind {
         self.members.get(&id).map_or(MemberKind::Full, |member| member.kind)
     }
 }

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Descent, Promise, Successions};
 use crate::chain::ChainIndex;
+use crate::incarnation::RaftId;
 use crate::sealed;
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
@@ -27,13 +28,13 @@ const PAGE_BYTES: usize = 4096;
 /// Where a promise is kept while the machine lives.
 pub trait Anchor: std::fmt::Debug + Send + Sync {
     /// The last word of this Raft id that was written since the machine started; `None` if there is none that can be believed.
-    fn read(&self, replica: u64) -> Option<LastWord>;
+    fn read(&self, raft_id: RaftId) -> Option<LastWord>;
 
     /// Replaces it, at once and as a whole.
     ///
     /// # Errors
     /// The old one may still be there, or a part of the new one.
-    fn write(&self, replica: u64, word: &LastWord) -> io::Result<()>;
+    fn write(&self, raft_id: RaftId, word: &LastWord) -> io::Result<()>;
 
     /// Removes it: until one is written again nothing proves continuity.
     ///
@@ -68,7 +69,7 @@ pub(crate) struct AnchorFile {
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Record {
     machine_boot: String,
-    replica: u64,
+    raft_id: RaftId,
     word: LastWord,
 }
 
@@ -111,25 +112,25 @@ impl AnchorFile {
         Ok(Self { path: at("anchor"), scratch: at("anchor.new"), file: Mutex::default(), machine_boot })
     }
 
-    pub(super) fn encode(&self, replica: u64, word: &LastWord) -> Vec<u8> {
-        sealed::seal(&Record { machine_boot: self.machine_boot.clone(), replica, word: word.clone() })
+    pub(super) fn encode(&self, raft_id: RaftId, word: &LastWord) -> Vec<u8> {
+        sealed::seal(&Record { machine_boot: self.machine_boot.clone(), raft_id, word: word.clone() })
     }
 
     /// Damaged bytes, or those of an earlier boot of the machine, say nothing.
-    pub(super) fn decode(&self, replica: u64, bytes: &[u8]) -> Option<LastWord> {
+    pub(super) fn decode(&self, raft_id: RaftId, bytes: &[u8]) -> Option<LastWord> {
         let record: Record = sealed::open(bytes).ok()?;
-        ((record.machine_boot == self.machine_boot || planted(Fault::AnchorOfEarlierBoot)) && record.replica == replica)
+        ((record.machine_boot == self.machine_boot || planted(Fault::AnchorOfEarlierBoot)) && record.raft_id == raft_id)
             .then_some(record.word)
     }
 }
 
 impl Anchor for AnchorFile {
-    fn read(&self, replica: u64) -> Option<LastWord> {
-        self.decode(replica, record(&fs::read(&self.path).ok()?)?)
+    fn read(&self, raft_id: RaftId) -> Option<LastWord> {
+        self.decode(raft_id, record(&fs::read(&self.path).ok()?)?)
     }
 
-    fn write(&self, replica: u64, word: &LastWord) -> io::Result<()> {
-        let record = self.encode(replica, word);
+    fn write(&self, raft_id: RaftId, word: &LastWord) -> io::Result<()> {
+        let record = self.encode(raft_id, word);
         let length = u32::try_from(record.len()).map_err(io::Error::other)?;
         let bytes = [length.to_be_bytes().as_slice(), &record].concat();
         let mut file = self.file.lock();
@@ -180,8 +181,8 @@ pub(crate) fn continuity(anchor: Option<&LastWord>, descent: &Descent, store: &P
 ///
 /// # Errors
 /// If it can neither be written nor removed: a stale one would prove what is not so.
-pub(crate) fn replace(anchor: &dyn Anchor, replica: u64, word: &LastWord) -> io::Result<()> {
-    anchor.write(replica, word).or_else(|error| {
+pub(crate) fn replace(anchor: &dyn Anchor, raft_id: RaftId, word: &LastWord) -> io::Result<()> {
+    anchor.write(raft_id, word).or_else(|error| {
         tracing::warn!(%error, "the anchor cannot be written: after a restart all other replicas will be asked");
         anchor.remove()
     })
@@ -213,7 +214,7 @@ mod tests {
     }
 
     fn compare(anchor: &AnchorFile, store: &Promise, log: &ChainIndex) -> Continuity {
-        continuity(anchor.read(1).as_ref(), &had_by(&[3, PROCESS]), store, log)
+        continuity(anchor.read(RaftId::new(1)).as_ref(), &had_by(&[3, PROCESS]), store, log)
     }
 
     const PROCESS: u64 = 7;
@@ -237,7 +238,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let anchor = AnchorFile::new(directory.path(), "1").unwrap();
         assert_eq!(compare(&anchor, &held(&log(3)), &log(3)), Continuity::Unknown);
-        anchor.write(1, &word(held(&log(3)))).unwrap();
+        anchor.write(RaftId::new(1), &word(held(&log(3)))).unwrap();
         let proven = Continuity::Proven(word(held(&log(3))));
         assert_eq!(compare(&anchor, &held(&log(3)), &log(3)), proven);
         assert_eq!(compare(&anchor, &held(&log(4)), &log(4)), proven, "synced, and died before the anchor");
@@ -249,7 +250,7 @@ mod tests {
         assert_eq!(compare(&anchor, &held(&other), &other), broken, "as long, with another content");
         let older_vote = Promise { vote: None, ..held(&log(3)) };
         assert_eq!(compare(&anchor, &older_vote, &log(3)), broken);
-        assert_eq!(anchor.read(2), None, "another Raft id's");
+        assert_eq!(anchor.read(RaftId::new(2)), None, "another Raft id's");
         anchor.remove().unwrap();
         anchor.remove().unwrap();
         assert_eq!(compare(&anchor, &held(&log(3)), &log(3)), Continuity::Unknown);
@@ -271,12 +272,12 @@ mod tests {
     fn an_anchor_of_an_earlier_boot_of_the_machine_or_a_damaged_one_says_nothing() {
         let directory = tempfile::tempdir().unwrap();
         let mut anchor = AnchorFile::new(directory.path(), "1").unwrap();
-        anchor.write(1, &word(held(&log(3)))).unwrap();
+        anchor.write(RaftId::new(1), &word(held(&log(3)))).unwrap();
         let mut bytes = fs::read(&anchor.path).unwrap();
         bytes[LENGTH_BYTES + 9] ^= 1;
         fs::write(&anchor.path, bytes).unwrap();
         assert_eq!(compare(&anchor, &held(&log(3)), &log(3)), Continuity::Unknown);
-        anchor.write(1, &word(held(&log(3)))).unwrap();
+        anchor.write(RaftId::new(1), &word(held(&log(3)))).unwrap();
         anchor.machine_boot = "another".to_owned();
         assert_eq!(compare(&anchor, &held(&log(3)), &log(3)), Continuity::Unknown);
     }
@@ -287,14 +288,14 @@ mod tests {
         let anchor = AnchorFile::new(directory.path(), "1").unwrap();
         for processes in [1, 9, 2, 0, 2000, 3, 2000, 1] {
             let word = LastWord { left_by: vec![u64::MAX; processes], ..word(held(&log(3))) };
-            anchor.write(1, &word).unwrap();
-            assert_eq!(AnchorFile::new(directory.path(), "1").unwrap().read(1), Some(word));
+            anchor.write(RaftId::new(1), &word).unwrap();
+            assert_eq!(AnchorFile::new(directory.path(), "1").unwrap().read(RaftId::new(1)), Some(word));
         }
         // As after a write that failed in the middle.
         anchor.remove().unwrap();
-        assert_eq!(anchor.read(1), None);
-        anchor.write(1, &word(held(&log(2)))).unwrap();
-        assert_eq!(anchor.read(1), Some(word(held(&log(2)))));
+        assert_eq!(anchor.read(RaftId::new(1)), None);
+        anchor.write(RaftId::new(1), &word(held(&log(2)))).unwrap();
+        assert_eq!(anchor.read(RaftId::new(1)), Some(word(held(&log(2)))));
     }
 
     #[test]
@@ -303,10 +304,10 @@ mod tests {
         let (anchor, of_another) =
             (AnchorFile::new(directory.path(), "1").unwrap(), AnchorFile::new(directory.path(), "1").unwrap());
         for entries in 1..6 {
-            anchor.write(1, &word(held(&log(entries)))).unwrap();
-            assert_eq!(anchor.read(1), Some(word(held(&log(entries)))));
+            anchor.write(RaftId::new(1), &word(held(&log(entries)))).unwrap();
+            assert_eq!(anchor.read(RaftId::new(1)), Some(word(held(&log(entries)))));
             match entries {
-                1 | 2 => of_another.write(1, &word(held(&log(9)))).unwrap(),
+                1 | 2 => of_another.write(RaftId::new(1), &word(held(&log(9)))).unwrap(),
                 3 => fs::remove_file(&anchor.path).unwrap(),
                 _ => {}
             }

@@ -7,6 +7,7 @@ use super::succession::Heard;
 use super::{Continuity, Descent, LastWord, Marker, Promise, Succession, Successions, continuity};
 use crate::chain::{Chain, ChainIndex, Position};
 use crate::fuzz::{check_sealed, with_checksum};
+use crate::incarnation::RaftId;
 use crate::raft::VoteRecord;
 use crate::sealed;
 
@@ -26,22 +27,23 @@ fn an_anchor_proves_the_promise_that_it_holds_and_no_other() {
     let mut anchor = AnchorFile::new(directory.path(), "1").unwrap();
     // Kept inputs are for any machine.
     anchor.machine_boot = "boot".to_owned();
-    let vote = VoteRecord { term: 3, voted_for: 2, committed: true };
+    let vote = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
     let last = Position { term: 3, index: 9, chain: Chain::from_bytes([8; 32]) };
     let promises = [Promise::default(), Promise { vote: Some(vote), last: None }, Promise { vote: Some(vote), last: Some(last) }];
-    let successions = Successions::from([(1, succession(7, &[])), (2, succession(5, &[3, 4]))]);
-    let seeds = promises
-        .map(|promise| body(&anchor.encode(1, &LastWord { promise, left_by: vec![7, 5], successions: successions.clone() })));
+    let successions = Successions::from([(RaftId::new(1), succession(7, &[])), (RaftId::new(2), succession(5, &[3, 4]))]);
+    let seeds = promises.map(|promise| {
+        body(&anchor.encode(RaftId::new(1), &LastWord { promise, left_by: vec![7, 5], successions: successions.clone() }))
+    });
     let mut log = ChainIndex::default();
     (0..=last.index).for_each(|index| log.push(Position { index, ..last }));
     let mut descent = Descent::default();
     descent.pass_to(7);
     Fuzz::new("anchor").seeds(seeds).longest(2048).run(|bytes| {
-        assert_eq!(anchor.decode(1, bytes), None, "noise with a checksum of its own");
-        assert_eq!(record(bytes).and_then(|record| anchor.decode(1, record)), None, "and with a length");
-        let Some(word) = anchor.decode(1, &with_checksum(bytes)) else { return };
-        assert_eq!(anchor.decode(1, &anchor.encode(1, &word)).as_ref(), Some(&word));
-        assert_eq!(anchor.decode(2, &anchor.encode(1, &word)), None);
+        assert_eq!(anchor.decode(RaftId::new(1), bytes), None, "noise with a checksum of its own");
+        assert_eq!(record(bytes).and_then(|record| anchor.decode(RaftId::new(1), record)), None, "and with a length");
+        let Some(word) = anchor.decode(RaftId::new(1), &with_checksum(bytes)) else { return };
+        assert_eq!(anchor.decode(RaftId::new(1), &anchor.encode(RaftId::new(1), &word)).as_ref(), Some(&word));
+        assert_eq!(anchor.decode(RaftId::new(2), &anchor.encode(RaftId::new(1), &word)), None);
         let store = Promise { vote: Some(vote), last: log.last_position() };
         if let Continuity::Proven(_) = continuity(Some(&word), &descent, &store, &log) {
             assert!(word.promise.last.is_none_or(|last| log.at(last.index) == Some(last)), "{word:?} is not in the store");

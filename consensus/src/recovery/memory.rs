@@ -9,6 +9,8 @@ use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use crate::incarnation::Incarnation;
+
 /// How far a process's memory can be relied on. In every frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Memory {
@@ -20,7 +22,7 @@ pub enum Memory {
     Whole,
 }
 
-/// The demands for a closing that this process has heard and no applied closing has settled: Raft ids and boot nonces of the
+/// The demands for a closing that this process has heard and no applied closing has settled: the
 /// processes that doubt. They travel in every frame, and are adopted before Raft sees it: whoever counts on a doubtful vote or
 /// acknowledgement, or follows a doubtful leader, carries the doubt on.
 #[derive(Clone, Debug, Default)]
@@ -33,14 +35,14 @@ pub(crate) struct Demands {
 
 #[derive(Debug, Default)]
 struct Ledger {
-    open: BTreeSet<(u64, u64)>,
+    open: BTreeSet<Incarnation>,
     /// What the state says is settled. A replica that applies nothing any more goes on naming it.
-    settled: VecDeque<(u64, u64)>,
+    settled: VecDeque<Incarnation>,
 }
 
 impl Demands {
     /// Whether any of them was new, and is not settled.
-    pub(crate) fn adopt(&self, demands: &[(u64, u64)]) -> bool {
+    pub(crate) fn adopt(&self, demands: &[Incarnation]) -> bool {
         let Ledger { open, settled } = &mut *self.ledger.lock();
         let before = open.len();
         open.extend(demands.iter().filter(|demand| !settled.contains(demand)));
@@ -58,7 +60,7 @@ impl Demands {
     }
 
     /// Forgets what is settled. Whether that was any.
-    pub(crate) fn settle(&self, settled: &VecDeque<(u64, u64)>) -> bool {
+    pub(crate) fn settle(&self, settled: &VecDeque<Incarnation>) -> bool {
         let mut ledger = self.ledger.lock();
         if ledger.settled != *settled {
             ledger.settled.clone_from(settled);
@@ -73,14 +75,14 @@ impl Demands {
     }
 
     /// The demands that no closing has settled.
-    pub(crate) fn open(&self, settled: &VecDeque<(u64, u64)>) -> Vec<(u64, u64)> {
+    pub(crate) fn open(&self, settled: &VecDeque<Incarnation>) -> Vec<Incarnation> {
         let ledger = self.ledger.lock();
         let open = ledger.open.iter().filter(|demand| !settled.contains(demand) && !planted(Fault::DemandsForgotten));
         open.copied().collect()
     }
 
     /// All that are known, for a frame.
-    pub(crate) fn all(&self) -> Vec<(u64, u64)> {
+    pub(crate) fn all(&self) -> Vec<Incarnation> {
         self.ledger.lock().open.iter().copied().collect()
     }
 }
@@ -88,18 +90,22 @@ impl Demands {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::incarnation::tests::incarnation;
 
     #[test]
     fn a_demand_is_open_until_a_closing_names_its_very_process() {
         let demands = Demands::default();
         assert!(demands.is_empty());
-        assert!(demands.adopt(&[(3, 31)]) && !demands.adopt(&[(3, 31)]));
-        assert!(!demands.settle(&VecDeque::from([(3, 30)])), "an earlier process was settled, this one was not");
-        assert_eq!(demands.open(&VecDeque::from([(3, 30)])), [(3, 31)]);
-        assert_eq!(demands.all(), [(3, 31)]);
-        let settled = VecDeque::from([(3, 31)]);
+        assert!(demands.adopt(&[incarnation(3, 31)]) && !demands.adopt(&[incarnation(3, 31)]));
+        assert!(!demands.settle(&VecDeque::from([incarnation(3, 30)])), "an earlier process was settled, this one was not");
+        assert_eq!(demands.open(&VecDeque::from([incarnation(3, 30)])), [incarnation(3, 31)]);
+        assert_eq!(demands.all(), [incarnation(3, 31)]);
+        let settled = VecDeque::from([incarnation(3, 31)]);
         assert_eq!(demands.open(&settled), []);
         assert!(demands.settle(&settled) && demands.is_empty());
-        assert!(!demands.adopt(&[(3, 31)]) && demands.is_empty(), "whoever does not know that it is settled may go on naming it");
+        assert!(
+            !demands.adopt(&[incarnation(3, 31)]) && demands.is_empty(),
+            "whoever does not know that it is settled may go on naming it"
+        );
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::chain::Position;
+use crate::chain::{Place, Position};
 use crate::raft::VoteRecord;
 
 /// What a replica has promised: no older vote, and the log up to `last`.
@@ -25,7 +25,7 @@ impl Promise {
     }
 
     /// Term and index of the last entry.
-    pub(crate) fn place(&self) -> Option<(u64, u64)> {
+    pub(crate) fn place(&self) -> Option<Place> {
         self.last.map(|last| (last.term, last.index))
     }
 
@@ -68,10 +68,11 @@ impl fmt::Display for Promise {
 pub(super) mod tests {
     use super::*;
     use crate::chain::Chain;
+    use crate::incarnation::RaftId;
 
     pub(crate) fn promise(term: u64, voted_for: u64, last: Option<(u64, u64)>) -> Promise {
         let last = last.map(|(term, index)| Position { term, index, chain: Chain::default() });
-        Promise { vote: Some(VoteRecord { term, voted_for, committed: false }), last }
+        Promise { vote: Some(VoteRecord { term, voted_for: RaftId::new(voted_for), committed: false }), last }
     }
 
     #[test]

@@ -10,14 +10,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ollin_guard::{Fault, planted};
-use ollin_protocol::units::Slot;
+use ollin_protocol::units::{ReplicaId, Slot};
 use openraft::raft::VoteRequest;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::succession::{Heard, Noted, Successions};
 use super::{Anchor, Demands, LastWord, Memory, Promise, Seen, replace};
+use crate::chain::Place;
 use crate::entry::StoredMembership;
+use crate::incarnation::{Incarnation, RaftId};
 use crate::raft::{Raft, Vote, log_id};
 use crate::runtime;
 use crate::store::StateMachine;
@@ -29,7 +31,7 @@ const LINGER: Duration = Duration::from_secs(2);
 /// How long a candidate with a shorter log is remembered: it tries again sooner.
 const OUTRANKED: Duration = Duration::from_secs(2);
 /// A vote for this id is a vote for nobody: ids of replicas start at 1.
-const NOBODY: u64 = 0;
+const NOBODY: RaftId = RaftId::new(0);
 
 /// Shared by store, transport, role and status. Each lock is held for one look-up or one write to memory, never across an await.
 #[derive(Clone, Debug)]
@@ -44,31 +46,33 @@ struct Inner {
     own: watch::Sender<Promise>,
     anchor: Mutex<Option<Anchored>>,
     /// Until the own log has come this far, it neither campaigns nor votes for a shorter one.
-    target: Mutex<Option<(u64, u64)>>,
-    missing: Mutex<BTreeSet<u64>>,
-    excused: watch::Sender<BTreeSet<u64>>,
+    target: Mutex<Option<Place>>,
+    missing: Mutex<BTreeSet<RaftId>>,
+    /// The members that the roll call has heard of: some may be newer than this replica's log.
+    names: Mutex<BTreeMap<RaftId, ReplicaId>>,
+    excused: watch::Sender<BTreeSet<RaftId>>,
     campaigns: Mutex<Campaigns>,
     demands: Demands,
     /// Who takes part under each Raft id.
-    heard: Mutex<BTreeMap<u64, Heard>>,
+    heard: Mutex<BTreeMap<RaftId, Heard>>,
 }
 
 /// The anchor of this process.
 #[derive(Debug)]
 struct Anchored {
     anchor: Box<dyn Anchor>,
-    replica: u64,
+    raft_id: RaftId,
     boot: u64,
 }
 
 /// What a frame says of its sender.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Said<'a> {
-    pub(crate) replica: u64,
+    pub(crate) raft_id: RaftId,
     pub(crate) boot: u64,
     /// It does not only ask: what it says counts from here on.
     pub(crate) takes_part: bool,
-    pub(crate) demands: &'a [(u64, u64)],
+    pub(crate) demands: &'a [Incarnation],
     pub(crate) begun: Slot,
     pub(crate) promise: &'a Promise,
 }
@@ -103,6 +107,7 @@ impl Recovery {
             anchor: Mutex::default(),
             target: Mutex::default(),
             missing: Mutex::default(),
+            names: Mutex::default(),
             excused: watch::Sender::default(),
             campaigns: Mutex::new(Campaigns { may: false, wanted: Some(true), outranked: None }),
             demands: Demands::default(),
@@ -112,8 +117,8 @@ impl Recovery {
     }
 
     /// Keeps the anchor of this Raft id from here on. The store bears the mark of this process, `boot`.
-    pub(crate) fn anchored(&self, anchor: Box<dyn Anchor>, replica: u64, boot: u64) {
-        *self.inner.anchor.lock() = Some(Anchored { anchor, replica, boot });
+    pub(crate) fn anchored(&self, anchor: Box<dyn Anchor>, raft_id: RaftId, boot: u64) {
+        *self.inner.anchor.lock() = Some(Anchored { anchor, raft_id, boot });
     }
 
     /// The anchor shows that this process continues the one before, and knows what that one knew of the others.
@@ -156,13 +161,15 @@ impl Recovery {
     }
 
     /// Whom the roll call waits for.
-    pub(crate) fn missing(&self) -> BTreeSet<u64> {
-        self.inner.missing.lock().clone()
+    pub(crate) fn missing(&self) -> BTreeMap<RaftId, ReplicaId> {
+        let (missing, mut names) = (self.inner.missing.lock().clone(), self.inner.names.lock().clone());
+        names.retain(|id, _| missing.contains(id));
+        names
     }
 
-    /// An operator says that `replica` is down: it is no longer waited for, and a closing is demanded.
-    pub(crate) fn excuse(&self, replica: u64) {
-        self.inner.excused.send_if_modified(|excused| excused.insert(replica));
+    /// An operator says that `raft_id` is down: it is no longer waited for, and a closing is demanded.
+    pub(crate) fn excuse(&self, raft_id: RaftId) {
+        self.inner.excused.send_if_modified(|excused| excused.insert(raft_id));
     }
 
     /// Notes what a frame says of its sender. Before Raft sees the frame.
@@ -176,8 +183,8 @@ impl Recovery {
         // In one step: between a look and a note another frame could make the sender one that is gone, or its successor.
         let (noted, is_another) = {
             let mut heard = self.inner.heard.lock();
-            let before = heard.get(&said.replica).map(Heard::boot);
-            let noted = heard.entry(said.replica).or_insert_with(|| Heard::first(said)).hear(said);
+            let before = heard.get(&said.raft_id).map(Heard::boot);
+            let noted = heard.entry(said.raft_id).or_insert_with(|| Heard::first(said)).hear(said);
             (noted, before != Some(said.boot))
         };
         if noted == Noted::Superseded {
@@ -196,7 +203,7 @@ impl Recovery {
     ///
     /// # Errors
     /// If the anchor cannot be removed: the demand must survive a restart.
-    pub(crate) fn demand(&self, demand: (u64, u64)) -> io::Result<()> {
+    pub(crate) fn demand(&self, demand: Incarnation) -> io::Result<()> {
         if self.inner.demands.adopt(&[demand]) { self.anchor() } else { Ok(()) }
     }
 
@@ -215,7 +222,7 @@ impl Recovery {
 
     /// Takes over what those that answer a roll call know of who takes part. One that stood still while another process took its place
     /// does not speak for its replica.
-    fn hear_out(&self, answers: &mut BTreeMap<u64, Seen>) {
+    fn hear_out(&self, answers: &mut BTreeMap<RaftId, Seen>) {
         if planted(Fault::SuccessionNotTold) {
             return;
         }
@@ -230,19 +237,19 @@ impl Recovery {
     ///
     /// # Errors
     /// If the anchor can neither be written nor removed.
-    pub(crate) fn settle(&self, settled: &VecDeque<(u64, u64)>) -> io::Result<()> {
+    pub(crate) fn settle(&self, settled: &VecDeque<Incarnation>) -> io::Result<()> {
         if self.inner.demands.settle(settled) { self.anchor() } else { Ok(()) }
     }
 
-    /// What `replica` was heard to have promised, in the life of this process.
-    pub(crate) fn heard_of(&self, replica: u64) -> Option<Promise> {
-        self.inner.heard.lock().get(&replica).and_then(Heard::promise)
+    /// What `raft_id` was heard to have promised, in the life of this process.
+    pub(crate) fn heard_of(&self, raft_id: RaftId) -> Option<Promise> {
+        self.inner.heard.lock().get(&raft_id).and_then(Heard::promise)
     }
 
     /// Whether the process `boot` is the last one that was heard under a Raft id.
     #[cfg(test)]
-    pub(crate) fn has_heard(&self, replica: u64, boot: u64) -> bool {
-        self.inner.heard.lock().get(&replica).is_some_and(|heard| heard.boot() == boot)
+    pub(crate) fn has_heard(&self, raft_id: RaftId, boot: u64) -> bool {
+        self.inner.heard.lock().get(&raft_id).is_some_and(|heard| heard.boot() == boot)
     }
 
     /// Whether this replica's memory lets it campaign at all.
@@ -269,7 +276,7 @@ impl Recovery {
     }
 
     /// A candidate whose last entry is `last` asks for this replica's vote.
-    pub(crate) fn hear_candidate(&self, raft: &RaftHandle, last: Option<(u64, u64)>) {
+    pub(crate) fn hear_candidate(&self, raft: &RaftHandle, last: Option<Place>) {
         if last < self.promise().place() {
             let mut campaigns = self.inner.campaigns.lock();
             campaigns.outranked = Some(runtime::now());
@@ -293,7 +300,7 @@ impl Recovery {
     }
 
     /// Whether a candidate with this last entry may be voted for.
-    pub(crate) fn admits(&self, last: Option<(u64, u64)>) -> bool {
+    pub(crate) fn admits(&self, last: Option<Place>) -> bool {
         self.inner.target.lock().is_none_or(|target| last >= Some(target) || planted(Fault::ShortLogVotedFor))
     }
 
@@ -308,14 +315,14 @@ impl Recovery {
     }
 
     fn write(&self, anchored: Option<&Anchored>, promise: &Promise) -> io::Result<()> {
-        let Some(Anchored { anchor, replica, boot }) = anchored else { return Ok(()) };
+        let Some(Anchored { anchor, raft_id, boot }) = anchored else { return Ok(()) };
         // What is owed after a roll call, the awaited entry and open demands, must survive a plain restart: without an anchor the
         // roll is called again.
         if (self.memory() != Memory::Whole || !self.may_campaign()) && !planted(Fault::AnchorWhileOwed) {
             return anchor.remove();
         }
         let word = LastWord { promise: *promise, left_by: vec![*boot], successions: self.successions() };
-        replace(anchor.as_ref(), *replica, &word)
+        replace(anchor.as_ref(), *raft_id, &word)
     }
 
     /// What this process holds is not all that was promised under its Raft id. No anchor proves it from here on, so that the next start
@@ -351,7 +358,7 @@ impl Recovery {
 }
 
 /// Answers another replica's roll call.
-pub(crate) fn seen(recovery: &Recovery, boot: u64, to: u64, membership: StoredMembership) -> Seen {
+pub(crate) fn seen(recovery: &Recovery, boot: u64, to: RaftId, membership: StoredMembership) -> Seen {
     Seen {
         boot,
         memory: recovery.memory(),

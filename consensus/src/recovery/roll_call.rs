@@ -7,7 +7,9 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use super::{Descent, Memory, Promise, StartRefusal, Successions};
+use crate::chain::Place;
 use crate::entry::StoredMembership;
+use crate::incarnation::{Label, RaftId};
 
 /// No replica that was not heard has come so many terms further: with four elections a second that takes three days.
 const BEYOND_THE_UNHEARD: u64 = 1 << 20;
@@ -33,7 +35,7 @@ pub(crate) struct Seen {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RollCall<'a> {
     /// The caller's Raft id.
-    pub(crate) own: u64,
+    pub(crate) own: RaftId,
     /// Its name, by which an operator knows it.
     pub(crate) name: ReplicaId,
     /// What its store holds.
@@ -43,16 +45,16 @@ pub(crate) struct RollCall<'a> {
     /// The membership that its store holds; the cluster file's members where there is none.
     pub(crate) membership: &'a StoredMembership,
     /// Whoever has answered since the process started, with the last answer.
-    pub(crate) answers: &'a BTreeMap<u64, Seen>,
+    pub(crate) answers: &'a BTreeMap<RaftId, Seen>,
     /// Whom an operator has declared to be down.
-    pub(crate) excused: &'a BTreeSet<u64>,
+    pub(crate) excused: &'a BTreeSet<RaftId>,
 }
 
 /// The conclusion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
     /// Not enough have answered; these have not.
-    Waiting { missing: BTreeSet<u64> },
+    Waiting { missing: BTreeSet<RaftId> },
     /// The replica must not take part.
     Refused(StartRefusal),
     /// It may take part, under these terms.
@@ -65,16 +67,16 @@ pub(crate) struct Terms {
     /// It votes for nobody in this term, nor in an earlier one.
     pub(crate) term: u64,
     /// Where the others' logs end, by Raft id: it neither campaigns nor votes for a shorter log until its own has come as far.
-    pub(crate) awaited: BTreeMap<u64, (u64, u64)>,
+    pub(crate) awaited: BTreeMap<RaftId, Place>,
     /// A closing is demanded.
     pub(crate) doubtful: bool,
     /// Voters that have not answered. A vote or an acknowledgement of the process before may still be on its way to them.
-    pub(crate) unheard: BTreeSet<u64>,
+    pub(crate) unheard: BTreeSet<RaftId>,
 }
 
 impl Terms {
     /// Whose logs hold more than one that ends at `place`, and where they end.
-    pub(super) fn ahead_of(&self, place: Option<(u64, u64)>) -> BTreeMap<u64, (u64, u64)> {
+    pub(super) fn ahead_of(&self, place: Option<Place>) -> BTreeMap<RaftId, Place> {
         self.awaited.iter().filter(|(_, end)| Some(**end) > place).map(|(id, end)| (*id, *end)).collect()
     }
 }
@@ -89,9 +91,9 @@ impl RollCall<'_> {
         if self.promise.is_empty() && self.membership.set_by.is_none() && self.is_newcomer() {
             return Standing::Ready(Terms { term: 0, awaited: BTreeMap::new(), doubtful: false, unheard: BTreeSet::new() });
         }
-        let voters: BTreeSet<u64> = configurations.iter().flatten().copied().filter(|id| *id != self.own).collect();
+        let voters: BTreeSet<RaftId> = configurations.iter().flatten().copied().filter(|id| *id != self.own).collect();
         let enough = configurations.iter().all(|configuration| self.is_enough(configuration));
-        let unheard: BTreeSet<u64> = voters.iter().copied().filter(|id| !self.answers.contains_key(id)).collect();
+        let unheard: BTreeSet<RaftId> = voters.iter().copied().filter(|id| !self.answers.contains_key(id)).collect();
         if !enough {
             return Standing::Waiting { missing: unheard.difference(self.excused).copied().collect() };
         }
@@ -112,7 +114,7 @@ impl RollCall<'_> {
             !alone && !is_strange && (unheard.is_empty() || excused) && heard().all(|answer| answer.memory == Memory::Whole);
         let promises = || self.answers.values().map(|answer| &answer.promise).chain([self.promise]);
         // What is committed, a voter holds that was heard. A learner may hold more than any voter ever will: its leader died with the rest.
-        let of_voters = |id: &u64| voters.contains(id) || planted(Fault::LearnerAwaited);
+        let of_voters = |id: &RaftId| voters.contains(id) || planted(Fault::LearnerAwaited);
         let held = self.answers.iter().filter(|(id, _)| of_voters(id)).map(|(id, answer)| (*id, &answer.promise));
         let awaited = held.filter_map(|(id, promise)| Some((id, promise.place()?)));
         // Who was not heard may hold entries that the others have forgotten, and closed over. It comes back one day: its log must not be the
@@ -133,18 +135,20 @@ impl RollCall<'_> {
     /// Another replica has seen a promise that the store does not hold, or a process that it never had.
     fn refusal(&self) -> Option<StartRefusal> {
         let replica = self.name;
-        let named = |id: u64| self.latest().membership.members.get(&id).map_or(ReplicaId::new(id), |member| member.name);
-        let rolled_back = |(from, answer): (&u64, &Seen)| {
+        let named = |id: RaftId| {
+            self.latest().membership.members.get(&id).map_or(Label::Unlisted(id), |member| Label::Member(member.name))
+        };
+        let rolled_back = |(from, answer): (&RaftId, &Seen)| {
             let promised =
                 answer.heard_of_you.filter(|promised| self.promise.forgets(promised) && !planted(Fault::HeardPromiseIgnored))?;
-            Some(StartRefusal::of(replica, format!("replica {}", named(*from)), &promised, self.promise))
+            Some(StartRefusal::of(replica, named(*from).to_string(), &promised, self.promise))
         };
         let is_unused = self.promise.is_empty() && self.descent.is_empty();
-        let exchanged = |(from, answer): (&u64, &Seen)| {
+        let exchanged = |(from, answer): (&RaftId, &Seen)| {
             // What is said over an unused store is of a time before the cluster.
             let counts = !is_unused && !answer.promise.is_empty() && !planted(Fault::LastProcessIgnored);
             let is_other = counts && self.names_us(answer) == Some(false);
-            is_other.then(|| StartRefusal::Exchanged { replica, witness: format!("replica {}", named(*from)) })
+            is_other.then(|| StartRefusal::Exchanged { replica, witness: named(*from).to_string() })
         };
         self.answers.iter().find_map(rolled_back).or_else(|| self.answers.iter().find_map(exchanged))
     }
@@ -155,7 +159,7 @@ impl RollCall<'_> {
     }
 
     /// The voters of every configuration in force, as whoever knows the latest membership knows them.
-    fn configurations(&self) -> &[BTreeSet<u64>] {
+    fn configurations(&self) -> &[BTreeSet<RaftId>] {
         &self.latest().membership.configurations
     }
 
@@ -171,7 +175,7 @@ impl RollCall<'_> {
     }
 
     /// Of the *other* voters, so many that every quorum that this replica may have belonged to has one of them.
-    fn is_enough(&self, configuration: &BTreeSet<u64>) -> bool {
+    fn is_enough(&self, configuration: &BTreeSet<RaftId>) -> bool {
         let quorum = configuration.len() / 2 + 1;
         let others = configuration.iter().filter(|id| **id != self.own);
         let needed = (configuration.len() + 1).saturating_sub(quorum).min(others.clone().count());

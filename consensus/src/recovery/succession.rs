@@ -10,6 +10,7 @@ use ollin_guard::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
 use super::{Promise, Said};
+use crate::incarnation::RaftId;
 
 /// So many processes of a Raft id are remembered after their end.
 const GONE: usize = 64;
@@ -22,7 +23,7 @@ pub struct Succession {
 }
 
 /// By Raft id.
-pub type Successions = BTreeMap<u64, Succession>;
+pub type Successions = BTreeMap<RaftId, Succession>;
 
 /// What was heard of the process that takes part under a Raft id.
 #[derive(Debug)]
@@ -165,7 +166,8 @@ mod tests {
     #[test]
     fn an_older_frame_that_comes_later_takes_nothing_back() {
         let (less, more) = (promise(3, 1, Some((3, 10))), promise(3, 1, Some((3, 12))));
-        let said = |promise| Said { replica: 2, boot: 7, takes_part: true, demands: &[], begun: Slot::default(), promise };
+        let said =
+            |promise| Said { raft_id: RaftId::new(2), boot: 7, takes_part: true, demands: &[], begun: Slot::default(), promise };
         let mut heard = Heard::first(&said(&less));
         for promise in [&more, &less] {
             heard.hear(&said(promise));

@@ -7,6 +7,7 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use super::{RulesVersion, Supported};
+use crate::incarnation::RaftId;
 
 /// What a member reported longer ago says nothing: its program may have been exchanged since.
 pub(crate) const FRESH_MS: u64 = 3_000;
@@ -21,9 +22,9 @@ pub(crate) struct Standing {
     /// The version in force.
     pub(crate) version: RulesVersion,
     /// The leader's Raft id.
-    pub(crate) leader: u64,
+    pub(crate) leader: RaftId,
     /// Every member by Raft id, voter, learner or witness, with what it reported lately.
-    pub(crate) members: BTreeMap<u64, (ReplicaId, Option<Supported>)>,
+    pub(crate) members: BTreeMap<RaftId, (ReplicaId, Option<Supported>)>,
 }
 
 /// What is to be done.
@@ -130,8 +131,8 @@ mod tests {
     const NEW: Supported = Supported::BUILD;
 
     fn standing(supported: &[Option<Supported>]) -> Standing {
-        let members = (1..).zip(supported).map(|(id, supported)| (id, (ReplicaId::new(id), *supported))).collect();
-        Standing { open: true, settled: true, version: RulesVersion::FIRST, leader: 1, members }
+        let members = (1..).zip(supported).map(|(id, supported)| (RaftId::new(id), (ReplicaId::new(id), *supported))).collect();
+        Standing { open: true, settled: true, version: RulesVersion::FIRST, leader: RaftId::new(1), members }
     }
 
     #[test]

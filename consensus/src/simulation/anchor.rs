@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ollin_guard::{Fault, planted};
 use parking_lot::Mutex;
 
+use crate::incarnation::RaftId;
 use crate::recovery::{Anchor, LastWord, Promise};
 
 /// The anchor of one machine. Clones are the same one.
@@ -20,7 +21,7 @@ struct Kept {
     boot: u64,
     /// In which of these lives it was written, of which Raft id, and what. It stays where the machine's memory does not: the boot
     /// alone must tell that it says nothing any more.
-    record: Option<(u64, u64, LastWord)>,
+    record: Option<(u64, RaftId, LastWord)>,
 }
 
 impl MemoryAnchor {
@@ -37,16 +38,16 @@ impl MemoryAnchor {
 }
 
 impl Anchor for MemoryAnchor {
-    fn read(&self, replica: u64) -> Option<LastWord> {
+    fn read(&self, raft_id: RaftId) -> Option<LastWord> {
         let kept = self.kept.lock();
         let believed = |boot| boot == kept.boot || planted(Fault::AnchorOfEarlierBoot);
-        let found = kept.record.as_ref().filter(|(boot, written_by, _)| believed(*boot) && *written_by == replica);
+        let found = kept.record.as_ref().filter(|(boot, written_by, _)| believed(*boot) && *written_by == raft_id);
         found.map(|(_, _, word)| word.clone())
     }
 
-    fn write(&self, replica: u64, word: &LastWord) -> io::Result<()> {
+    fn write(&self, raft_id: RaftId, word: &LastWord) -> io::Result<()> {
         let mut kept = self.kept.lock();
-        kept.record = Some((kept.boot, replica, word.clone()));
+        kept.record = Some((kept.boot, raft_id, word.clone()));
         Ok(())
     }
 
@@ -63,17 +64,17 @@ mod tests {
     #[test]
     fn it_outlives_a_process_and_not_the_machine() {
         let anchor = MemoryAnchor::default();
-        assert_eq!(anchor.read(1), None);
-        anchor.write(1, &LastWord::default()).unwrap();
+        assert_eq!(anchor.read(RaftId::new(1)), None);
+        anchor.write(RaftId::new(1), &LastWord::default()).unwrap();
         let of_the_next_process = anchor.clone();
         assert_eq!(of_the_next_process.promise(), Some(Promise::default()));
-        assert_eq!(of_the_next_process.read(1), Some(LastWord::default()));
-        assert_eq!(of_the_next_process.read(2), None, "another Raft id's");
+        assert_eq!(of_the_next_process.read(RaftId::new(1)), Some(LastWord::default()));
+        assert_eq!(of_the_next_process.read(RaftId::new(2)), None, "another Raft id's");
         anchor.reboot();
         assert_eq!(anchor.promise(), None);
-        assert_eq!(anchor.read(1), None, "of an earlier boot");
-        anchor.write(1, &LastWord::default()).unwrap();
+        assert_eq!(anchor.read(RaftId::new(1)), None, "of an earlier boot");
+        anchor.write(RaftId::new(1), &LastWord::default()).unwrap();
         anchor.remove().unwrap();
-        assert_eq!(anchor.read(1), None);
+        assert_eq!(anchor.read(RaftId::new(1)), None);
     }
 }

@@ -8,6 +8,7 @@ use ollin_protocol::units::SigningRoot;
 
 use crate::cluster_file::ClusterFile;
 use crate::config::ConsensusConfig;
+use crate::incarnation::RaftId;
 use crate::log::{OpenError, Opened};
 use crate::raft::VoteRecord;
 use crate::recovery::{Continuity, Promise, StartRefusal, continuity};
@@ -56,7 +57,7 @@ impl Word {
     }
 
     fn of((promise, vote): (Promise, Option<VoteRecord>)) -> Self {
-        Self { vote: vote.map(|vote| (vote.term, vote.voted_for)), last: promise.last.map(|last| last.index) }
+        Self { vote: vote.map(|vote| (vote.term, vote.voted_for.get())), last: promise.last.map(|last| last.index) }
     }
 }
 
@@ -89,7 +90,7 @@ impl Holding {
         let identity = database.identity(id, config.replica).map_err(OpenError::from)?;
         let vote: Option<VoteRecord> = database.vote().map_err(OpenError::from)?;
         let promise = Promise { vote, last: log.last_promised() };
-        let raft_id = identity.map_or(config.replica.get(), |identity| identity.id);
+        let raft_id = identity.map_or(RaftId::of_founder(config.replica), |identity| identity.id);
         let anchored = anchor.and_then(|anchor| anchor.read(raft_id));
         let descent = database.descent().map_err(OpenError::from)?;
         let continuity = continuity(anchored.as_ref(), &descent, &promise, &log);
@@ -103,7 +104,7 @@ impl Holding {
         Ok(Self {
             proven: matches!(continuity, Continuity::Proven(_)),
             term: promise.term(),
-            candidate: vote.filter(|vote| !vote.committed).map(|vote| vote.voted_for),
+            candidate: vote.filter(|vote| !vote.committed).map(|vote| vote.voted_for.get()),
             last: promise.place(),
             chain: last.map(|last| *last.chain.as_bytes()),
             snapshot_bytes,

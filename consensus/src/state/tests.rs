@@ -6,12 +6,13 @@ use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::*;
 use crate::attempt::{AttemptRefusal, AttemptRequest, Fees};
+use crate::incarnation::tests::incarnation;
 
 const ATTESTER: Address = Address::repeat_byte(1);
 const ROOT: SigningRoot = SigningRoot::new(B256::repeat_byte(4));
 
 fn entry(index: u64, command: Command) -> Entry {
-    let origin = Origin { replica: 1, boot: 2, sequence: index };
+    let origin = Origin { process: incarnation(1, 2), sequence: index };
     Entry { term: 1, index, body: Body::Command(Bytes::from(Envelope { origin, command }.encode())) }
 }
 

@@ -11,8 +11,9 @@ use tokio::sync::watch;
 use super::disk::{Batch, Disk, DiskError, Table};
 use super::error::StoreError;
 use super::sync_clock::SyncClock;
-use crate::chain::{Base, Chain, ChainIndex, Position};
+use crate::chain::{Base, Chain, ChainIndex, Place, Position};
 use crate::entry::{Body, Entry, StoredEntry, StoredMembership};
+use crate::incarnation::RaftId;
 use crate::membership::EnlistToken;
 use crate::raft::VoteRecord;
 use crate::recovery::{Descent, Promise};
@@ -43,7 +44,7 @@ pub(crate) struct Identity {
     /// The replica's stable name.
     pub(crate) name: ReplicaId,
     /// Its Raft id.
-    pub(crate) id: u64,
+    pub(crate) id: RaftId,
     /// By which the log knows the store that took the id; `None` for an id of the cluster's creation.
     pub(crate) token: Option<EnlistToken>,
     /// Whether the id is its own. Until the log has said so it may be another store's.
@@ -180,8 +181,8 @@ impl Database {
     }
 
     /// The last entry that is known here to be committed: term and index.
-    pub(crate) fn committed(&self) -> Result<Option<(u64, u64)>, StoreError> {
-        Ok(self.value::<Option<(u64, u64)>>(COMMITTED)?.flatten())
+    pub(crate) fn committed(&self) -> Result<Option<Place>, StoreError> {
+        Ok(self.value::<Option<Place>>(COMMITTED)?.flatten())
     }
 
     fn verify(&self) -> Result<ChainIndex, StoreError> {

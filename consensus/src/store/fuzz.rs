@@ -11,6 +11,7 @@ use super::{Batch, Database, Disk, Identity, Table};
 use crate::chain::{Base, Chain};
 use crate::entry::Entry;
 use crate::fuzz::{log, state_after};
+use crate::incarnation::RaftId;
 use crate::raft::VoteRecord;
 use crate::sealed;
 use crate::simulation::MemoryDisk;
@@ -62,10 +63,10 @@ fn disk_of(records: &[Record]) -> MemoryDisk {
 fn records() -> Vec<Record> {
     let log = log();
     let sealed = |name, body: Vec<u8>| Record::Sealed { name, body: Bytes::from(body) };
-    let identity = Identity { cluster: [1; 16], name: ReplicaId::new(1), id: 1, token: None, enlisted: true };
+    let identity = Identity { cluster: [1; 16], name: ReplicaId::new(1), id: RaftId::new(1), token: None, enlisted: true };
     let mut records: Vec<Record> = log.iter().cloned().map(Record::Chained).collect();
     records.extend([
-        sealed(0, sealed::to_bytes(&VoteRecord { term: 1, voted_for: 1, committed: true })),
+        sealed(0, sealed::to_bytes(&VoteRecord { term: 1, voted_for: RaftId::new(1), committed: true })),
         sealed(1, sealed::to_bytes(&Some((1u64, 3u64)))),
         sealed(3, sealed::to_bytes(&identity)),
         Record::Raw { table: 2, key: Bytes::from_static(b"snapshot"), value: state_after(&log).encode().into() },

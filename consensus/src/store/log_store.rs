@@ -17,8 +17,9 @@ use super::error::StoreError;
 use super::machine::SharedState;
 use super::recent::{Recent, bytes_of};
 use super::sync::SyncQueue;
-use crate::chain::{Base, Chain, ChainIndex, Position};
+use crate::chain::{Base, Chain, ChainIndex, Place, Position};
 use crate::entry::Entry;
+use crate::incarnation::RaftId;
 use crate::raft::{LogId, Raft, RaftEntryOf, Vote, VoteRecord, from_log_id, log_id};
 
 /// A read for replication stops after this many bytes of entries.
@@ -51,18 +52,18 @@ enum LogError {
 }
 
 impl LogStore {
-    /// `replica` is this replica's id: a vote for itself is not believed to be committed any more (safety rule R1).
+    /// `raft_id` is this replica's id: a vote for itself is not believed to be committed any more (safety rule R1).
     pub(crate) fn new(
         database: Arc<Database>,
         chain: Arc<RwLock<ChainIndex>>,
         state: SharedState,
         sync: SyncQueue,
         durable: Durable,
-        replica: u64,
+        raft_id: RaftId,
     ) -> Result<Self, StoreError> {
         let mut vote: Option<VoteRecord> = database.value(VOTE)?;
         if let Some(vote) = &mut vote
-            && vote.voted_for == replica
+            && vote.voted_for == raft_id
             && !planted(Fault::LeaderByMemory)
         {
             vote.committed = false;
@@ -186,7 +187,7 @@ impl RaftLogStorage<Raft> for LogStore {
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        let committed: Option<Option<(u64, u64)>> = self.database.value(COMMITTED).map_err(io::Error::other)?;
+        let committed: Option<Option<Place>> = self.database.value(COMMITTED).map_err(io::Error::other)?;
         Ok(committed.flatten().map(|(term, index)| log_id(term, index)))
     }
 

@@ -19,6 +19,7 @@ use crate::chain::ChainIndex;
 use crate::directory::DirectoryLock;
 use crate::entry::{Body, Entry};
 use crate::halt::Halt;
+use crate::incarnation::RaftId;
 use crate::raft::{CommandBytes, Raft, RaftEntryOf, Vote, log_id};
 use crate::recovery::{Anchor, LastWord, Promise, Recovery};
 use crate::rules::Supported;
@@ -26,7 +27,8 @@ use crate::sealed::SealError;
 use crate::simulation::{MemoryAnchor, MemoryDisk};
 use crate::state::State;
 
-const IDENTITY: Identity = Identity { cluster: [1; 16], name: ReplicaId::new(7), id: 7, token: None, enlisted: true };
+const IDENTITY: Identity =
+    Identity { cluster: [1; 16], name: ReplicaId::new(7), id: RaftId::new(7), token: None, enlisted: true };
 
 struct Opened {
     log: LogStore,
@@ -271,9 +273,9 @@ async fn entries_continue_the_log_and_the_chain_after_truncation_and_purge() {
 #[tokio::test]
 async fn an_own_committed_vote_of_an_earlier_process_is_not_committed_any_more() {
     let directory = tempfile::tempdir().unwrap();
-    for (voted_for, committed_after) in [(IDENTITY.id, false), (IDENTITY.id + 1, true)] {
+    for (voted_for, committed_after) in [(IDENTITY.id, false), (RaftId::new(IDENTITY.id.get() + 1), true)] {
         let mut opened = open(directory.path()).unwrap();
-        let vote = Vote::new_committed(10 + voted_for, voted_for);
+        let vote = Vote::new_committed(10 + voted_for.get(), voted_for);
         opened.log.save_vote(&vote).await.unwrap();
         assert_eq!(opened.log.read_vote().await.unwrap(), Some(vote), "this process knows what it saved");
         close(opened).await;
@@ -393,7 +395,7 @@ impl Disk for Unsyncable {
 async fn what_was_acknowledged_outlives_a_crash_and_so_does_a_vote() {
     let disk = MemoryDisk::new("memory");
     let mut opened = open_on(Box::new(disk.clone()), IDENTITY).unwrap();
-    let vote = Vote::new(3, 9);
+    let vote = Vote::new(3, RaftId::new(9));
     opened.log.save_vote(&vote).await.unwrap();
     assert_eq!(disk.unsynced(), 0, "a vote that a crash forgets is given twice");
     opened.log.blocking_append((0..10).map(|index| command(1, index))).await.unwrap();
@@ -411,7 +413,7 @@ async fn after_a_failed_sync_nothing_is_acknowledged() {
     close(open_on(Box::new(disk.clone()), IDENTITY).unwrap()).await;
     let mut opened = open_on(Box::new(Unsyncable(disk)), IDENTITY).unwrap();
     for _ in 0..2 {
-        let saved = opened.log.save_vote(&Vote::new(3, 9)).await;
+        let saved = opened.log.save_vote(&Vote::new(3, RaftId::new(9))).await;
         assert!(saved.is_err(), "the kernel may have dropped the pages: no later sync is believed");
     }
 }
@@ -456,13 +458,13 @@ impl Disk for Gated<MemoryDisk> {
 }
 
 impl Anchor for Gated<MemoryAnchor> {
-    fn read(&self, replica: u64) -> Option<LastWord> {
-        self.written.read(replica)
+    fn read(&self, replica: RaftId) -> Option<LastWord> {
+        self.written.read(RaftId::new(replica.get()))
     }
 
-    fn write(&self, replica: u64, word: &LastWord) -> std::io::Result<()> {
+    fn write(&self, replica: RaftId, word: &LastWord) -> std::io::Result<()> {
         drop(self.gate.read());
-        self.written.write(replica, word)
+        self.written.write(RaftId::new(replica.get()), word)
     }
 
     fn remove(&self) -> std::io::Result<()> {
@@ -478,7 +480,7 @@ fn saves_a_vote_behind(gate: &RwLock<()>, opened: Opened) {
     let closed = gate.write();
     let saving = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        runtime.block_on(log.save_vote(&Vote::new(3, 9)))
+        runtime.block_on(log.save_vote(&Vote::new(3, RaftId::new(9))))
     });
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(20);
     while database.clock().age().is_none_or(|age| age < LONG) {

@@ -8,6 +8,7 @@ use crate::audit::AuditHead;
 use crate::audit::file::AuditFault;
 use crate::cluster_file::ClusterFileError;
 use crate::directory::DirectoryError;
+use crate::incarnation::RaftId;
 use crate::log::OpenError;
 use crate::recovery::StartRefusal;
 use crate::state::ApplyError;
@@ -75,12 +76,12 @@ pub enum RecoverError {
     )]
     Sealed,
     /// It was removed.
-    #[error("Raft id {id} of replica {replica} is no member's: this store was given up. Recover from a replica that was a voter")]
+    #[error("{id} of replica {replica} is no member's: this store was given up. Recover from a replica that was a voter")]
     NoMember {
         /// Its name.
         replica: ReplicaId,
         /// The id of its store.
-        id: u64,
+        id: RaftId,
     },
     /// It had no vote.
     #[error(

@@ -9,6 +9,7 @@ use crate::admission;
 use crate::chain::{Chain, ChainIndex, Position};
 use crate::command::{Command, Envelope, Origin};
 use crate::entry::{Body, Entry, MembershipRecord};
+use crate::incarnation::Incarnation;
 use crate::membership::Member;
 use crate::raft::VoteRecord;
 use crate::state::State;
@@ -70,7 +71,7 @@ impl Held {
     ) -> Result<Begun, RecoverError> {
         let term = term.max(self.last.term).saturating_add(1);
         let token = admission::new_token();
-        let origin = Origin { replica: identity.id, boot: 0, sequence: 0 };
+        let origin = Origin { process: Incarnation { raft_id: identity.id, boot: 0 }, sequence: 0 };
         let command = Command::Recover { retired: identity.cluster, replica: identity.name, token };
         let recover = Body::Command(Bytes::from(Envelope { origin, command }.encode()));
         let mut entries = vec![self.append(term, recover)?];
@@ -104,12 +105,15 @@ mod tests {
     use super::*;
     use crate::command::Reply;
     use crate::fuzz::{member, membership};
+    use crate::incarnation::RaftId;
+    use crate::incarnation::tests::incarnation;
 
     const ATTESTER: Address = Address::repeat_byte(1);
-    const IDENTITY: Identity = Identity { cluster: [1; 16], name: ReplicaId::new(3), id: 3, token: None, enlisted: true };
+    const IDENTITY: Identity =
+        Identity { cluster: [1; 16], name: ReplicaId::new(3), id: RaftId::new(3), token: None, enlisted: true };
 
     fn body(command: Command) -> Body {
-        let origin = Origin { replica: 1, boot: 2, sequence: 3 };
+        let origin = Origin { process: incarnation(1, 2), sequence: 3 };
         Body::Command(Bytes::from(Envelope { origin, command }.encode()))
     }
 
@@ -139,7 +143,7 @@ mod tests {
         let (before, audit) = (held.last, held.state.audit().head());
         let Begun { identity, vote, entries, held } = held.begin_anew(&IDENTITY, [9; 16], member(3), 6).unwrap();
         assert_eq!((identity.cluster, identity.name), ([9; 16], IDENTITY.name));
-        assert!(identity.id > 3 && identity.enlisted);
+        assert!(identity.id > RaftId::new(3) && identity.enlisted);
         assert_eq!((vote.term, vote.voted_for), (7, identity.id), "later than any term that it voted in");
         let mut chain = before.chain;
         for (index, (entry, from, to)) in (before.index + 1..).zip(&entries) {
@@ -150,7 +154,7 @@ mod tests {
         assert_eq!(state.membership().membership.configurations, [BTreeSet::from([identity.id])]);
         assert_eq!(state.audit().head(), audit);
         for id in 1..=3 {
-            let retired = state.roster().retirement(id).unwrap();
+            let retired = state.roster().retirement(RaftId::new(id)).unwrap();
             assert!(state.lineage().ended_by(retired.index), "{id} is of the retired cluster, its own old id as well");
         }
         assert!(state.lineage().has_retired(&IDENTITY.cluster));
@@ -171,7 +175,7 @@ mod tests {
                 index += 1;
                 state.apply(&Entry { term: 9, index, body: body(command) }, None).unwrap().unwrap().reply
             };
-            apply(Command::Close { slot: Slot::new(21), settles: vec![(begun.identity.id, 77)] });
+            apply(Command::Close { slot: Slot::new(21), settles: vec![incarnation(begun.identity.id.get(), 77)] });
             for one in lost.into_iter().chain(held) {
                 let Reply::Guard(GuardReply::Verdicts(verdicts)) = apply(claim(one)) else { panic!("a claim has verdicts") };
                 prop_assert!(matches!(verdicts[..], [Verdict::Refused(Refusal::Closed { .. })]), "{verdicts:?}");

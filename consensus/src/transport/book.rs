@@ -7,15 +7,17 @@
 
 use std::collections::BTreeMap;
 
+use crate::chain::Place;
+use crate::incarnation::RaftId;
 use crate::membership::Member;
 
 /// Term and index of the entry that set a membership; `None` for that of the cluster file.
-pub(crate) type SetBy = Option<(u64, u64)>;
+pub(crate) type SetBy = Option<Place>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Page {
     set_by: SetBy,
-    members: BTreeMap<u64, Member>,
+    members: BTreeMap<RaftId, Member>,
 }
 
 /// The members by Raft id.
@@ -28,24 +30,24 @@ pub(super) struct Book {
 }
 
 impl Book {
-    pub(super) fn new(members: BTreeMap<u64, Member>) -> Self {
+    pub(super) fn new(members: BTreeMap<RaftId, Member>) -> Self {
         Self { log: Page { set_by: None, members }, told: Page::default(), has_stranger: false }
     }
 
     /// Those that count.
-    pub(super) fn members(&self) -> &BTreeMap<u64, Member> {
+    pub(super) fn members(&self) -> &BTreeMap<RaftId, Member> {
         if self.told.set_by > self.log.set_by { &self.told.members } else { &self.log.members }
     }
 
     /// The own log's membership: an entry may be taken back, so that it need not be later than the one before.
-    pub(super) fn write(&mut self, set_by: SetBy, members: BTreeMap<u64, Member>) {
+    pub(super) fn write(&mut self, set_by: SetBy, members: BTreeMap<RaftId, Member>) {
         if !members.is_empty() {
             self.log = Page { set_by, members };
         }
     }
 
     /// What a member has applied.
-    pub(super) fn hear(&mut self, set_by: SetBy, members: BTreeMap<u64, Member>) {
+    pub(super) fn hear(&mut self, set_by: SetBy, members: BTreeMap<RaftId, Member>) {
         if !members.is_empty() && set_by > self.told.set_by {
             self.told = Page { set_by, members };
         }
@@ -65,8 +67,8 @@ impl Book {
 mod tests {
     use super::*;
 
-    fn members(ids: &[u64]) -> BTreeMap<u64, Member> {
-        ids.iter().map(|id| (*id, Member::default())).collect()
+    fn members(ids: &[u64]) -> BTreeMap<RaftId, Member> {
+        ids.iter().map(|id| (RaftId::new(*id), Member::default())).collect()
     }
 
     #[test]

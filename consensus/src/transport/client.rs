@@ -13,6 +13,7 @@ use super::peers::Shared;
 use super::plausible;
 use super::wire::{Freight, Lane, Parcel, Wire, WireError};
 use crate::admission::Testimony;
+use crate::incarnation::{Label, RaftId};
 use crate::membership::Member;
 use crate::recovery::{Memory, Said};
 use crate::retired::{Retired, RetiredMark};
@@ -23,17 +24,17 @@ use crate::sealed;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CallError {
     /// There is no connection, and none could be made.
-    #[error("replica {replica} at {address} cannot be reached: {reason}")]
-    Unreachable { replica: u64, address: String, reason: String },
+    #[error("{callee} at {address} cannot be reached: {reason}")]
+    Unreachable { callee: Label, address: String, reason: String },
     /// The deadline passed.
-    #[error("replica {replica} did not answer within {waited_ms} ms")]
-    Timeout { replica: u64, waited_ms: u128 },
+    #[error("{callee} did not answer within {waited_ms} ms")]
+    Timeout { callee: Label, waited_ms: u128 },
     /// The connection broke, or the answer makes no sense.
-    #[error("replica {replica} gave no usable answer: {reason}")]
-    Broken { replica: u64, reason: String },
+    #[error("{callee} gave no usable answer: {reason}")]
+    Broken { callee: Label, reason: String },
     /// It refused the frame.
-    #[error("replica {replica}: {refused}")]
-    Refused { replica: u64, refused: Refused },
+    #[error("{callee}: {refused}")]
+    Refused { callee: Label, refused: Refused },
 }
 
 /// A replica's way to all others.
@@ -50,39 +51,39 @@ impl Client {
     }
 
     /// Asks a member, over a kept connection if there is one.
-    pub(crate) async fn call(&self, to: u64, lane: Lane, request: Request, wait: Duration) -> Result<Response, CallError> {
-        let timed_out = |_| CallError::Timeout { replica: to, waited_ms: wait.as_millis() };
+    pub(crate) async fn call(&self, to: RaftId, lane: Lane, request: Request, wait: Duration) -> Result<Response, CallError> {
+        let timed_out = |_| CallError::Timeout { callee: self.shared.label(to), waited_ms: wait.as_millis() };
         timeout(wait, self.ask(to, Some(lane), request)).await.map_err(timed_out)?.map(|(_, response)| response)
     }
 
     /// Carries an envelope of a link. Its answer says nothing of the log, and is no sign of life.
     pub(crate) async fn send_envelope(&self, name: ReplicaId, frame: Bytes, wait: Duration) -> Result<Bytes, WireError> {
-        let member = self.shared.id(name).and_then(|id| Some((id, self.shared.member(id)?)));
-        let (to, Member { address, fingerprint, .. }) =
+        let member = self.shared.id(name).and_then(|id| self.shared.member(id));
+        let Member { address, fingerprint, .. } =
             member.ok_or_else(|| WireError::Unreachable { reason: "not a member".to_owned() })?;
-        let parcel = Parcel { to, name, address, fingerprint, lane: Some(Lane::Link), freight: Freight::Envelope, frame };
+        let parcel = Parcel { name, address, fingerprint, lane: Some(Lane::Link), freight: Freight::Envelope, frame };
         let late = |_| WireError::Broken { reason: format!("none within {} ms", wait.as_millis()) };
         timeout(wait, self.wire.carry(parcel)).await.map_err(late)?
     }
 
     /// Greets whoever answers at a member's address, over a connection of its own.
-    pub(crate) async fn hello(&self, to: u64, wait: Duration) -> Result<Answered, CallError> {
+    pub(crate) async fn hello(&self, to: RaftId, wait: Duration) -> Result<Answered, CallError> {
         self.ask_alone(to, Request::Hello, wait).await
     }
 
     /// Asks which process answers at a member's address, because of a frame that was received.
-    pub(super) async fn identify(&self, to: u64, wait: Duration) -> Result<Answered, CallError> {
+    pub(super) async fn identify(&self, to: RaftId, wait: Duration) -> Result<Answered, CallError> {
         self.ask_alone(to, Request::Identify, wait).await
     }
 
-    async fn ask_alone(&self, to: u64, request: Request, wait: Duration) -> Result<Answered, CallError> {
-        let timed_out = |_| CallError::Timeout { replica: to, waited_ms: wait.as_millis() };
+    async fn ask_alone(&self, to: RaftId, request: Request, wait: Duration) -> Result<Answered, CallError> {
+        let timed_out = |_| CallError::Timeout { callee: self.shared.label(to), waited_ms: wait.as_millis() };
         timeout(wait, self.ask(to, None, request)).await.map_err(timed_out)?.map(|(answered, _)| answered)
     }
 
     /// Asks all others who the members are: what they have applied may be later than the own log.
     pub(super) async fn learn_members(&self, wait: Duration) {
-        let others = self.shared.members().into_iter().filter(|(id, _)| *id != self.shared.me.replica);
+        let others = self.shared.members().into_iter().filter(|(id, _)| *id != self.shared.me.raft_id);
         let asked = others.map(|(_, member)| async move { testimony(self.wire.as_ref(), &member, wait).await });
         let own = |testimony: &Testimony| testimony.cluster == self.shared.me.cluster;
         for testimony in join_all(asked).await.into_iter().flatten().filter(own) {
@@ -90,8 +91,9 @@ impl Client {
         }
     }
 
-    async fn ask(&self, to: u64, lane: Option<Lane>, request: Request) -> Result<(Answered, Response), CallError> {
-        let unreachable = |address: String, reason: String| CallError::Unreachable { replica: to, address, reason };
+    async fn ask(&self, to: RaftId, lane: Option<Lane>, request: Request) -> Result<(Answered, Response), CallError> {
+        let callee = self.shared.label(to);
+        let unreachable = |address: String, reason: String| CallError::Unreachable { callee, address, reason };
         let is_hello = matches!(request, Request::Hello);
         if let (Some(reason), false) = (self.shared.halt.reason(), is_hello) {
             return Err(unreachable(String::new(), format!("halted here: {reason}")));
@@ -101,30 +103,31 @@ impl Client {
         let frame = self.shared.frame(to, request).encode();
         let address = member.address.clone();
         let name = member.name;
-        let parcel = Parcel { to, name, address: member.address, fingerprint: member.fingerprint, lane, freight, frame };
+        let parcel = Parcel { name, address: member.address, fingerprint: member.fingerprint, lane, freight, frame };
         let answer = self.wire.carry(parcel).await.map_err(|error| match error {
             WireError::Unreachable { reason } => unreachable(address, reason),
-            WireError::Broken { reason } => CallError::Broken { replica: to, reason },
+            WireError::Broken { reason } => CallError::Broken { callee, reason },
         })?;
-        let broken = |reason: String| CallError::Broken { replica: to, reason };
+        let broken = |reason: String| CallError::Broken { callee, reason };
         let frame = Frame::<Response>::decode(&answer).map_err(|error| broken(error.to_string()))?;
         plausible::response(&frame).map_err(|nonsense| broken(nonsense.to_string()))?;
-        self.accept(to, frame)
+        self.accept(to, name, frame)
     }
 
-    fn accept(&self, to: u64, frame: Frame<Response>) -> Result<(Answered, Response), CallError> {
-        let shared = &self.shared;
-        let is_theirs = (frame.cluster, frame.from, frame.to) == (shared.me.cluster, to, shared.me.replica);
+    fn accept(&self, to: RaftId, name: ReplicaId, frame: Frame<Response>) -> Result<(Answered, Response), CallError> {
+        let (shared, callee) = (&self.shared, Label::Member(name));
+        let sender = frame.sender();
+        let is_theirs = (frame.cluster, frame.from, frame.to) == (shared.me.cluster, to, shared.me.raft_id);
         if is_theirs {
             // Who is halted, or holds another history, settles no demand any more, and nothing that it says is counted on.
             let is_out = matches!(frame.body, Response::Refused(Refused::Halted { .. } | Refused::Diverged { .. }));
             let said = frame.said();
             let said = if is_out { Said { demands: &[], ..said } } else { said };
-            shared.note(&said).map_err(|refused| CallError::Refused { replica: to, refused })?;
+            shared.note(&said).map_err(|refused| CallError::Refused { callee, refused })?;
         }
         if let Response::Refused(refused) = frame.body {
             if let Refused::Retired { id, index, later } = refused
-                && id == shared.me.replica
+                && id == shared.me.raft_id
             {
                 shared.retire(index, later);
             }
@@ -134,33 +137,32 @@ impl Client {
                 && !planted(Fault::RetiredIgnored)
             {
                 // Whoever says so was dialled and showed the certificate that our own membership records for it: a stranger cannot.
-                let said_by = shared.name(to).unwrap_or(ReplicaId::new(to));
-                self.retired.set(Retired { cluster: shared.me.cluster, by, said_by }, &shared.halt);
+                self.retired.set(Retired { cluster: shared.me.cluster, by, said_by: name }, &shared.halt);
             }
             if let Refused::Superseded { id, boot } = refused
-                && (id, boot) == (shared.me.replica, shared.me.boot)
+                && (id, boot) == (shared.me.raft_id, shared.me.boot)
             {
-                shared.supersede(to);
+                shared.supersede(callee);
             }
             if let Refused::Diverged { term, index } = refused
                 && is_theirs
             {
-                shared.contradicted((to, frame.boot), (term, index));
+                shared.contradicted(sender, (term, index));
             }
-            return Err(CallError::Refused { replica: to, refused });
+            return Err(CallError::Refused { callee, refused });
         }
         if !is_theirs {
-            let reason = format!("the answer is from replica {} for replica {}", frame.from, frame.to);
-            return Err(CallError::Broken { replica: to, reason });
+            let reason = format!("the answer is from {} for {}", frame.from, frame.to);
+            return Err(CallError::Broken { callee, reason });
         }
         // It took the request while it still took part, and has been told since that it does not.
         if frame.body.is_of_raft() && !frame.counts_for_raft() {
-            return Err(CallError::Broken { replica: to, reason: "it takes no part any more".to_owned() });
+            return Err(CallError::Broken { callee, reason: "it takes no part any more".to_owned() });
         }
         if let Some(position) = &frame.last {
-            shared.compare((to, frame.boot), position).map_err(|refused| CallError::Refused { replica: to, refused })?;
+            shared.compare(sender, position).map_err(|refused| CallError::Refused { callee, refused })?;
         }
-        shared.hear_at_address(to, frame.boot);
+        shared.hear_at_address(sender);
         Ok((Answered { boot: frame.boot, has_log: frame.last.is_some(), memory: frame.memory }, frame.body))
     }
 }
@@ -180,7 +182,7 @@ pub(crate) enum NoTestimony {
 pub(crate) async fn testimony(wire: &dyn Wire, member: &Member, wait: Duration) -> Result<Testimony, NoTestimony> {
     let Member { name, address, fingerprint, .. } = member.clone();
     let (lane, freight, frame) = (None, Freight::Admission, Bytes::new());
-    let parcel = Parcel { to: name.get(), name, address, fingerprint, lane, freight, frame };
+    let parcel = Parcel { name, address, fingerprint, lane, freight, frame };
     let late = |_| NoTestimony::Silent { reason: format!("no answer within {} ms", wait.as_millis()) };
     let answer = timeout(wait, wire.carry(parcel)).await.map_err(late)?.map_err(|error| match error {
         WireError::Unreachable { reason } => NoTestimony::Silent { reason },

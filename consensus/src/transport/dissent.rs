@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ollin_guard::{Fault, planted};
 
-use super::frame::Place;
+use crate::chain::Place;
+use crate::incarnation::{Incarnation, RaftId};
 
 /// A process that contradicts this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,40 +23,41 @@ struct Dissenter {
 #[derive(Debug, Default)]
 pub(super) struct Dissent {
     /// The voters of every configuration in force.
-    configurations: Vec<BTreeSet<u64>>,
-    dissenters: BTreeMap<u64, Dissenter>,
+    configurations: Vec<BTreeSet<RaftId>>,
+    dissenters: BTreeMap<RaftId, Dissenter>,
 }
 
 impl Dissent {
     /// Before Raft has read its log it names no voters.
-    pub(super) fn count_by(&mut self, configurations: Vec<BTreeSet<u64>>) {
+    pub(super) fn count_by(&mut self, configurations: Vec<BTreeSet<RaftId>>) {
         if !configurations.is_empty() {
             self.configurations = configurations;
         }
     }
 
     /// A process holds another entry there. Whether it did not contradict before.
-    pub(super) fn note(&mut self, replica: u64, boot: u64, entry: Place) -> bool {
-        let known = self.of(replica, boot);
-        self.dissenters.insert(replica, Dissenter { boot, entry: known.map_or(entry, |known| known.max(entry)) });
+    pub(super) fn note(&mut self, process: Incarnation, entry: Place) -> bool {
+        let known = self.of(process);
+        self.dissenters
+            .insert(process.raft_id, Dissenter { boot: process.boot, entry: known.map_or(entry, |known| known.max(entry)) });
         known.is_none()
     }
 
     /// A process holds the same entry `index`, and so the same ones before it.
-    pub(super) fn agrees(&mut self, replica: u64, index: u64) {
-        if self.dissenters.get(&replica).is_some_and(|dissenter| dissenter.entry.1 <= index) {
-            self.dissenters.remove(&replica);
+    pub(super) fn agrees(&mut self, raft_id: RaftId, index: u64) {
+        if self.dissenters.get(&raft_id).is_some_and(|dissenter| dissenter.entry.1 <= index) {
+            self.dissenters.remove(&raft_id);
         }
     }
 
     /// The entry that a process disputes.
-    pub(super) fn of(&self, replica: u64, boot: u64) -> Option<Place> {
-        self.dissenters.get(&replica).filter(|dissenter| dissenter.boot == boot).map(|dissenter| dissenter.entry)
+    pub(super) fn of(&self, process: Incarnation) -> Option<Place> {
+        self.dissenters.get(&process.raft_id).filter(|dissenter| dissenter.boot == process.boot).map(|dissenter| dissenter.entry)
     }
 
     /// Whether no quorum can share this replica's history.
     pub(super) fn prevails(&self) -> bool {
-        let is_left = |voters: &BTreeSet<u64>| {
+        let is_left = |voters: &BTreeSet<RaftId>| {
             let others = voters.iter().filter(|id| self.dissenters.contains_key(id)).count();
             voters.len() - others > voters.len() / 2
         };
@@ -63,7 +65,7 @@ impl Dissent {
     }
 
     /// Who contradicts.
-    pub(super) fn replicas(&self) -> Vec<u64> {
+    pub(super) fn replicas(&self) -> Vec<RaftId> {
         self.dissenters.keys().copied().collect()
     }
 }
@@ -71,10 +73,11 @@ impl Dissent {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::incarnation::tests::incarnation;
 
     fn of_voters(configurations: &[&[u64]]) -> Dissent {
         let mut dissent = Dissent::default();
-        dissent.count_by(configurations.iter().map(|voters| voters.iter().copied().collect()).collect());
+        dissent.count_by(configurations.iter().map(|voters| voters.iter().copied().map(RaftId::new).collect()).collect());
         dissent
     }
 
@@ -82,7 +85,7 @@ mod tests {
     fn it_prevails_where_it_leaves_no_quorum_of_a_configuration_in_force() {
         let prevails = |configurations: &[&[u64]], dissenters: &[u64]| {
             let mut dissent = of_voters(configurations);
-            assert!(dissenters.iter().all(|id| dissent.note(*id, 7, (1, 1))));
+            assert!(dissenters.iter().all(|id| dissent.note(incarnation(*id, 7), (1, 1))));
             dissent.prevails()
         };
         assert!(!prevails(&[&[1, 2, 3]], &[3]) && prevails(&[&[1, 2, 3]], &[2, 3]));
@@ -96,11 +99,17 @@ mod tests {
     #[test]
     fn a_process_contradicts_until_it_holds_the_disputed_entry_or_another_one_takes_its_place() {
         let mut dissent = of_voters(&[&[1, 2, 3]]);
-        assert!(dissent.note(3, 7, (2, 10)) && !dissent.note(3, 7, (1, 5)), "it is known");
-        dissent.agrees(3, 9);
-        assert_eq!((dissent.of(3, 7), dissent.of(3, 8), dissent.of(2, 7)), (Some((2, 10)), None, None));
-        dissent.agrees(3, 10);
-        assert_eq!((dissent.of(3, 7), dissent.replicas()), (None, vec![]));
-        assert!(dissent.note(3, 7, (2, 10)) && dissent.note(3, 8, (2, 10)), "its successor may have the same log");
+        assert!(dissent.note(incarnation(3, 7), (2, 10)) && !dissent.note(incarnation(3, 7), (1, 5)), "it is known");
+        dissent.agrees(RaftId::new(3), 9);
+        assert_eq!(
+            (dissent.of(incarnation(3, 7)), dissent.of(incarnation(3, 8)), dissent.of(incarnation(2, 7))),
+            (Some((2, 10)), None, None)
+        );
+        dissent.agrees(RaftId::new(3), 10);
+        assert_eq!((dissent.of(incarnation(3, 7)), dissent.replicas()), (None, vec![]));
+        assert!(
+            dissent.note(incarnation(3, 7), (2, 10)) && dissent.note(incarnation(3, 8), (2, 10)),
+            "its successor may have the same log"
+        );
     }
 }

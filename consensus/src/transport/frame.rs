@@ -7,9 +7,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::right::Right;
-use crate::chain::{Chain, Position};
+use crate::chain::{Chain, Place, Position};
 use crate::entry::Entry;
 use crate::fitness::Report;
+use crate::incarnation::{Incarnation, RaftId};
 use crate::leadership::{Answer, Ask};
 use crate::log::SeenSignature;
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberOrder, MemberRefusal};
@@ -30,25 +31,22 @@ pub(super) const MAX_SNAPSHOT_BYTES: usize = 256 << 20;
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Frame<B> {
     pub(crate) cluster: [u8; 16],
-    pub(crate) from: u64,
-    pub(crate) to: u64,
+    pub(crate) from: RaftId,
+    pub(crate) to: RaftId,
     /// Names the sending process (safety rule R8).
     pub(crate) boot: u64,
     /// The sender's last entry, with its chain (safety rule R2).
     pub(crate) last: Option<Position>,
     /// How far the sender's memory can be relied on (safety rules R6, R7).
     pub(crate) memory: Memory,
-    /// The demands for a closing that the sender knows of: Raft ids and boot nonces.
-    pub(crate) demands: Vec<(u64, u64)>,
+    /// The demands for a closing that the sender knows of.
+    pub(crate) demands: Vec<Incarnation>,
     /// With demands: the latest slot that the sender knows to have begun. Otherwise 0.
     pub(crate) begun: Slot,
     /// What the sender has made durable.
     pub(crate) promise: Promise,
     pub(crate) body: B,
 }
-
-/// A term and an index.
-pub(crate) type Place = (u64, u64);
 
 /// What a replica asks.
 #[derive(Debug, Serialize, Deserialize)]
@@ -65,7 +63,7 @@ pub(crate) enum Request {
     },
     TransferLeader {
         vote: VoteRecord,
-        to: u64,
+        to: RaftId,
         last: Option<Place>,
     },
     /// Hand leadership over to the sender: only while the cluster is being created.
@@ -161,19 +159,19 @@ pub(crate) enum Refused {
     #[error("the frame is for another cluster")]
     Cluster,
     /// It is for another replica.
-    #[error("the frame is for another replica, this is {replica}")]
+    #[error("the frame is for another member, this is {raft_id}")]
     Recipient {
         /// Who was reached.
-        replica: u64,
+        raft_id: RaftId,
     },
     /// The sender is no member, or its certificate is not the member's.
     #[error("the certificate is not the one of a member with that id")]
     Sender,
     /// Another process with the sender's id is alive.
-    #[error("another process with replica id {replica} is alive at {address}")]
+    #[error("another process under {raft_id} is alive at {address}")]
     Duplicate {
         /// The id.
-        replica: u64,
+        raft_id: RaftId,
         /// Where the other process answers.
         address: String,
     },
@@ -192,18 +190,18 @@ pub(crate) enum Refused {
         reason: String,
     },
     /// Another process has taken the sender's place since.
-    #[error("another process took part under Raft id {id} since process {boot:016x} was heard last")]
+    #[error("another process took part under {id} since process {boot:016x} was heard last")]
     Superseded {
         /// The id.
-        id: u64,
+        id: RaftId,
         /// The process that is not heard any more.
         boot: u64,
     },
     /// Another process answers at the candidate's address, or none.
-    #[error("the candidate does not answer at the address of replica {replica}")]
+    #[error("the candidate does not answer at the address of {raft_id}")]
     Unconfirmed {
         /// The candidate's id.
-        replica: u64,
+        raft_id: RaftId,
     },
     /// The sender is a member, and not one that may ask for this.
     #[error("a {kind} replica has no right to {right}: ask at a full one")]
@@ -226,14 +224,14 @@ pub(crate) enum Refused {
         by: [u8; 16],
     },
     /// The sender's Raft id is no member's any more, for ever.
-    #[error("Raft id {id} was removed from the cluster at log index {index}{}", later.map_or_else(String::new, |later| format!("; the replica goes on under Raft id {later}")))]
+    #[error("{id} was removed from the cluster at log index {index}{}", later.map_or_else(String::new, |later| format!("; the replica goes on under {later}")))]
     Retired {
         /// The sender's id.
-        id: u64,
+        id: RaftId,
         /// The log index of the membership without it.
         index: u64,
         /// The id under which the same replica is a member now.
-        later: Option<u64>,
+        later: Option<RaftId>,
     },
     /// The replica takes no part, for good.
     #[error("the replica is halted: {reason}")]
@@ -246,10 +244,14 @@ pub(crate) enum Refused {
 }
 
 impl<B> Frame<B> {
+    pub(super) const fn sender(&self) -> Incarnation {
+        Incarnation { raft_id: self.from, boot: self.boot }
+    }
+
     pub(super) fn said(&self) -> Said<'_> {
         let takes_part = self.takes_part();
         let (demands, begun) = (self.demands.as_slice(), self.begun);
-        Said { replica: self.from, boot: self.boot, takes_part, demands, begun, promise: &self.promise }
+        Said { raft_id: self.from, boot: self.boot, takes_part, demands, begun, promise: &self.promise }
     }
 
     fn takes_part(&self) -> bool {

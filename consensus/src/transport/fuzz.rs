@@ -15,6 +15,8 @@ use crate::chain::{Chain, Position};
 use crate::entry::Entry;
 use crate::fitness::Report;
 use crate::fuzz::{check_sealed, log, members, state_after, stored_membership};
+use crate::incarnation::RaftId;
+use crate::incarnation::tests::incarnation;
 use crate::leadership::{Answer, Ask};
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberOrder, MemberRefusal};
 use crate::raft::VoteRecord;
@@ -24,7 +26,7 @@ use crate::recovery::{Memory, Promise, Seen, Succession, Successions};
 use crate::rules::{RulesVersion, Supported, UpgradeRefusal};
 use crate::sealed;
 
-const VOTE: VoteRecord = VoteRecord { term: 3, voted_for: 2, committed: true };
+const VOTE: VoteRecord = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
 
 fn position() -> Position {
     Position { term: 3, index: 9, chain: Chain::from_bytes([8; 32]) }
@@ -33,12 +35,12 @@ fn position() -> Position {
 fn frame<B>(body: B) -> Frame<B> {
     Frame {
         cluster: [7; 16],
-        from: 1,
-        to: 2,
+        from: RaftId::new(1),
+        to: RaftId::new(2),
         boot: u64::MAX,
         last: Some(position()),
         memory: Memory::Doubtful,
-        demands: vec![(1, 11)],
+        demands: vec![incarnation(1, 11)],
         begun: Slot::new(40),
         promise: Promise { vote: Some(VOTE), last: Some(position()) },
         body,
@@ -68,7 +70,7 @@ pub(super) fn requests() -> Vec<Request> {
         Request::Vote(asked()),
         Request::PreVote(asked()),
         Request::Snapshot { vote: VOTE, state: Bytes::from(state_after(&log).encode()) },
-        Request::TransferLeader { vote: VOTE, to: 3, last: Some((3, 9)) },
+        Request::TransferLeader { vote: VOTE, to: RaftId::new(3), last: Some((3, 9)) },
         Request::Yield,
         Request::Report(Report { l1_head: Some(5), hand_overs_ms: vec![1, 2], ..Report::default() }),
         Request::Ask(Ask::Transfer { to: Some(ReplicaId::new(2)) }),
@@ -86,7 +88,7 @@ pub(super) fn requests() -> Vec<Request> {
 fn responses() -> Vec<Response> {
     let changed = MemberChanged {
         replica: ReplicaId::new(4),
-        raft_id: 57,
+        raft_id: RaftId::new(57),
         index: 60,
         voters: vec![ReplicaId::new(1)],
         already: false,
@@ -99,14 +101,14 @@ fn responses() -> Vec<Response> {
         Response::Vote { vote: VOTE, granted: true, last: Some((3, 9)) },
         Response::Snapshot { vote: VOTE },
         Response::TransferLeader(Err(TransferRefused::LogNotFlushed { expected: Some((1, 2)), actual: None })),
-        Response::Refused(Refused::Duplicate { replica: 1, address: "127.0.0.1:1".to_owned() }),
-        Response::Refused(Refused::Retired { id: 1, index: 5, later: Some(7) }),
+        Response::Refused(Refused::Duplicate { raft_id: RaftId::new(1), address: "127.0.0.1:1".to_owned() }),
+        Response::Refused(Refused::Retired { id: RaftId::new(1), index: 5, later: Some(RaftId::new(7)) }),
         Response::Refused(Refused::Halted { reason: "rolled back".to_owned(), has_id: true }),
         Response::Refused(Refused::RetiredCluster { by: [9; 16] }),
         Response::Refused(Refused::NotPermitted { kind: MemberKind::Witness, right: Right::Order }),
         Response::Report(Report::default()),
         Response::Answer(Answer::Refused { code: "no".to_owned(), message: "because".to_owned() }),
-        Response::Enlist(Err(EnlistRefusal::NotReserved { id: 9 })),
+        Response::Enlist(Err(EnlistRefusal::NotReserved { id: RaftId::new(9) })),
         Response::Upgrade(Err(UpgradeRefusal::Unsupported {
             version: RulesVersion::NEXT,
             lacking: vec![(ReplicaId::new(2), Supported::RELEASED)],
@@ -115,7 +117,7 @@ fn responses() -> Vec<Response> {
         Response::Members(Err(MemberRefusal::Leads { replica: ReplicaId::new(1) })),
         Response::RollCall(Seen {
             boot: 5,
-            successions: Successions::from([(2, Succession::default())]),
+            successions: Successions::from([(RaftId::new(2), Succession::default())]),
             memory: Memory::Whole,
             promise: Promise { vote: Some(VOTE), last: Some(position()) },
             heard_of_you: None,
@@ -169,7 +171,11 @@ fn answers_that_are_accepted_are_read_as_they_are_written() {
 
 #[test]
 fn testimonies_that_are_accepted_are_read_as_they_are_written() {
-    let standings = [Standing::Stranger, Standing::Member { id: 1, open: true }, Standing::Retired { id: 2, index: 9 }];
+    let standings = [
+        Standing::Stranger,
+        Standing::Member { id: RaftId::new(1), open: true },
+        Standing::Retired { id: RaftId::new(2), index: 9 },
+    ];
     let seeds = standings.map(|standing| {
         sealed::to_bytes(&Testimony { cluster: [7; 16], has_log: true, standing, members: members(), set_by: Some((1, 1)) })
     });

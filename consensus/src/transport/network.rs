@@ -20,10 +20,12 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::client::{CallError, Client};
-use super::frame::{AppendAsked, Appended, Place, Refused, Request, Response, TransferRefused, VoteAsked};
+use super::frame::{AppendAsked, Appended, Refused, Request, Response, TransferRefused, VoteAsked};
 use super::peers::Shared;
 use super::wire::{Lane, way_time};
+use crate::chain::Place;
 use crate::entry::Entry;
+use crate::incarnation::RaftId;
 use crate::membership::Member;
 use crate::raft::{LogId, Raft, RaftEntryOf, Vote, VoteRecord, from_log_id, log_id};
 use crate::runtime::{sleep, timeout};
@@ -52,7 +54,7 @@ type Answer<T> = Result<T, RPCError<Raft>>;
 type Appending<'s> = BoxStream<'s, Answer<StreamAppendResult<Raft>>>;
 
 /// Raft ids of those that last answered that they were halted, or hold another history.
-type Halted = Arc<Mutex<BTreeSet<u64>>>;
+type Halted = Arc<Mutex<BTreeSet<RaftId>>>;
 
 /// Makes the ways to other replicas.
 pub(crate) struct Network {
@@ -65,7 +67,7 @@ pub(crate) struct Network {
 pub(crate) struct Peer {
     client: Client,
     shared: Shared,
-    target: u64,
+    target: RaftId,
     lane: Lane,
     halted: Halted,
 }
@@ -75,7 +77,7 @@ impl Network {
         Self { client, shared, halted: Halted::default() }
     }
 
-    fn peer(&self, target: u64, lane: Lane) -> Peer {
+    fn peer(&self, target: RaftId, lane: Lane) -> Peer {
         Peer { client: self.client.clone(), shared: self.shared.clone(), target, lane, halted: Arc::clone(&self.halted) }
     }
 }
@@ -83,15 +85,15 @@ impl Network {
 impl RaftNetworkFactory<Raft> for Network {
     type Network = Peer;
 
-    async fn new_client(&mut self, target: u64, _node: &Member) -> Peer {
+    async fn new_client(&mut self, target: RaftId, _node: &Member) -> Peer {
         self.peer(target, Lane::Replication)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, _node: &Member) -> Peer {
+    async fn new_heartbeat_client(&mut self, target: RaftId, _node: &Member) -> Peer {
         self.peer(target, Lane::Heartbeat)
     }
 
-    async fn new_snapshot_client(&mut self, target: u64, _node: &Member) -> Peer {
+    async fn new_snapshot_client(&mut self, target: RaftId, _node: &Member) -> Peer {
         self.peer(target, Lane::Snapshot)
     }
 }
@@ -117,7 +119,7 @@ impl Peer {
         answer.map_err(|error| match error {
             CallError::Unreachable { .. } => RPCError::Unreachable(Unreachable::new(&error)),
             CallError::Timeout { .. } => {
-                RPCError::Timeout(Timeout { action, id: self.shared.me.replica, target: self.target, timeout: wait })
+                RPCError::Timeout(Timeout { action, id: self.shared.me.raft_id, target: self.target, timeout: wait })
             }
             CallError::Broken { .. } | CallError::Refused { .. } => RPCError::Network(NetworkError::new(&error)),
         })
@@ -186,9 +188,9 @@ impl Peer {
 
     /// A vote that was answered, unless it says that this replica was elected in a term for which it never stood: openraft would have it lead.
     fn believed(&self, vote: VoteRecord) -> Answer<VoteRecord> {
-        let (own, stood_until) = (self.shared.me.replica, self.shared.recovery.promise().term());
+        let (own, stood_until) = (self.shared.me.raft_id, self.shared.recovery.promise().term());
         if vote.committed && vote.voted_for == own && vote.term > stood_until {
-            let reason = format!("replica {} says that this one leads in term {}", self.target, vote.term);
+            let reason = format!("{} says that this one leads in term {}", self.shared.label(self.target), vote.term);
             return Err(RPCError::Network(NetworkError::from_string(reason)));
         }
         Ok(vote)

@@ -13,9 +13,11 @@ use super::book::{Book, SetBy};
 use super::dissent::Dissent;
 use super::frame::{Frame, Refused};
 use super::tls::Fingerprint;
-use crate::chain::{Chain, ChainIndex, Position};
+use crate::chain::{Chain, ChainIndex, Place, Position};
 use crate::entry::MembershipRecord;
 use crate::halt::Halt;
+use crate::incarnation::tests::incarnation;
+use crate::incarnation::{Incarnation, Label, RaftId};
 use crate::leadership::Leadership;
 use crate::link::Services;
 use crate::membership::Member;
@@ -28,23 +30,22 @@ const ALIVE: Duration = Duration::from_secs(5);
 
 /// Who this process is.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Self_ {
+pub(crate) struct LocalProcess {
     pub(crate) cluster: [u8; 16],
     /// The stable name.
     pub(crate) name: ReplicaId,
-    /// The Raft id.
-    pub(crate) replica: u64,
+    pub(crate) raft_id: RaftId,
     pub(crate) boot: u64,
 }
 
 /// Shared by client, server and status. Each lock is held for one look-up or update, never across an await.
 #[derive(Clone)]
 pub(crate) struct Shared {
-    pub(crate) me: Self_,
+    pub(crate) me: LocalProcess,
     book: Arc<RwLock<Book>>,
     dissent: Arc<Mutex<Dissent>>,
-    heard: Arc<Mutex<BTreeMap<u64, Heard>>>,
-    confirmed: Arc<Mutex<BTreeMap<u64, u64>>>,
+    heard: Arc<Mutex<BTreeMap<RaftId, Heard>>>,
+    confirmed: Arc<Mutex<BTreeMap<RaftId, u64>>>,
     pub(crate) chain: Arc<RwLock<ChainIndex>>,
     pub(crate) recovery: Recovery,
     pub(crate) halt: Halt,
@@ -68,10 +69,16 @@ pub(super) enum Process {
     Other { boot: u64 },
 }
 
+impl LocalProcess {
+    pub(crate) const fn incarnation(&self) -> Incarnation {
+        Incarnation { raft_id: self.raft_id, boot: self.boot }
+    }
+}
+
 impl Shared {
     pub(crate) fn new(
-        me: Self_,
-        members: BTreeMap<u64, Member>,
+        me: LocalProcess,
+        members: BTreeMap<RaftId, Member>,
         chain: Arc<RwLock<ChainIndex>>,
         recovery: Recovery,
         halt: Halt,
@@ -82,36 +89,36 @@ impl Shared {
         Self { me, book, dissent, heard, confirmed, chain, recovery, halt, leadership, readiness, services: Services::default() }
     }
 
-    pub(crate) fn member(&self, replica: u64) -> Option<Member> {
-        self.book.read().members().get(&replica).cloned()
+    pub(crate) fn member(&self, raft_id: RaftId) -> Option<Member> {
+        self.book.read().members().get(&raft_id).cloned()
     }
 
-    pub(crate) fn members(&self) -> BTreeMap<u64, Member> {
+    pub(crate) fn members(&self) -> BTreeMap<RaftId, Member> {
         self.book.read().members().clone()
     }
 
     /// The stable name of a Raft id's replica, if it is a member.
-    pub(crate) fn name(&self, id: u64) -> Option<ReplicaId> {
+    pub(crate) fn name(&self, id: RaftId) -> Option<ReplicaId> {
         self.book.read().members().get(&id).map(|member| member.name)
     }
 
+    pub(crate) fn label(&self, id: RaftId) -> Label {
+        self.name(id).map_or(Label::Unlisted(id), Label::Member)
+    }
+
     /// The Raft id under which a replica is a member now; of two, the newer.
-    pub(crate) fn id(&self, name: ReplicaId) -> Option<u64> {
+    pub(crate) fn id(&self, name: ReplicaId) -> Option<RaftId> {
         self.book.read().members().iter().rfind(|(_, member)| member.name == name).map(|(id, _)| *id)
     }
 
     /// This replica's id is no member's any more: it stops for good.
-    pub(crate) fn retire(&self, index: u64, later: Option<u64>) {
-        let Self_ { name, replica, .. } = self.me;
+    pub(crate) fn retire(&self, index: u64, later: Option<RaftId>) {
+        let LocalProcess { name, raft_id, .. } = self.me;
         let what = later.map_or_else(
-            || {
-                format!(
-                    "replica {name} was removed from the cluster at log index {index} (Raft id {replica}). To take it in again"
-                )
-            },
+            || format!("replica {name} was removed from the cluster at log index {index} ({raft_id}). To take it in again"),
             |later| {
-                let old = format!("Raft id {replica}, whose store this is, was given up at log index {index}");
-                format!("replica {name} goes on under Raft id {later}: {old}. To go on here")
+                let old = format!("{raft_id}, whose store this is, was given up at log index {index}");
+                format!("replica {name} goes on under {later}: {old}. To go on here")
             },
         );
         let add = if later.is_some() { "" } else { ", then `ollin cluster add` on a member" };
@@ -125,7 +132,7 @@ impl Shared {
     }
 
     /// The voters of every configuration in force, for whoever holds another history than most.
-    pub(crate) fn count_by(&self, configurations: Vec<BTreeSet<u64>>) {
+    pub(crate) fn count_by(&self, configurations: Vec<BTreeSet<RaftId>>) {
         self.dissent.lock().count_by(configurations);
     }
 
@@ -136,7 +143,7 @@ impl Shared {
     }
 
     /// A membership that another member has applied.
-    pub(crate) fn hear_members(&self, set_by: SetBy, members: BTreeMap<u64, Member>) {
+    pub(crate) fn hear_members(&self, set_by: SetBy, members: BTreeMap<RaftId, Member>) {
         self.book.write().hear(set_by, members);
     }
 
@@ -154,51 +161,51 @@ impl Shared {
     }
 
     /// The member that a certificate belongs to.
-    pub(crate) fn member_with(&self, fingerprint: &Fingerprint) -> Option<u64> {
+    pub(crate) fn member_with(&self, fingerprint: &Fingerprint) -> Option<RaftId> {
         self.book.read().members().iter().rfind(|(_, member)| member.fingerprint == *fingerprint).map(|(id, _)| *id)
     }
 
-    pub(crate) fn last_heard(&self, replica: u64) -> Option<Duration> {
-        self.heard.lock().get(&replica).map(|heard| runtime::elapsed(heard.at))
+    pub(crate) fn last_heard(&self, raft_id: RaftId) -> Option<Duration> {
+        self.heard.lock().get(&raft_id).map(|heard| runtime::elapsed(heard.at))
     }
 
     /// Notes a frame's process, unless another one was heard a moment ago.
-    pub(super) fn hear(&self, replica: u64, boot: u64) -> Process {
+    pub(super) fn hear(&self, Incarnation { raft_id, boot }: Incarnation) -> Process {
         let mut heard = self.heard.lock();
-        match heard.get(&replica) {
+        match heard.get(&raft_id) {
             Some(last) if last.boot != boot && runtime::elapsed(last.at) < ALIVE && !planted(Fault::SecondProcessServed) => {
                 Process::Other { boot: last.boot }
             }
             Some(_) | None => {
-                heard.insert(replica, Heard { boot, at: runtime::now() });
+                heard.insert(raft_id, Heard { boot, at: runtime::now() });
                 Process::Known
             }
         }
     }
 
     /// Notes the process that answers at a member's address: that one counts.
-    pub(crate) fn hear_at_address(&self, replica: u64, boot: u64) {
-        self.confirmed.lock().insert(replica, boot);
-        self.replace(replica, boot);
+    pub(crate) fn hear_at_address(&self, Incarnation { raft_id, boot }: Incarnation) {
+        self.confirmed.lock().insert(raft_id, boot);
+        self.replace(Incarnation { raft_id, boot });
     }
 
     /// Whether this process was the last one to answer at the member's address (safety rule R8).
-    pub(super) fn is_confirmed(&self, replica: u64, boot: u64) -> bool {
-        self.confirmed.lock().get(&replica) == Some(&boot)
+    pub(super) fn is_confirmed(&self, Incarnation { raft_id, boot }: Incarnation) -> bool {
+        self.confirmed.lock().get(&raft_id) == Some(&boot)
     }
 
     /// Notes the process that takes the place of one that answers no more.
-    pub(super) fn replace(&self, replica: u64, boot: u64) {
-        self.heard.lock().insert(replica, Heard { boot, at: runtime::now() });
+    pub(super) fn replace(&self, Incarnation { raft_id, boot }: Incarnation) {
+        self.heard.lock().insert(raft_id, Heard { boot, at: runtime::now() });
     }
 
-    pub(super) fn frame<B: Serialize>(&self, to: u64, body: B) -> Frame<B> {
-        let Self_ { cluster, replica, boot, .. } = self.me;
+    pub(super) fn frame<B: Serialize>(&self, to: RaftId, body: B) -> Frame<B> {
+        let LocalProcess { cluster, raft_id, boot, .. } = self.me;
         let (memory, promise) = (self.recovery.memory(), self.recovery.promise());
         let (demands, last) = (self.recovery.demands().all(), self.chain.read().last_position());
         let demands = if planted(Fault::DoubtNotSent) { Vec::new() } else { demands };
         let begun = if demands.is_empty() { Slot::default() } else { self.recovery.demands().begun() };
-        Frame { cluster, from: replica, to, boot, last, memory, demands, begun, promise, body }
+        Frame { cluster, from: raft_id, to, boot, last, memory, demands, begun, promise, body }
     }
 
     /// Takes in what a frame says of its sender's memory, before anything else sees the frame.
@@ -208,22 +215,22 @@ impl Shared {
     pub(super) fn note(&self, said: &Said<'_>) -> Result<(), Refused> {
         match self.recovery.note(said) {
             Ok(Noted::Heard) => {}
-            Ok(Noted::Superseded) => return Err(Refused::Superseded { id: said.replica, boot: said.boot }),
+            Ok(Noted::Superseded) => return Err(Refused::Superseded { id: said.raft_id, boot: said.boot }),
             Err(error) => self.halt.over_anchor(&error),
         }
         Ok(())
     }
 
     /// Another process has taken the place of this one, which was stopped meanwhile: it does not know what that one has promised.
-    pub(super) fn supersede(&self, by: u64) {
-        let Self_ { name, replica, .. } = self.me;
+    pub(super) fn supersede(&self, by: Label) {
+        let LocalProcess { name, raft_id, .. } = self.me;
         if let Err(error) = self.recovery.distrust() {
             return self.halt.halt(format!(
                 "replica {name} was superseded, and its anchor cannot be removed, which would prove that it was not: {error}"
             ));
         }
         self.halt.halt(format!(
-            "while this process stood still, another one took part as replica {name} (Raft id {replica}): Raft id {by} has heard it, and \
+            "while this process stood still, another one took part as replica {name} ({raft_id}): {by} has heard it, and \
              this store lacks what it promised. See that the other one stays down. Stop this one, lay the store aside \
              (`ollin cluster discard --data-directory DIRECTORY --confirm {name}`), start it, and bring it back as a new member: \
              `ollin cluster heal {name}`"
@@ -231,38 +238,40 @@ impl Shared {
     }
 
     /// Refuses a process that holds a different entry at a common place, and does so until it holds the same one.
-    pub(super) fn compare(&self, (peer, boot): (u64, u64), position: &Position) -> Result<(), Refused> {
+    pub(super) fn compare(&self, peer: Incarnation, position: &Position) -> Result<(), Refused> {
         let Position { term, index, .. } = *position;
         let (is_common, contradicts) = {
             let chain = self.chain.read();
             (chain.at(index).is_some_and(|own| own.term == term), chain.contradicts(position))
         };
         if contradicts {
-            self.contradicted((peer, boot), (term, index));
+            self.contradicted(peer, (term, index));
             return Err(Refused::Diverged { term, index });
         }
         let mut dissent = self.dissent.lock();
         if is_common {
-            dissent.agrees(peer, index);
+            dissent.agrees(peer.raft_id, index);
         }
         // Where its log ends this one may hold nothing that could be compared.
-        dissent.of(peer, boot).map_or(Ok(()), |(term, index)| Err(Refused::Diverged { term, index }))
+        dissent.of(peer).map_or(Ok(()), |(term, index)| Err(Refused::Diverged { term, index }))
     }
 
     /// Another process holds a different entry at a place. This replica stops if no quorum can share its history; otherwise that process
     /// is not heard any more, and the slots that have begun are closed: what it holds may have been signed.
-    pub(super) fn contradicted(&self, (peer, boot): (u64, u64), (term, index): (u64, u64)) {
-        let (is_new, prevails, dissenters) = {
+    pub(super) fn contradicted(&self, peer: Incarnation, (term, index): Place) {
+        let (is_new, prevails) = {
             let mut dissent = self.dissent.lock();
-            (dissent.note(peer, boot, (term, index)), dissent.prevails(), dissent.replicas())
+            (dissent.note(peer, (term, index)), dissent.prevails())
         };
         let own = self.chain.read().at(index).map(|own| own.chain);
         let here = own.map_or_else(|| "unknown".to_owned(), |chain| chain.to_string());
+        let other = self.label(peer.raft_id);
         if prevails {
+            let dissenters: Vec<u64> = self.dissenters().into_iter().map(ReplicaId::get).collect();
             let name = self.me.name;
             return self.halt.halt(format!(
-                "the logs diverge: entry {index} of term {term} has chain {here} here and another one at replica {peer}, and no quorum can \
-                 share this history (Raft ids that contradict it: {dissenters:?}). If the others go on, stop this one, lay the store aside \
+                "the logs diverge: entry {index} of term {term} has chain {here} here and another one at {other}, and no quorum can \
+                 share this history (replicas that contradict it: {dissenters:?}). If the others go on, stop this one, lay the store aside \
                  (`ollin cluster discard --data-directory DIRECTORY --confirm {name}`), start it, and bring it back as a new member: \
                  `ollin cluster heal {name}`"
             ));
@@ -270,10 +279,10 @@ impl Shared {
         if !is_new || planted(Fault::DissentWithoutClosing) {
             return;
         }
-        tracing::error!(replica = peer, term, index, chain = here, "the logs diverge: that replica is not heard any more");
+        tracing::error!(%other, term, index, chain = here, "the logs diverge: that replica is not heard any more");
         // Of the entry, not of the process: found again at the same one, also after a restart, it is the same demand.
         let mark = own.map_or(index, Chain::mark);
-        if let Err(error) = self.recovery.demand((peer, mark)) {
+        if let Err(error) = self.recovery.demand(Incarnation { boot: mark, ..peer }) {
             self.halt.over_anchor(&error);
         }
     }
@@ -282,11 +291,12 @@ impl Shared {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::incarnation::tests::incarnation;
     use crate::raft::VoteRecord;
     use crate::recovery::Promise;
 
     fn shared() -> Shared {
-        let me = Self_ { cluster: [0; 16], name: ReplicaId::new(1), replica: 1, boot: 1 };
+        let me = LocalProcess { cluster: [0; 16], name: ReplicaId::new(1), raft_id: RaftId::new(1), boot: 1 };
         let recovery = Recovery::whole(crate::recovery::Promise::default());
         Shared::new(me, BTreeMap::new(), Arc::default(), recovery, Halt::new())
     }
@@ -294,25 +304,30 @@ mod tests {
     #[test]
     fn a_second_process_is_not_taken_for_the_first_until_it_answers_at_the_address() {
         let shared = shared();
-        assert_eq!(shared.hear(2, 10), Process::Known);
-        assert_eq!(shared.hear(2, 11), Process::Other { boot: 10 });
-        assert_eq!(shared.hear(2, 10), Process::Known);
-        assert!(!shared.is_confirmed(2, 11));
-        shared.hear_at_address(2, 11);
-        assert!(shared.is_confirmed(2, 11) && !shared.is_confirmed(2, 10));
-        assert_eq!(shared.hear(2, 11), Process::Known);
+        assert_eq!(shared.hear(incarnation(2, 10)), Process::Known);
+        assert_eq!(shared.hear(incarnation(2, 11)), Process::Other { boot: 10 });
+        assert_eq!(shared.hear(incarnation(2, 10)), Process::Known);
+        assert!(!shared.is_confirmed(incarnation(2, 11)));
+        shared.hear_at_address(incarnation(2, 11));
+        assert!(shared.is_confirmed(incarnation(2, 11)) && !shared.is_confirmed(incarnation(2, 10)));
+        assert_eq!(shared.hear(incarnation(2, 11)), Process::Known);
     }
 
     #[test]
     fn a_process_whose_place_another_one_has_taken_is_refused_unless_it_calls_the_roll() {
         let here = shared();
-        let at =
-            |boot, promise| Shared { me: Self_ { boot, replica: 2, ..here.me }, recovery: Recovery::whole(promise), ..shared() };
-        let hears = |from: &Shared| here.note(&from.frame(1, ()).said());
-        let (empty, more) =
-            (Promise::default(), Promise { vote: Some(VoteRecord { term: 3, voted_for: 1, committed: false }), last: None });
+        let at = |boot, promise| Shared {
+            me: LocalProcess { boot, raft_id: RaftId::new(2), ..here.me },
+            recovery: Recovery::whole(promise),
+            ..shared()
+        };
+        let hears = |from: &Shared| here.note(&from.frame(RaftId::new(1), ()).said());
+        let (empty, more) = (
+            Promise::default(),
+            Promise { vote: Some(VoteRecord { term: 3, voted_for: RaftId::new(1), committed: false }), last: None },
+        );
         let (paused, copy) = (at(10, empty), at(11, empty));
-        let is_refused = |heard: Result<(), Refused>| matches!(heard, Err(Refused::Superseded { id: 2, .. }));
+        let is_refused = |heard: Result<(), Refused>| matches!(heard, Err(Refused::Superseded { id, .. }) if id.get() == 2);
         assert!(hears(&paused).is_ok() && hears(&copy).is_ok() && hears(&copy).is_ok());
         assert!(is_refused(hears(&paused)), "although both have promised the same");
         assert!(hears(&copy).is_ok());
@@ -327,11 +342,14 @@ mod tests {
     #[test]
     fn a_doubt_that_was_heard_goes_on_with_every_frame() {
         let (first, second) = (shared(), shared());
-        first.recovery.demands().adopt(&[(3, 30)]);
+        first.recovery.demands().adopt(&[incarnation(3, 30)]);
         first.recovery.demands().saw(Slot::new(110));
-        let frame = first.frame(2, ());
-        assert_eq!(frame.demands, [(3, 30)], "with votes, entries and answers alike");
+        let frame = first.frame(RaftId::new(2), ());
+        assert_eq!(frame.demands, [incarnation(3, 30)], "with votes, entries and answers alike");
         second.note(&frame.said()).unwrap();
-        assert_eq!((second.recovery.demands().all(), second.recovery.demands().begun()), (vec![(3, 30)], Slot::new(110)));
+        assert_eq!(
+            (second.recovery.demands().all(), second.recovery.demands().begun()),
+            (vec![incarnation(3, 30)], Slot::new(110))
+        );
     }
 }

@@ -3,9 +3,10 @@
 
 use ollin_guard::{Fault, planted};
 
-use super::frame::{AppendAsked, Appended, Frame, Place, Request, Response};
-use crate::chain::Position;
+use super::frame::{AppendAsked, Appended, Frame, Request, Response};
+use crate::chain::{Place, Position};
 use crate::entry::Entry;
+use crate::incarnation::RaftId;
 use crate::raft::VoteRecord;
 use crate::recovery::Promise;
 
@@ -23,8 +24,8 @@ pub(super) enum Nonsense {
     Term { found: u64, before: u64 },
     #[error("entries of term {entry} under a vote of term {vote}")]
     Vote { entry: u64, vote: u64 },
-    #[error("replica {from} speaks as a leader, but of term {term} replica {voted_for} would be it (elected: {committed})")]
-    NotLeader { from: u64, term: u64, voted_for: u64, committed: bool },
+    #[error("{from} speaks as a leader, but of term {term} {voted_for} would be it (elected: {committed})")]
+    NotLeader { from: RaftId, term: u64, voted_for: RaftId, committed: bool },
 }
 
 /// Checks what a replica is asked.
@@ -54,7 +55,7 @@ pub(super) fn snapshot(vote: &VoteRecord, last: Option<Place>) -> Result<(), Non
 }
 
 /// Only who was elected sends entries, and only its own vote says so.
-fn leads(from: u64, vote: &VoteRecord) -> Result<(), Nonsense> {
+fn leads(from: RaftId, vote: &VoteRecord) -> Result<(), Nonsense> {
     let VoteRecord { term, voted_for, committed } = *vote;
     if committed && voted_for == from { Ok(()) } else { Err(Nonsense::NotLeader { from, term, voted_for, committed }) }
 }
@@ -118,7 +119,7 @@ mod tests {
     use super::*;
     use crate::entry::Body;
 
-    const VOTE: VoteRecord = VoteRecord { term: 5, voted_for: 1, committed: true };
+    const VOTE: VoteRecord = VoteRecord { term: 5, voted_for: RaftId::new(1), committed: true };
 
     fn entries(places: &[Place]) -> Vec<Entry> {
         places.iter().map(|(term, index)| Entry { term: *term, index: *index, body: Body::Blank }).collect()

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::poll;
 use ollin_guard::{CommandRejection, Fault, planted};
+use ollin_protocol::units::ReplicaId;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
@@ -16,16 +17,16 @@ use openraft::storage::Snapshot;
 use tokio::sync::{OnceCell, mpsc, oneshot};
 
 use super::client::Client;
-use super::frame::{AppendAsked, Appended, Frame, Place, Refused, Request, Response, TransferRefused, VoteAsked};
+use super::frame::{AppendAsked, Appended, Frame, Refused, Request, Response, TransferRefused, VoteAsked};
 use super::network::{id, place};
 use super::peers::{Process, Shared};
-use super::plausible;
-use super::right;
 use super::tls::Fingerprint;
 use super::turns::Turns;
+use super::{plausible, right};
 use crate::admission::{Enlistment, Testimony};
-use crate::chain::Position;
+use crate::chain::{Place, Position};
 use crate::entry::{Entry, StoredMembership};
+use crate::incarnation::{Incarnation, RaftId};
 use crate::log::{MemberError, SeenSignature, UpgradeError};
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberOrder, MemberRefusal};
 use crate::raft::{Raft, RaftEntryOf, VoteRecord, from_log_id, log_id};
@@ -65,7 +66,7 @@ struct Inner {
 /// What another replica asks of the log. Whoever receives it answers once.
 pub(crate) enum Order {
     Enlist {
-        id: u64,
+        id: RaftId,
         token: EnlistToken,
         rules: Supported,
         answer: oneshot::Sender<Result<Result<(), EnlistRefusal>, MemberError>>,
@@ -163,7 +164,7 @@ impl Server {
         let from = frame.from;
         let response = self.receive(sender, frame).await.unwrap_or_else(Response::Refused);
         if let Response::Refused(refused) = &response {
-            tracing::debug!(from, %refused, "frame refused");
+            tracing::debug!(%from, %refused, "frame refused");
         }
         Some(self.inner.shared.frame(from, response).encode())
     }
@@ -179,8 +180,8 @@ impl Server {
             let is_retired = self.inner.state.read().lineage().has_retired(&frame.cluster);
             return Err(if is_retired { self.retired_cluster() } else { Refused::Cluster });
         }
-        if frame.to != shared.me.replica {
-            return Err(Refused::Recipient { replica: shared.me.replica });
+        if frame.to != shared.me.raft_id {
+            return Err(Refused::Recipient { raft_id: shared.me.raft_id });
         }
         let member = shared.member(frame.from).filter(|member| member.fingerprint == sender || planted(Fault::StrangerServed));
         let member = member.ok_or_else(|| {
@@ -190,7 +191,7 @@ impl Server {
         plausible::request(&frame).map_err(|nonsense| Refused::Request { reason: nonsense.to_string() })?;
         right::require(member.kind, &frame.body)?;
         let is_hello = matches!(frame.body, Request::Hello);
-        if frame.from == shared.me.replica {
+        if frame.from == shared.me.raft_id {
             // A starting process asks its own address whether somebody else is there.
             return if is_hello { Ok(Response::Hello) } else { Err(Refused::Sender) };
         }
@@ -198,12 +199,12 @@ impl Server {
             // A halted replica is not to be taken for one that is there.
             return shared.halt.reason().map_or(Ok(Response::Hello), |reason| Err(self.halted(reason)));
         }
-        if let Process::Other { boot } = shared.hear(frame.from, frame.boot) {
+        if let Process::Other { boot } = shared.hear(frame.sender()) {
             self.refuse_duplicate(frame.from, boot, member.address).await?;
-            shared.replace(frame.from, frame.boot);
+            shared.replace(frame.sender());
         }
         if let Some(position) = &frame.last {
-            shared.compare((frame.from, frame.boot), position)?;
+            shared.compare(frame.sender(), position)?;
         }
         // A halted replica is not to be taken for one that is there.
         if let Some(reason) = shared.halt.reason() {
@@ -222,7 +223,8 @@ impl Server {
                 return Err(Refused::NotServing { reason: "its store has no Raft id yet".to_owned() });
             }
             if shared.recovery.memory() == Memory::Recovering && !planted(Fault::AnswersWhileRecovering) {
-                let reason = format!("recovering, it waits for the answers of {:?}", shared.recovery.missing());
+                let missing: Vec<u64> = shared.recovery.missing().into_values().map(ReplicaId::get).collect();
+                let reason = format!("recovering, it waits for the answers of replicas {missing:?}");
                 return Err(Refused::NotServing { reason });
             }
             self.admit_sender(&frame).await?;
@@ -232,7 +234,7 @@ impl Server {
         if let Request::Vote(asked) | Request::PreVote(asked) = &frame.body {
             shared.recovery.hear_candidate(raft, asked.last);
         }
-        self.dispatch(raft, (frame.from, frame.boot), frame.body).await
+        self.dispatch(raft, frame.sender(), frame.body).await
     }
 
     /// The latest membership in the log, applied or not: Raft counts by it from the moment it is there (safety rule R6).
@@ -263,7 +265,7 @@ impl Server {
     }
 
     /// Who is no member: unknown, or gone.
-    fn refuse_stranger(&self, from: u64, sender: &Fingerprint) -> Refused {
+    fn refuse_stranger(&self, from: RaftId, sender: &Fingerprint) -> Refused {
         let retired = self.inner.state.read().roster().retirement(from).copied();
         let Some(retired) = retired.filter(|retired| retired.fingerprint == *sender) else {
             return Refused::Sender;
@@ -302,20 +304,20 @@ impl Server {
         }
         let is_vote = matches!(frame.body, Request::Vote(_) | Request::PreVote(_));
         let unasked = planted(Fault::NoDialBack) || planted(Fault::DialBackOfVotesOnly) && !is_vote;
-        if unasked || shared.is_confirmed(frame.from, frame.boot) {
+        if unasked || shared.is_confirmed(frame.sender()) {
             return Ok(());
         }
         let answered = self.inner.client.identify(frame.from, DIAL_BACK).await;
         let confirmed = answered.is_ok_and(|answered| answered.boot == frame.boot);
-        if confirmed { Ok(()) } else { Err(Refused::Unconfirmed { replica: frame.from }) }
+        if confirmed { Ok(()) } else { Err(Refused::Unconfirmed { raft_id: frame.from }) }
     }
 
     /// Another process was heard under this id a moment ago. If it still answers at the member's address, the new one is refused.
-    async fn refuse_duplicate(&self, replica: u64, earlier: u64, address: String) -> Result<(), Refused> {
-        match self.inner.client.identify(replica, DIAL_BACK).await {
+    async fn refuse_duplicate(&self, raft_id: RaftId, earlier: u64, address: String) -> Result<(), Refused> {
+        match self.inner.client.identify(raft_id, DIAL_BACK).await {
             Ok(answered) if answered.boot == earlier => {
-                tracing::error!(replica, address, "a second process with this replica id was refused");
-                Err(Refused::Duplicate { replica, address })
+                tracing::error!(member = %self.inner.shared.label(raft_id), address, "a second process with this replica id was refused");
+                Err(Refused::Duplicate { raft_id, address })
             }
             Ok(_) | Err(_) => Ok(()),
         }
@@ -346,8 +348,8 @@ impl Server {
         Err(self.halted(reason))
     }
 
-    /// Puts entries of a process, its Raft id and boot nonce, into Raft's queue in their turn, and answers for them.
-    async fn append(&self, raft: &RaftHandle, from: (u64, u64), asked: AppendAsked) -> Result<Response, Refused> {
+    /// Puts entries of a process into Raft's queue in their turn, and answers for them.
+    async fn append(&self, raft: &RaftHandle, from: Incarnation, asked: AppendAsked) -> Result<Response, Refused> {
         let AppendAsked { vote, prev, prev_chain, entries, commit, follows } = asked;
         if let (Some((term, index)), Some(chain)) = (prev, prev_chain) {
             self.inner.shared.compare(from, &Position { term, index, chain })?;
@@ -385,8 +387,8 @@ impl Server {
         }
     }
 
-    async fn dispatch(&self, raft: &RaftHandle, sender: (u64, u64), request: Request) -> Result<Response, Refused> {
-        let (from, _) = sender;
+    async fn dispatch(&self, raft: &RaftHandle, sender: Incarnation, request: Request) -> Result<Response, Refused> {
+        let from = sender.raft_id;
         match request {
             // Answered before Raft is asked.
             Request::Hello | Request::RollCall | Request::TakePart | Request::Identify => Ok(Response::Hello),

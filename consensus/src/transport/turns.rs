@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::frame::Place;
+use crate::chain::Place;
 use crate::runtime::timeout;
 
 /// The one before may have been lost: then Raft is to say what it holds.

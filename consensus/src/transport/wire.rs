@@ -52,9 +52,7 @@ pub enum Freight {
 /// An encoded frame on its way to a member.
 #[derive(Clone, Debug)]
 pub struct Parcel {
-    /// The member's Raft id.
-    pub to: u64,
-    /// Its stable name, which its certificate bears.
+    /// The member's name, which its certificate bears.
     pub name: ReplicaId,
     /// Where it listens, `host:port`.
     pub address: String,

@@ -8,9 +8,9 @@ use std::time::Instant;
 
 use alloy_primitives::Address;
 use futures::future::join_all;
-use ollin_consensus::{AttemptGrant, CommandError, Duty, DutyKind, Fault, Grant, RecordedAttempt, SigningLog, planted};
+use ollin_consensus::{AttemptGrant, CommandError, Duty, Fault, Grant, RecordedAttempt, SigningLog, planted};
 use ollin_protocol::field::Fr;
-use ollin_protocol::payload::{DutyPayload, PayloadKind};
+use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
 use parking_lot::Mutex;
@@ -273,7 +273,7 @@ impl Keystore {
     /// Whether the payload is the duty's, and has the root that was granted.
     fn check(&self, grant: &Grant) -> Result<(), SignError> {
         let (duty, granted, payload) = (*grant.duty(), *grant.root(), grant.payload());
-        if !belongs(payload, &duty) {
+        if (payload.kind(), payload.slot()) != (duty.kind, duty.slot) {
             return Err(SignError::Payload { duty });
         }
         self.check_chain(payload)?;
@@ -344,28 +344,6 @@ impl Keystore {
     fn bound(&self) -> Bound {
         Bound { chain_id: self.outlets.context.chain_id, rollup: self.outlets.context.rollup }
     }
-}
-
-/// Whether the payload is of the duty's kind and slot.
-fn belongs(payload: &DutyPayload, duty: &Duty) -> bool {
-    let is_kind = match (payload.kind(), duty.kind) {
-        (PayloadKind::Block { index }, DutyKind::BlockProposal { index: granted }) => index == granted,
-        (PayloadKind::Checkpoint, DutyKind::CheckpointProposal)
-        | (PayloadKind::Attestation, DutyKind::Attestation)
-        | (PayloadKind::Bundle, DutyKind::AttestationsAndSigners)
-        | (PayloadKind::GovernanceVote, DutyKind::GovernanceVote)
-        | (PayloadKind::SlashingVote, DutyKind::SlashingVote) => true,
-        (
-            PayloadKind::Block { .. }
-            | PayloadKind::Checkpoint
-            | PayloadKind::Attestation
-            | PayloadKind::Bundle
-            | PayloadKind::GovernanceVote
-            | PayloadKind::SlashingVote,
-            _,
-        ) => false,
-    };
-    is_kind && payload.slot() == duty.slot
 }
 
 fn failed(key: &Key, error: &KeyError) -> SignError {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
 use ollin_consensus::{Fault, Grant, SignerError, UnrecordedSignature, planted};
-use ollin_protocol::payload::PayloadKind;
+use ollin_protocol::duty_kind::DutyKind;
 use ollin_protocol::signature::{Signature, SignatureError};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
@@ -79,7 +79,7 @@ impl RemoteSigner {
         grant: &Grant,
         deadline: Instant,
     ) -> Result<UnrecordedSignature, RemoteError> {
-        if let PayloadKind::GovernanceVote | PayloadKind::SlashingVote = grant.payload().kind() {
+        if let DutyKind::GovernanceVote | DutyKind::SlashingVote = grant.payload().kind() {
             return Err(RemoteError::Vote);
         }
         let deadline = if planted(Fault::SignerWithoutDeadline) { deadline + Duration::from_secs(3600) } else { deadline };

@@ -9,8 +9,7 @@ use alloy_primitives::{Address, B256, Bytes, Signature as AlloySignature, TxKind
 use ollin_consensus::{AttemptContent, Fault, RecordedAttempt, planted};
 use ollin_protocol::blob::{BlobCommitment, BlobError, decode_blob_input};
 use ollin_protocol::multicall::MULTICALL3;
-use ollin_protocol::payload::{BundlePayload, DutyPayload};
-use ollin_protocol::propose::encode_bundle_calldata;
+use ollin_protocol::payload::{BundlePayload, DutyPayload, encode_bundle_calldata};
 use ollin_protocol::signature::{Signature, SignatureError, recover};
 use ollin_protocol::units::{SigningRoot, Slot};
 

@@ -1,10 +1,11 @@
 //! Aztec 4.1.2 as data: number types, fields, hashes, trees, headers, blobs, signing roots, calldata and the slot schedule.
 //!
 //! No IO, no clock, no keys. Everything that reads bytes refuses what the official decoders refuse.
-//! With `default-features = false` only the number types of [`units`] remain, for crates that compare and never compute.
+//! With `default-features = false` only [`units`] and [`duty_kind`] remain, for crates that compare and never compute.
 //!
 //! Left to others: the trees' nodes and leaves on disk, executing transactions, gossip framing.
 
+pub mod duty_kind;
 pub mod units;
 
 #[cfg(feature = "full")]

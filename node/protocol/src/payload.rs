@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::attestations::{CommitteeAttestations, attestations_and_signers_message};
 use crate::bytes::wire_u32;
+use crate::duty_kind::DutyKind;
 use crate::field::Fr;
 use crate::header::{BlockHeader, CheckpointHeader, GasFees};
 use crate::invalidation::Invalidation;
+use crate::multicall::{BundledCall, encode_aggregate3};
 use crate::propose::{ProposeArgs, ProposeCall, modifier_word};
 use crate::signature::{RawSignature, Signature, eip191};
 use crate::units::{BlockIndex, CheckpointNumber, L1BlockNumber, SigningRoot, Slot};
@@ -39,26 +41,6 @@ pub enum DutyPayload {
     GovernanceVote(GovernanceSignal),
     /// A vote in a slashing round: its full typed data.
     SlashingVote(SlashingVote),
-}
-
-/// Which kind of duty a payload belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum PayloadKind {
-    /// A block proposal.
-    Block {
-        /// Its place in the checkpoint.
-        index: BlockIndex,
-    },
-    /// A checkpoint proposal.
-    Checkpoint,
-    /// An attestation.
-    Attestation,
-    /// Attestations and signers.
-    Bundle,
-    /// A governance vote.
-    GovernanceVote,
-    /// A slashing vote.
-    SlashingVote,
 }
 
 /// A block of a checkpoint.
@@ -178,14 +160,14 @@ impl DutyPayload {
     }
 
     /// The kind of duty.
-    pub const fn kind(&self) -> PayloadKind {
+    pub const fn kind(&self) -> DutyKind {
         match self {
-            Self::Block(block) => PayloadKind::Block { index: block.index },
-            Self::Checkpoint(_) => PayloadKind::Checkpoint,
-            Self::Attestation(_) => PayloadKind::Attestation,
-            Self::Bundle(_) => PayloadKind::Bundle,
-            Self::GovernanceVote(_) => PayloadKind::GovernanceVote,
-            Self::SlashingVote(_) => PayloadKind::SlashingVote,
+            Self::Block(block) => DutyKind::BlockProposal { index: block.index },
+            Self::Checkpoint(_) => DutyKind::CheckpointProposal,
+            Self::Attestation(_) => DutyKind::Attestation,
+            Self::Bundle(_) => DutyKind::AttestationsAndSigners,
+            Self::GovernanceVote(_) => DutyKind::GovernanceVote,
+            Self::SlashingVote(_) => DutyKind::SlashingVote,
         }
     }
 
@@ -254,4 +236,15 @@ impl AttestationPayload {
     pub const fn propose_args(&self) -> ProposeArgs {
         ProposeArgs { archive: self.archive, fee_asset_price_modifier: self.fee_asset_price_modifier, header: self.header }
     }
+}
+
+/// The calldata of the slot's L1 transaction: `aggregate3` of Multicall3 around `propose` and what must go before it. Each may fail alone:
+/// somebody else may have sent the invalidation.
+///
+/// Source: npm @aztec/ethereum 4.1.2, `src/contracts/multicall.ts`; npm @aztec/sequencer-client 4.1.2, `src/publisher/sequencer-publisher.ts`.
+pub fn encode_bundle_calldata(rollup: Address, bundle: &BundlePayload, signature: &Signature) -> Vec<u8> {
+    let invalidation = bundle.invalidation.as_ref().map(Invalidation::encode);
+    let calls = invalidation.into_iter().chain([bundle.propose_call(signature).encode()]);
+    let bundled: Vec<_> = calls.map(|calldata| BundledCall { target: rollup, allow_failure: true, calldata }).collect();
+    encode_aggregate3(&bundled)
 }

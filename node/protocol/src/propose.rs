@@ -7,10 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::attestations::CommitteeAttestations;
 use crate::field::{FieldError, Fr};
 use crate::header::{CheckpointHeader, GasFees};
-use crate::invalidation::Invalidation;
-use crate::multicall::{BundledCall, encode_aggregate3};
-use crate::payload::BundlePayload;
-use crate::signature::{RawSignature, Signature, eip191};
+use crate::signature::{RawSignature, eip191};
 use crate::units::{SigningRoot, Slot};
 
 /// Domain of checkpoint attestations. Source: npm @aztec/stdlib 4.1.2, `src/p2p/signature_utils.ts`.
@@ -171,17 +168,6 @@ impl ProposeCall {
             blob_input: call.blobInput.into(),
         })
     }
-}
-
-/// The calldata of the slot's L1 transaction: `aggregate3` of Multicall3 around `propose` and what must go before it. Each may fail alone:
-/// somebody else may have sent the invalidation.
-///
-/// Source: npm @aztec/ethereum 4.1.2, `src/contracts/multicall.ts`; npm @aztec/sequencer-client 4.1.2, `src/publisher/sequencer-publisher.ts`.
-pub fn encode_bundle_calldata(rollup: Address, bundle: &BundlePayload, signature: &Signature) -> Vec<u8> {
-    let invalidation = bundle.invalidation.as_ref().map(Invalidation::encode);
-    let calls = invalidation.into_iter().chain([bundle.propose_call(signature).encode()]);
-    let bundled: Vec<_> = calls.map(|calldata| BundledCall { target: rollup, allow_failure: true, calldata }).collect();
-    encode_aggregate3(&bundled)
 }
 
 fn encode_header(header: &CheckpointHeader) -> abi::ProposedHeader {

@@ -27,6 +27,11 @@ impl Schedule {
         timestamp.checked_sub(self.genesis_time)?.checked_div(self.slot_duration).map(Slot::new)
     }
 
+    /// The slot of an L1 block that comes one L1 slot after `timestamp`: the slot that is built at that time.
+    pub fn slot_of_next_block(&self, timestamp: u64) -> Option<Slot> {
+        self.slot_at(timestamp.saturating_add(self.ethereum_slot_duration))
+    }
+
     /// First second of the slot: the timestamp of its headers.
     pub const fn slot_start(&self, slot: Slot) -> u64 {
         self.genesis_time.saturating_add(slot.get().saturating_mul(self.slot_duration))

@@ -78,7 +78,7 @@ number!(
     L1BlockNumber
 );
 number!(
-    /// One process of the cluster: its Raft id. Never reused.
+    /// The name that an operator gave a replica in `cluster.json`. Its Raft id is another number.
     ReplicaId
 );
 

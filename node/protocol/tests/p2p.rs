@@ -8,10 +8,9 @@ mod fixture;
 use alloy_primitives::{Address, B256, keccak256};
 use fixture::*;
 use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry};
+use ollin_protocol::duty_kind::DutyKind;
 use ollin_protocol::header::{BlockHeader, CheckpointHeader, GasFees};
-use ollin_protocol::payload::{
-    AttestationPayload, BlockPayload, BundlePayload, CheckpointPayload, CheckpointStart, DutyPayload, PayloadKind,
-};
+use ollin_protocol::payload::{AttestationPayload, BlockPayload, BundlePayload, CheckpointPayload, CheckpointStart, DutyPayload};
 use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::signature::{Signature, SignatureError, recover};
 use ollin_protocol::units::{BlockIndex, CheckpointNumber, L1BlockNumber, SigningRoot, Slot};
@@ -33,7 +32,7 @@ fn main() {
         assert_eq!(payload.slot().get(), number(&context["context"]["slot"]));
         assert_eq!(
             payload.kind(),
-            PayloadKind::Block { index: BlockIndex::new(number(&context["context"]["blockIndexWithinCheckpoint"])) }
+            DutyKind::BlockProposal { index: BlockIndex::new(number(&context["context"]["blockIndexWithinCheckpoint"])) }
         );
         signed(entry, &payload);
     });
@@ -49,7 +48,7 @@ fn main() {
             slot: Slot::new(number(&entry["slot"])),
             instance: address(&entry["instance"]),
         };
-        voted(entry, PayloadKind::GovernanceVote, &DutyPayload::GovernanceVote(signal));
+        voted(entry, DutyKind::GovernanceVote, &DutyPayload::GovernanceVote(signal));
     });
     vectors.each("slashingVotes", |entry| {
         let vote = SlashingVote {
@@ -58,7 +57,7 @@ fn main() {
             votes: bytes(&entry["votes"]),
             slot: Slot::new(number(&entry["slot"])),
         };
-        voted(entry, PayloadKind::SlashingVote, &DutyPayload::SlashingVote(vote));
+        voted(entry, DutyKind::SlashingVote, &DutyPayload::SlashingVote(vote));
     });
     vectors.finish(&[]);
 }
@@ -163,7 +162,7 @@ fn checkpoint_proposal(entry: &Value) -> CheckpointPayload {
         checkpoint: CheckpointNumber::new(1),
     };
     let payload = DutyPayload::Checkpoint(checkpoint.clone());
-    assert_eq!((payload.kind(), payload.slot()), (PayloadKind::Checkpoint, header.slot));
+    assert_eq!((payload.kind(), payload.slot()), (DutyKind::CheckpointProposal, header.slot));
     signed(entry, &payload);
     checkpoint
 }
@@ -183,7 +182,7 @@ fn attestation(entry: &Value, checkpoints: &[CheckpointPayload]) {
     });
     assert_eq!(checkpoint.header.hash(), fr(&entry["headerHash"]));
     assert_eq!(payload.signing_root(), checkpoint.propose_args().attestation_root());
-    assert_eq!(payload.kind(), PayloadKind::Attestation);
+    assert_eq!(payload.kind(), DutyKind::Attestation);
     signed(entry, &payload);
 }
 
@@ -205,12 +204,12 @@ fn attestations_and_signers(entry: &Value) {
         checkpoint: CheckpointNumber::new(1),
         invalidation: None,
     });
-    assert_eq!(payload.kind(), PayloadKind::Bundle);
+    assert_eq!(payload.kind(), DutyKind::AttestationsAndSigners);
     signed(entry, &payload);
 }
 
 /// Digest, message and signer of a vote; and its stored form, whole, cut and extended.
-fn voted(entry: &Value, kind: PayloadKind, payload: &DutyPayload) {
+fn voted(entry: &Value, kind: DutyKind, payload: &DutyPayload) {
     let root = payload.signing_root();
     assert_eq!((payload.kind(), payload.slot().get()), (kind, number(&entry["slot"])));
     assert_eq!(*root.get(), word(&entry["digest"]));

@@ -18,7 +18,7 @@ use ollin_consensus::{
 use ollin_guard::{Duty, DutyKind, Refusal};
 use ollin_keystore::{Keystore, SignError, SignedTransaction, TransactionParts};
 use ollin_l1::{L1, L1Error, L1Head, Receipt, SendError, SimulationError};
-use ollin_protocol::payload::DutyPayload;
+use ollin_protocol::payload::{DutyPayload, encode_bundle_calldata};
 use ollin_protocol::propose;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
@@ -642,7 +642,7 @@ impl Publisher {
             return Ok(known);
         }
         let material = &job.material;
-        let calldata = propose::encode_bundle_calldata(self.l1.contracts().rollup, &material.bundle, &material.signature);
+        let calldata = encode_bundle_calldata(self.l1.contracts().rollup, &material.bundle, &material.signature);
         let next_block = head.timestamp.saturating_add(self.schedule.ethereum_slot_duration);
         let timestamp = next_block.max(self.schedule.slot_start(job.slot));
         let simulated = self.l1.simulate_bundle(job.publisher, &calldata, timestamp).await?;

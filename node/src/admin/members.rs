@@ -42,7 +42,7 @@ pub(super) async fn change(
             Ok(MemberChanged { replica, raft_id, index, voters, already, warnings }) => {
                 // Whoever carried out the order before its answer was lost has carried it out for this caller.
                 let already = already && hand_overs == 0;
-                return Ok(MembersChanged { replica, raft_id, index, voters, already, handed_over_to, warnings });
+                return Ok(MembersChanged { replica, raft_id: raft_id.get(), index, voters, already, handed_over_to, warnings });
             }
             Err(error) => error,
         };

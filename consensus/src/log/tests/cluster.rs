@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
-use ollin_guard::{Binding, Duty, DutyKind, Phase, Refusal};
+use ollin_guard::{Binding, Duty, Phase, Refusal};
 use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::{BlobCommitment, encode_blob_input};
 use ollin_protocol::field::Fr;
@@ -261,15 +261,7 @@ pub(super) fn bundle(slot: u64) -> DutyPayload {
 }
 
 pub(super) fn duty_of(payload: &DutyPayload) -> Duty {
-    let kind = match payload {
-        DutyPayload::Block(block) => DutyKind::BlockProposal { index: block.index },
-        DutyPayload::Checkpoint(_) => DutyKind::CheckpointProposal,
-        DutyPayload::Attestation(_) => DutyKind::Attestation,
-        DutyPayload::Bundle(_) => DutyKind::AttestationsAndSigners,
-        DutyPayload::GovernanceVote(_) => DutyKind::GovernanceVote,
-        DutyPayload::SlashingVote(_) => DutyKind::SlashingVote,
-    };
-    Duty { attester: ATTESTERS[0], slot: payload.slot(), kind }
+    Duty { attester: ATTESTERS[0], slot: payload.slot(), kind: payload.kind() }
 }
 
 pub(super) fn duties_of_all(payload: &DutyPayload) -> Vec<Duty> {

@@ -16,15 +16,17 @@ use crate::certificates;
 use crate::chain::{Chain, ChainIndex, Position};
 use crate::entry::{Body, Entry};
 use crate::halt::Halt;
+use crate::incarnation::RaftId;
+use crate::incarnation::tests::incarnation;
 use crate::membership::{Member, MemberKind, MemberOrder};
 use crate::raft::VoteRecord;
 use crate::recovery::{Promise, Recovery};
 use crate::retired::RetiredMark;
-use crate::transport::{AppendAsked, CallError, Lane, Refused, Request, Self_, TlsIdentity, TlsWire, server_name};
+use crate::transport::{AppendAsked, CallError, Lane, LocalProcess, Refused, Request, TlsIdentity, TlsWire, server_name};
 
 /// A client that says it is `replica` of `cluster` and shows the certificate in `files`.
-pub(super) fn intruder(cluster: [u8; 16], replica: u64, files: PathBuf, members: BTreeMap<u64, Member>) -> (Client, Shared) {
-    let me = Self_ { cluster, name: ReplicaId::new(replica), replica, boot: 77 };
+pub(super) fn intruder(cluster: [u8; 16], replica: u64, files: PathBuf, members: BTreeMap<RaftId, Member>) -> (Client, Shared) {
+    let me = LocalProcess { cluster, name: ReplicaId::new(replica), raft_id: RaftId::new(replica), boot: 77 };
     let recovery = Recovery::whole(far_ahead());
     let shared = Shared::new(me, members, Arc::default(), recovery, Halt::new());
     let wire = TlsWire::new(([127, 0, 0, 1], 0).into(), TlsIdentity::load(&files).unwrap()).unwrap();
@@ -33,11 +35,11 @@ pub(super) fn intruder(cluster: [u8; 16], replica: u64, files: PathBuf, members:
 
 /// No store lacks it: it is of a term that no replica has reached.
 fn far_ahead() -> Promise {
-    Promise { vote: Some(VoteRecord { term: 1 << 20, voted_for: 0, committed: false }), last: None }
+    Promise { vote: Some(VoteRecord { term: 1 << 20, voted_for: RaftId::new(0), committed: false }), last: None }
 }
 
 pub(super) async fn refused(client: &Client, to: u64, request: Request) -> CallError {
-    client.call(to, Lane::Heartbeat, request, SECOND * 5).await.unwrap_err()
+    client.call(RaftId::new(to), Lane::Heartbeat, request, SECOND * 5).await.unwrap_err()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -69,7 +71,7 @@ async fn only_the_members_own_certificate_speaks_for_it() {
 
     // And a client does not speak to a server whose certificate is not the recorded one.
     let mut wrong = members.clone();
-    wrong.get_mut(&1).unwrap().fingerprint = [0; 32];
+    wrong.get_mut(&RaftId::new(1)).unwrap().fingerprint = [0; 32];
     let (client, _) = intruder(id, 2, files(2), wrong);
     let error = refused(&client, 1, Request::Hello).await;
     assert!(matches!(error, CallError::Unreachable { .. }), "a server with another certificate: {error}");
@@ -77,9 +79,12 @@ async fn only_the_members_own_certificate_speaks_for_it() {
     // A second process with a member's own certificate: refused while the first is alive, taken for it once that one is gone.
     let (client, _) = intruder(id, 2, files(2), members);
     let error = refused(&client, 1, Request::Hello).await;
-    assert!(matches!(error, CallError::Refused { refused: Refused::Duplicate { replica: 2, .. }, .. }), "{error}");
+    assert!(
+        matches!(error, CallError::Refused { refused: Refused::Duplicate { raft_id, .. }, .. } if raft_id.get() == 2),
+        "{error}"
+    );
     cluster.kill(ReplicaId::new(2)).await;
-    let answer = client.hello(1, SECOND * 5).await.unwrap();
+    let answer = client.hello(RaftId::new(1), SECOND * 5).await.unwrap();
     assert!(answer.has_log);
     cluster.shutdown().await;
 }
@@ -88,7 +93,7 @@ async fn only_the_members_own_certificate_speaks_for_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn connections_without_a_certificate_do_not_keep_the_members_out() {
     let cluster = Cluster::created().await;
-    let member = cluster.log(1).inner.shared.members().remove(&1).unwrap();
+    let member = cluster.log(1).inner.shared.members().remove(&RaftId::new(1)).unwrap();
     let mut silent = Vec::new();
     for _ in 0..160 {
         silent.push(TcpStream::connect(&member.address).await.unwrap());
@@ -107,7 +112,7 @@ async fn a_silent_connection_lasts_as_long_as_its_owner_is_a_member() {
     let mut cluster = Cluster::created().await;
     drop(cluster.add(4, MemberKind::Full).await);
     cluster.lay_out(5, MemberKind::Full);
-    let member = cluster.log(1).inner.shared.members().remove(&1).unwrap();
+    let member = cluster.log(1).inner.shared.members().remove(&RaftId::new(1)).unwrap();
     let connect = async |replica: u64| {
         let tls = TlsIdentity::load(&cluster.config(replica).cluster_directory).unwrap().client(member.fingerprint).unwrap();
         let stream = TcpStream::connect(&member.address).await.unwrap();
@@ -136,17 +141,20 @@ async fn a_process_that_stood_still_while_another_one_took_its_place_stops() {
     };
     let (paused, shared) = intruder(id, 2, cluster.config(2).cluster_directory, members);
     cluster.kill(ReplicaId::new(2)).await;
-    paused.hello(1, SECOND * 5).await.unwrap();
+    paused.hello(RaftId::new(1), SECOND * 5).await.unwrap();
     // Another process takes part. Its promise is what the paused one has, and more.
-    let copy = Self_ { boot: 78, ..shared.me };
+    let copy = LocalProcess { boot: 78, ..shared.me };
     let more = Promise { last: Some(Position { term: 1 << 20, index: 9, chain: Chain::default() }), ..far_ahead() };
     let copied = Shared::new(copy, shared.members(), Arc::default(), Recovery::whole(more), Halt::new());
     let wire =
         TlsWire::new(([127, 0, 0, 1], 0).into(), TlsIdentity::load(&cluster.config(2).cluster_directory).unwrap()).unwrap();
     let copied = Client::new(copied, Arc::new(wire), RetiredMark::default());
-    copied.hello(1, SECOND * 5).await.unwrap();
-    let error = paused.hello(1, SECOND * 5).await.unwrap_err();
-    assert!(matches!(error, CallError::Refused { refused: Refused::Superseded { id: 2, boot: 77 }, .. }), "{error}");
+    copied.hello(RaftId::new(1), SECOND * 5).await.unwrap();
+    let error = paused.hello(RaftId::new(1), SECOND * 5).await.unwrap_err();
+    assert!(
+        matches!(error, CallError::Refused { refused: Refused::Superseded { id, boot: 77 }, .. } if id.get() == 2),
+        "{error}"
+    );
     let reason = shared.halt.reason().unwrap();
     assert!(reason.contains("this store lacks what it promised") && reason.contains("`ollin cluster heal 2`"), "{reason}");
     cluster.shutdown().await;
@@ -188,9 +196,9 @@ async fn who_has_applied_what_a_later_leader_lacks_stops_and_says_what_heals_it(
     let (client, _) = intruder(first.inner.shared.me.cluster, 2, files, first.inner.shared.members());
     // The intruder takes the place of a replica that is gone, and was elected by others who had forgotten all.
     cluster.kill(ReplicaId::new(2)).await;
-    first.inner.shared.hear_at_address(2, 77);
+    first.inner.shared.hear_at_address(incarnation(2, 77));
     let (term, body) = (1 << 40, Body::Blank);
-    let vote = VoteRecord { term, voted_for: 2, committed: true };
+    let vote = VoteRecord { term, voted_for: RaftId::new(2), committed: true };
     let entries = vec![Entry { term, index: 0, body }];
     let append = AppendAsked { vote, prev: None, prev_chain: None, entries, commit: None, follows: false };
     let error = refused(&client, 1, Request::Append(append)).await;
@@ -211,7 +219,7 @@ async fn a_frame_that_would_break_rafts_assertions_is_refused_before_raft_sees_i
     cluster.kill(ReplicaId::new(2)).await;
     let entry = |index| Entry { term: 1, index, body: Body::Blank };
     let append = |term, entries| {
-        let vote = VoteRecord { term, voted_for: 2, committed: true };
+        let vote = VoteRecord { term, voted_for: RaftId::new(2), committed: true };
         Request::Append(AppendAsked { vote, prev: None, prev_chain: None, entries, commit: None, follows: false })
     };
     // Who was not elected, and who another one was.
@@ -223,9 +231,9 @@ async fn a_frame_that_would_break_rafts_assertions_is_refused_before_raft_sees_i
         append(9, vec![entry(0), entry(2)]),
         append(9, vec![entry(7)]),
         append(u64::MAX, vec![]),
-        leads(vote(2, false)),
-        leads(vote(1, true)),
-        Request::Snapshot { vote: vote(1, true), state },
+        leads(vote(RaftId::new(2), false)),
+        leads(vote(RaftId::new(1), true)),
+        Request::Snapshot { vote: vote(RaftId::new(1), true), state },
     ];
     for request in requests {
         let error = refused(&client, 1, request).await;

@@ -4,6 +4,7 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use super::cluster::{self, Cluster, SECOND, attestation};
+use crate::incarnation::RaftId;
 use crate::transport::{Lane, Request};
 
 const ROUNDS: u64 = 200;
@@ -27,7 +28,7 @@ async fn the_latency_of_a_claim_is_printed_with_its_floor() {
     let mut trips = Vec::new();
     for _ in 0..ROUNDS {
         let started = Instant::now();
-        leader.inner.client.call(peer.get(), Lane::Heartbeat, Request::Hello, SECOND * 5).await.unwrap();
+        leader.inner.client.call(RaftId::new(peer.get()), Lane::Heartbeat, Request::Hello, SECOND * 5).await.unwrap();
         trips.push(started.elapsed());
     }
     let directory = tempfile::tempdir_in(cluster.config(1).data_directory).unwrap();

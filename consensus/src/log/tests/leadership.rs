@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::cluster::{self, Cluster, SECOND, attestation, request};
+use crate::incarnation::RaftId;
 use crate::leadership::HandOverError;
 use crate::log::ClaimError;
 
@@ -120,7 +121,7 @@ async fn a_broken_connection_to_a_living_leader_changes_nothing() {
     let term = leader.view().term;
     for log in cluster.logs() {
         for _ in 0..5 {
-            log.inner().shared.leadership.connection_broke(leader.replica().get());
+            log.inner().shared.leadership.connection_broke(RaftId::new(leader.replica().get()));
         }
     }
     // Longer than eight rounds of pre-votes take, with every stagger.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::cluster::new_attestations;
 use super::*;
 use crate::admission::Testimony;
+use crate::incarnation::RaftId;
 use crate::link::{MAX_ENVELOPE_BYTES, Service};
 use crate::membership::{MemberKind, MemberOrder, MemberRefusal};
 use crate::transport::{CallError, Lane, Refused, Request};
@@ -69,7 +70,7 @@ impl Cluster {
 }
 
 fn voters(log: &SigningLog) -> Vec<u64> {
-    log.view().members.iter().filter(|member| member.voter).map(|member| member.raft_id).collect()
+    log.view().members.iter().filter(|member| member.voter).map(|member| member.raft_id.get()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -80,10 +81,10 @@ async fn under_load_a_replica_is_added_promoted_demoted_and_removed_and_another_
 
     let fourth = cluster.add(4, MemberKind::Full).await;
     let id = fourth.view().raft_id;
-    assert!(id > 3 && fourth.replica() == name(4), "{id}");
+    assert!(id > RaftId::new(3) && fourth.replica() == name(4), "{id}");
     assert_eq!(voters(&cluster.leader().await), [1, 2, 3]);
     cluster.change(MemberOrder::Promote { replica: name(4) }).await;
-    assert_eq!(voters(&cluster.leader().await), [1, 2, 3, id]);
+    assert_eq!(voters(&cluster.leader().await), [1, 2, 3, id.get()]);
     let again = cluster.change(MemberOrder::Promote { replica: name(4) }).await;
     assert!(again.already && again.raft_id == id, "{again:?}");
     cluster.change(MemberOrder::Demote { replica: name(4) }).await;
@@ -181,7 +182,7 @@ async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired(
     let healed = cluster.start(victim).await.unwrap();
     assert_eq!((healed.view().raft_id, healed.replica()), (changed.raft_id, victim));
     cluster.change(MemberOrder::Promote { replica: victim }).await;
-    cluster::until(|| voters(&leader).contains(&changed.raft_id) && !voters(&leader).contains(&victim.get())).await;
+    cluster::until(|| voters(&leader).contains(&changed.raft_id.get()) && !voters(&leader).contains(&victim.get())).await;
     cluster::until(|| healed.bound(&duty_of(&ours)).is_some()).await;
     assert!(matches!(cluster::claim_one(&leader, &other).await, Err(Refusal::Conflict { .. })));
 
@@ -193,7 +194,7 @@ async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired(
         &healed.inner.shared.members()[&changed.raft_id].fingerprint,
     );
     assert_eq!(testimony.standing, crate::admission::Standing::Member { id: changed.raft_id, open: false });
-    assert_eq!(leader.inner.state.read().roster().retirement(victim.get()).unwrap().replica, victim);
+    assert_eq!(leader.inner.state.read().roster().retirement(RaftId::new(victim.get())).unwrap().replica, victim);
     // Emptied again, it may not take the same id again.
     drop(healed);
     cluster.stop(victim).await;
@@ -312,7 +313,7 @@ async fn a_witness_votes_and_stores_but_never_acts() {
     assert_eq!(*role.borrow(), Role::Standby);
     assert!(!role.has_changed().unwrap_or(false), "the witness acted for a moment");
     // It passes no order on (safety rule R24).
-    let to = successor.inner.shared.me.replica;
+    let to = successor.inner.shared.me.raft_id;
     let refused = witness.inner.client.call(to, Lane::Heartbeat, Request::Upgrade, SECOND * 5).await;
     assert!(matches!(refused, Err(CallError::Refused { refused: Refused::NotPermitted { .. }, .. })), "{refused:?}");
     // A second one would be half of a majority too many.

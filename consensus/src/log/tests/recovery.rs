@@ -7,6 +7,7 @@ use openraft::ChangeMembers;
 use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::intruder::intruder;
 use super::*;
+use crate::incarnation::RaftId;
 use crate::membership::rule::Answering;
 use crate::membership::{MemberOrder, MemberRefusal};
 use crate::raft::VoteRecord;
@@ -22,7 +23,7 @@ fn two_payloads() -> (DutyPayload, DutyPayload) {
 
 /// What a replica with a log as good as any would ask in that term, before it is elected and after.
 fn frames_of_raft(term: u64, replica: u64) -> [Request; 3] {
-    let vote = VoteRecord { term, voted_for: replica, committed: false };
+    let vote = VoteRecord { term, voted_for: RaftId::new(replica), committed: false };
     let asked = || VoteAsked { vote, last: Some((term - 1, 1 << 40)), transfer: true };
     let leads = VoteRecord { committed: true, ..vote };
     let append = AppendAsked { vote: leads, prev: None, prev_chain: None, entries: Vec::new(), commit: None, follows: false };
@@ -71,7 +72,7 @@ async fn without_an_anchor_it_waits_for_all_others_and_nothing_is_closed() {
     assert!(matches!(restarted.proceed_without(ReplicaId::new(3)), Err(ProceedError::NotMissing { .. })));
     // Nobody leads: of the others only one runs. So the order is judged as a leader would, by what answers at the address.
     let asked = cluster.log(3).answers_of(&MemberOrder::Renew { replica: victim }).await;
-    assert_eq!(asked, [(1, Answering::Recovers)].into());
+    assert_eq!(asked, [(RaftId::new(1), Answering::Recovers)].into());
     cluster.start(other).await.unwrap();
     restarted.memory().wait_for(|memory| *memory == Memory::Whole).await.unwrap();
     restarted.set_report(open);
@@ -93,15 +94,15 @@ async fn who_calls_the_roll_is_told_of_a_membership_that_is_in_the_log_and_not_a
         cluster.kill(*other).await;
     }
     let (members, id) = (leader.inner.shared.members(), leader.inner.shared.me.cluster);
-    let new = BTreeMap::from([(9, members[&1].clone())]);
+    let new = BTreeMap::from([(RaftId::new(9), members[&RaftId::new(1)].clone())]);
     let added = leader.inner.raft.change_membership(ChangeMembers::AddNodes(new), true);
     assert!(tokio::time::timeout(SECOND, added).await.is_err(), "nobody else stores it");
 
     let caller = others[0].get();
     let (client, _) = intruder(id, caller, cluster.config(caller).cluster_directory, members);
-    let answer = client.call(leader.replica().get(), Lane::Heartbeat, Request::RollCall, SECOND * 5).await.unwrap();
+    let answer = client.call(RaftId::new(leader.replica().get()), Lane::Heartbeat, Request::RollCall, SECOND * 5).await.unwrap();
     let Response::RollCall(seen) = answer else { panic!("{answer:?}") };
-    assert!(seen.membership.membership.members.contains_key(&9), "Raft counts by it already");
+    assert!(seen.membership.membership.members.contains_key(&RaftId::new(9)), "Raft counts by it already");
     drop(leader);
     cluster.shutdown().await;
 }
@@ -123,7 +124,7 @@ async fn a_term_that_was_heard_of_is_raised_durably_by_a_vote_for_nobody() {
         assert!(Instant::now() < deadline, "{reason}");
     }
     let vote = recovery.promise().vote;
-    let nobodys = vote.is_some_and(|vote| vote.term >= heard && vote.voted_for == 0 && !vote.committed);
+    let nobodys = vote.is_some_and(|vote| vote.term >= heard && vote.voted_for == RaftId::new(0) && !vote.committed);
     assert!(nobodys, "it may have voted in term {heard}, and holds {vote:?}");
     drop(alone);
     cluster.shutdown().await;
@@ -267,7 +268,8 @@ async fn a_disk_that_was_rolled_back_is_refused_by_the_anchor_and_by_who_has_see
     // Every other replica hears of it in the next greeting.
     let own_place = cluster.log(victim.get()).inner.shared.recovery.promise().place();
     let others: Vec<SigningLog> = cluster.logs().into_iter().filter(|log| log.replica() != victim).collect();
-    let heard = |log: &SigningLog| log.inner.shared.recovery.heard_of(victim.get()).and_then(|promise| promise.place());
+    let heard =
+        |log: &SigningLog| log.inner.shared.recovery.heard_of(RaftId::new(victim.get())).and_then(|promise| promise.place());
     until(|| others.iter().all(|log| heard(log) >= own_place)).await;
     cluster.kill(victim).await;
     cluster.restore(victim);
@@ -298,7 +300,7 @@ async fn a_store_that_the_last_process_never_had_is_refused_by_the_anchor_and_by
     cluster.save(victim);
     let last = cluster.start(victim).await.unwrap().inner.shared.me.boot;
     let others: Vec<SigningLog> = cluster.logs().into_iter().filter(|log| log.replica() != victim).collect();
-    until(|| others.iter().all(|log| log.inner.shared.recovery.has_heard(victim.get(), last))).await;
+    until(|| others.iter().all(|log| log.inner.shared.recovery.has_heard(RaftId::new(victim.get()), last))).await;
     cluster.kill(victim).await;
     cluster.restore(victim);
     let refused = cluster.start(victim).await.err().unwrap();
@@ -371,7 +373,10 @@ async fn a_vote_counts_only_for_the_process_at_the_members_address() {
     let (client, _) = super::intruder::intruder(id, 2, cluster.config(2).cluster_directory, members);
     for request in frames_of_raft(last + 100, 2) {
         let error = super::intruder::refused(&client, 1, request).await;
-        assert!(matches!(error, CallError::Refused { refused: Refused::Unconfirmed { replica: 2 }, .. }), "{error}");
+        assert!(
+            matches!(error, CallError::Refused { refused: Refused::Unconfirmed { raft_id }, .. } if raft_id.get() == 2),
+            "{error}"
+        );
     }
     let Promise { vote, .. } = voter.inner.shared.recovery.promise();
     assert!(vote.is_some_and(|vote| vote.term < last + 100));

@@ -5,6 +5,7 @@ use futures::future::BoxFuture;
 
 use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::*;
+use crate::incarnation::RaftId;
 use crate::membership::{Member, MemberKind, MemberOrder};
 use crate::recovery::Memory;
 use crate::survivor::{Confirmed, RecoverError, Recovered, recover_from_survivor, recover_with};
@@ -53,7 +54,7 @@ async fn the_survivor_goes_on_with_all_that_was_bound_and_grants_nothing_in_slot
     until(leads).await;
     let view = survivor.view();
     assert_eq!((view.members.len(), view.raft_id), (1, recovered.raft_id), "alone, under a Raft id that was never used");
-    assert!(view.raft_id > 3 && view.halted.is_none(), "{view:?}");
+    assert!(view.raft_id > RaftId::new(3) && view.halted.is_none(), "{view:?}");
     assert_eq!(survivor.audit_head(), recovered.audit, "the audit goes on");
     assert_eq!(*survivor.memory().borrow(), Memory::Doubtful, "its first start demands a closing");
     survivor.set_slot_horizon(Slot::new(1000));
@@ -111,7 +112,7 @@ async fn only_who_shows_the_recorded_certificate_can_stop_a_replica() {
     let files = || cluster.config(2).cluster_directory;
     let (id, members) = (old_cluster.cluster_id_bytes().unwrap(), old_cluster.members().unwrap());
     let mut elsewhere = members.clone();
-    elsewhere.entry(3).and_modify(|member: &mut Member| member.fingerprint = [0; 32]);
+    elsewhere.entry(RaftId::new(3)).and_modify(|member: &mut Member| member.fingerprint = [0; 32]);
     let (client, shared) = intruder::intruder(id, 2, files(), elsewhere);
     let error = intruder::refused(&client, 3, Request::Hello).await;
     assert!(matches!(error, CallError::Unreachable { .. }), "another certificate at its address: {error}");

@@ -1,6 +1,8 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::incarnation::RaftId;
+use crate::incarnation::tests::raft_ids;
 
 fn name(number: u64) -> ReplicaId {
     ReplicaId::new(number)
@@ -16,15 +18,15 @@ const GONE: Health = Health { behind: Some(0), silent_ms: Some(60_000) };
 
 /// Three voters of which 1 leads, and the learner 4 under Raft id 40; all are well.
 fn four() -> Situation {
-    let mut members: BTreeMap<u64, Member> = (1..=3).map(|id| (id, member(id))).collect();
-    members.insert(40, member(4));
+    let mut members: BTreeMap<RaftId, Member> = (1..=3).map(|id| (RaftId::new(id), member(id))).collect();
+    members.insert(RaftId::new(40), member(4));
     Situation {
         open: true,
-        configurations: vec![BTreeSet::from([1, 2, 3])],
+        configurations: vec![raft_ids([1, 2, 3])],
         members,
         committed: true,
-        leader: 1,
-        health: [2, 3, 40].map(|id| (id, WELL)).into(),
+        leader: RaftId::new(1),
+        health: [2, 3, 40].map(|id| (RaftId::new(id), WELL)).into(),
         untaken: BTreeSet::new(),
         retired: BTreeMap::new(),
         answers: BTreeMap::new(),
@@ -57,7 +59,7 @@ fn renew(number: u64) -> MemberOrder {
 }
 
 fn voters(added: &[u64], removed: &[u64]) -> Plan {
-    let set = |ids: &[u64]| ids.iter().copied().collect();
+    let set = |ids: &[u64]| ids.iter().copied().map(RaftId::new).collect();
     Plan::Voters { added: set(added), removed: set(removed), dropped: BTreeSet::new(), keep: false }
 }
 
@@ -68,8 +70,8 @@ fn well_members_are_added_promoted_demoted_replaced_and_removed() {
     assert_eq!(plan(&promote(4), &now), Ok(voters(&[40], &[])));
     assert_eq!(plan(&replace(3, 4), &now), Ok(voters(&[40], &[3])));
     assert_eq!(plan(&remove(3), &now), Ok(voters(&[], &[3])));
-    assert_eq!(plan(&remove(4), &now), Ok(Plan::Dropped(BTreeSet::from([40]))));
-    let demoted = Plan::Voters { added: [].into(), removed: [3].into(), dropped: [].into(), keep: true };
+    assert_eq!(plan(&remove(4), &now), Ok(Plan::Dropped(raft_ids([40]))));
+    let demoted = Plan::Voters { added: [].into(), removed: raft_ids([3]), dropped: [].into(), keep: true };
     assert_eq!(plan(&demote(3), &now), Ok(demoted));
 }
 
@@ -78,7 +80,7 @@ fn one_change_at_a_time_and_none_before_the_cluster_exists() {
     let all = [add(5), promote(4), demote(3), remove(3), replace(3, 4), renew(3)];
     for order in all {
         assert_eq!(plan(&order, &Situation { committed: false, ..four() }), Err(MemberRefusal::UnderWay));
-        let joint = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 40])];
+        let joint = vec![raft_ids([1, 2, 3]), raft_ids([1, 2, 40])];
         assert_eq!(plan(&order, &Situation { configurations: joint, ..four() }), Err(MemberRefusal::UnderWay));
         assert_eq!(plan(&order, &Situation { open: false, ..four() }), Err(MemberRefusal::Sealed));
     }
@@ -123,27 +125,27 @@ fn unknown_names_and_wrong_parts_are_named() {
 #[test]
 fn an_order_whose_answer_was_lost_is_answered_again_and_changes_nothing() {
     let mut now = four();
-    now.retired = BTreeMap::from([(name(9), 9), (name(3), 2)]);
-    assert_eq!(plan(&add(4), &now), Ok(Plan::Already(40)));
-    assert_eq!(plan(&promote(2), &now), Ok(Plan::Already(2)));
-    assert_eq!(plan(&demote(4), &now), Ok(Plan::Already(40)));
-    assert_eq!(plan(&remove(9), &now), Ok(Plan::Already(9)));
-    assert_eq!(plan(&replace(9, 3), &now), Ok(Plan::Already(3)));
+    now.retired = BTreeMap::from([(name(9), RaftId::new(9)), (name(3), RaftId::new(2))]);
+    assert_eq!(plan(&add(4), &now), Ok(Plan::Already(RaftId::new(40))));
+    assert_eq!(plan(&promote(2), &now), Ok(Plan::Already(RaftId::new(2))));
+    assert_eq!(plan(&demote(4), &now), Ok(Plan::Already(RaftId::new(40))));
+    assert_eq!(plan(&remove(9), &now), Ok(Plan::Already(RaftId::new(9))));
+    assert_eq!(plan(&replace(9, 3), &now), Ok(Plan::Already(RaftId::new(3))));
     // Gone, but its successor has no vote yet; and one that came back after its removal.
     assert!(matches!(plan(&replace(9, 4), &now), Err(MemberRefusal::Unknown { .. })));
     assert_eq!(plan(&remove(3), &now), Ok(voters(&[], &[3])));
     // A learner beside an old id that votes is not promoted yet, nor demoted.
-    now.members.insert(50, member(3));
-    now.health.insert(50, WELL);
+    now.members.insert(RaftId::new(50), member(3));
+    now.health.insert(RaftId::new(50), WELL);
     assert_eq!(plan(&promote(3), &now), Ok(voters(&[50], &[3])));
     assert!(matches!(plan(&demote(3), &now), Ok(Plan::Voters { .. })));
     // A leader died in the middle of a joint change: what was to leave is left as a learner, and leaves.
-    now.configurations = vec![BTreeSet::from([1, 2, 50])];
-    assert_eq!(plan(&promote(3), &now), Ok(Plan::Dropped(BTreeSet::from([3]))));
-    now.configurations = vec![BTreeSet::from([1, 2, 40])];
-    now.members.remove(&50);
-    assert_eq!(plan(&replace(3, 4), &now), Ok(Plan::Dropped(BTreeSet::from([3]))));
-    assert_eq!(plan(&remove(3), &now), Ok(Plan::Dropped(BTreeSet::from([3]))));
+    now.configurations = vec![raft_ids([1, 2, 50])];
+    assert_eq!(plan(&promote(3), &now), Ok(Plan::Dropped(raft_ids([3]))));
+    now.configurations = vec![raft_ids([1, 2, 40])];
+    now.members.remove(&RaftId::new(50));
+    assert_eq!(plan(&replace(3, 4), &now), Ok(Plan::Dropped(raft_ids([3]))));
+    assert_eq!(plan(&remove(3), &now), Ok(Plan::Dropped(raft_ids([3]))));
     // Not while another change is under way.
     assert_eq!(plan(&remove(9), &Situation { committed: false, ..now }), Err(MemberRefusal::UnderWay));
 }
@@ -152,7 +154,7 @@ fn an_order_whose_answer_was_lost_is_answered_again_and_changes_nothing() {
 fn a_learner_that_lags_or_is_silent_is_not_promoted() {
     let with = |health| {
         let mut now = four();
-        now.health.insert(40, health);
+        now.health.insert(RaftId::new(40), health);
         now
     };
     let behind = |behind| Health { behind, silent_ms: Some(10) };
@@ -168,14 +170,14 @@ fn a_learner_that_lags_or_is_silent_is_not_promoted() {
 #[test]
 fn a_dead_voter_may_leave_and_a_live_one_may_not_when_it_is_needed() {
     let mut now = four();
-    now.health.insert(2, GONE);
+    now.health.insert(RaftId::new(2), GONE);
     let refused = |order| matches!(plan(&order, &now), Err(MemberRefusal::QuorumLost { needed: 2, .. }));
     assert!(refused(remove(3)), "1 and the dead 2 would be left");
     assert!(refused(demote(3)));
     assert!(plan(&remove(2), &now).is_ok(), "1 and 3 are left, both well");
     assert!(plan(&replace(2, 4), &now).is_ok());
     assert!(plan(&replace(3, 4), &now).is_ok(), "1, the dead 2 and 4: two of three are there");
-    now.health.insert(3, GONE);
+    now.health.insert(RaftId::new(3), GONE);
     assert!(matches!(plan(&replace(2, 4), &now), Err(MemberRefusal::QuorumLost { .. })), "the old voters cannot commit it");
 }
 
@@ -184,8 +186,8 @@ fn a_voter_that_takes_no_part_does_not_count_though_it_is_heard() {
     let halted = Answering::Halted { reason: "wiped".to_owned(), has_id: false };
     for third in [Some(halted), Some(Answering::Recovers), None] {
         let mut now = four();
-        now.answers = [2, 40].map(|id| (id, Answering::Serves)).into();
-        now.answers.extend(third.map(|answer| (3, answer)));
+        now.answers = [2, 40].map(|id| (RaftId::new(id), Answering::Serves)).into();
+        now.answers.extend(third.map(|answer| (RaftId::new(3), answer)));
         now.count_on_answers();
         for order in [demote(2), remove(2)] {
             assert!(matches!(plan(&order, &now), Err(MemberRefusal::QuorumLost { needed: 2, .. })), "1 and 3 would be left");
@@ -201,7 +203,7 @@ fn the_leader_and_the_last_full_voter_stay() {
     for order in [demote(1), remove(1), replace(1, 4), renew(1)] {
         assert_eq!(plan(&order, &now), Err(MemberRefusal::Leads { replica: name(1) }));
     }
-    let alone = Situation { configurations: vec![BTreeSet::from([1])], ..four() };
+    let alone = Situation { configurations: vec![raft_ids([1])], ..four() };
     for order in [demote(1), remove(1)] {
         assert_eq!(plan(&order, &alone), Err(MemberRefusal::LastVoter { replica: name(1) }));
     }
@@ -210,7 +212,7 @@ fn the_leader_and_the_last_full_voter_stay() {
 #[test]
 fn witnesses_are_never_a_majority() {
     let mut now = four();
-    let witness = |now: &mut Situation, id: u64| now.members.get_mut(&id).unwrap().kind = MemberKind::Witness;
+    let witness = |now: &mut Situation, id: u64| now.members.get_mut(&RaftId::new(id)).unwrap().kind = MemberKind::Witness;
     witness(&mut now, 3);
     assert!(plan(&promote(4), &now).is_ok());
     witness(&mut now, 40);
@@ -221,54 +223,58 @@ fn witnesses_are_never_a_majority() {
 #[test]
 fn a_lost_member_is_renewed_beside_its_old_id_which_leaves_when_it_is_promoted() {
     let mut now = four();
-    assert_eq!(plan(&renew(3), &now), Err(MemberRefusal::Recent { replica: name(3), raft_id: 3 }));
-    now.health.insert(3, GONE);
+    assert_eq!(plan(&renew(3), &now), Err(MemberRefusal::Recent { replica: name(3), raft_id: RaftId::new(3) }));
+    now.health.insert(RaftId::new(3), GONE);
     assert_eq!(plan(&renew(3), &now), Ok(Plan::Learner { member: member(3), dropped: BTreeSet::new() }));
-    now.members.insert(50, member(3));
-    now.untaken.insert(50);
-    assert_eq!(plan(&renew(3), &now), Err(MemberRefusal::Renewed { replica: name(3), raft_id: 50 }));
+    now.members.insert(RaftId::new(50), member(3));
+    now.untaken.insert(RaftId::new(50));
+    assert_eq!(plan(&renew(3), &now), Err(MemberRefusal::Renewed { replica: name(3), raft_id: RaftId::new(50) }));
     now.untaken.clear();
     // The new store was lost too.
-    assert_eq!(plan(&renew(3), &now), Ok(Plan::Learner { member: member(3), dropped: BTreeSet::from([50]) }));
-    now.health.insert(50, WELL);
-    now.answers.insert(50, Answering::Serves);
-    assert_eq!(plan(&renew(3), &now), Err(MemberRefusal::Renewed { replica: name(3), raft_id: 50 }), "it has come back");
+    assert_eq!(plan(&renew(3), &now), Ok(Plan::Learner { member: member(3), dropped: raft_ids([50]) }));
+    now.health.insert(RaftId::new(50), WELL);
+    now.answers.insert(RaftId::new(50), Answering::Serves);
+    assert_eq!(
+        plan(&renew(3), &now),
+        Err(MemberRefusal::Renewed { replica: name(3), raft_id: RaftId::new(50) }),
+        "it has come back"
+    );
     now.answers.clear();
     assert_eq!(plan(&promote(3), &now), Ok(voters(&[50], &[3])));
     assert_eq!(
         plan(&remove(3), &now),
-        Ok(Plan::Voters { added: [].into(), removed: [3].into(), dropped: [50].into(), keep: false })
+        Ok(Plan::Voters { added: [].into(), removed: raft_ids([3]), dropped: raft_ids([50]), keep: false })
     );
     // A learner is no voter under its old id: that one leaves at once.
-    now.health.insert(40, GONE);
-    assert_eq!(plan(&renew(4), &now), Ok(Plan::Learner { member: member(4), dropped: BTreeSet::from([40]) }));
+    now.health.insert(RaftId::new(40), GONE);
+    assert_eq!(plan(&renew(4), &now), Ok(Plan::Learner { member: member(4), dropped: raft_ids([40]) }));
 }
 
 #[test]
 fn a_process_that_answers_is_not_healed_over_its_store_unless_that_takes_the_new_id() {
     let mut now = four();
-    now.health.insert(3, GONE);
+    now.health.insert(RaftId::new(3), GONE);
     let halted = |has_id: bool| Answering::Halted { reason: "rolled back".to_owned(), has_id };
     let in_doubt = MemberRefusal::InDoubt { replica: name(3), reason: "rolled back".to_owned() };
     let refusals = [
-        (Answering::Serves, MemberRefusal::Alive { replica: name(3), raft_id: 3 }),
-        (Answering::Recovers, MemberRefusal::Recovering { replica: name(3), raft_id: 3 }),
+        (Answering::Serves, MemberRefusal::Alive { replica: name(3), raft_id: RaftId::new(3) }),
+        (Answering::Recovers, MemberRefusal::Recovering { replica: name(3), raft_id: RaftId::new(3) }),
         (halted(true), in_doubt.clone()),
     ];
     for (answering, refusal) in refusals {
-        now.answers.insert(3, answering);
+        now.answers.insert(RaftId::new(3), answering);
         assert_eq!(plan(&renew(3), &now), Err(refusal));
     }
-    now.answers.insert(3, halted(false));
+    now.answers.insert(RaftId::new(3), halted(false));
     assert_eq!(plan(&renew(3), &now), Ok(Plan::Learner { member: member(3), dropped: BTreeSet::new() }), "an emptied store");
     // Renewed while it was down, then started over its old store: the new id would wait for it for ever.
-    now.members.insert(50, member(3));
-    now.untaken.insert(50);
+    now.members.insert(RaftId::new(50), member(3));
+    now.untaken.insert(RaftId::new(50));
     let lags = MemberRefusal::Lags { replica: name(3), behind: None, limit: LAG_MAX };
     assert_eq!(plan(&promote(3), &now), Err(lags), "the emptied store takes it soon");
-    now.answers.insert(3, halted(true));
+    now.answers.insert(RaftId::new(3), halted(true));
     assert_eq!(plan(&promote(3), &now), Err(in_doubt));
-    now.health.insert(50, WELL);
+    now.health.insert(RaftId::new(50), WELL);
     assert_eq!(plan(&promote(3), &now), Ok(voters(&[50], &[3])), "the new store is there");
 }
 
@@ -293,16 +299,16 @@ prop_compose! {
         let leader = u64::try_from(leader % count).unwrap() + 1;
         let ids = 1..=u64::try_from(count).unwrap();
         let at = |id: u64| usize::try_from(id - 1).unwrap();
-        let mut members: BTreeMap<u64, Member> = ids.clone().map(|id| (id, member(id))).collect();
+        let mut members: BTreeMap<RaftId, Member> = ids.clone().map(|id| (RaftId::new(id), member(id))).collect();
         for (id, member) in &mut members {
-            if kinds[at(*id)] && *id != leader {
+            if kinds[at(id.get())] && *id != RaftId::new(leader) {
                 member.kind = MemberKind::Witness;
             }
         }
-        let voters = ids.clone().filter(|id| voting[at(*id)] || *id == leader).collect();
-        let health = ids.map(|id| (id, Health { behind: behind[at(id)], silent_ms: silent[at(id)] })).collect();
+        let voters = ids.clone().filter(|id| voting[at(*id)] || *id == leader).map(RaftId::new).collect();
+        let health = ids.map(|id| (RaftId::new(id), Health { behind: behind[at(id)], silent_ms: silent[at(id)] })).collect();
         let (untaken, retired, answers) = (BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
-        Situation { open: true, configurations: vec![voters], members, committed: true, leader, health, untaken, retired, answers }
+        Situation { open: true, configurations: vec![voters], members, committed: true, leader: RaftId::new(leader), health, untaken, retired, answers }
     }
 }
 

@@ -1,6 +1,8 @@
 //! Promise, anchor, and what was heard of others.
 
 use super::*;
+use crate::incarnation::RaftId;
+use crate::incarnation::tests::incarnation;
 use crate::recovery::promise::tests::promise;
 
 /// An anchor whose place the test reads.
@@ -14,11 +16,11 @@ impl Held {
 }
 
 impl Anchor for Held {
-    fn read(&self, _replica: u64) -> Option<LastWord> {
+    fn read(&self, _replica: RaftId) -> Option<LastWord> {
         self.0.lock().clone()
     }
 
-    fn write(&self, _replica: u64, word: &LastWord) -> io::Result<()> {
+    fn write(&self, _replica: RaftId, word: &LastWord) -> io::Result<()> {
         *self.0.lock() = Some(word.clone());
         Ok(())
     }
@@ -31,7 +33,7 @@ impl Anchor for Held {
 
 fn anchored() -> (Recovery, Held) {
     let (recovery, anchor) = (Recovery::whole(Promise::default()), Held::default());
-    recovery.anchored(Box::new(anchor.clone()), 1, 10);
+    recovery.anchored(Box::new(anchor.clone()), RaftId::new(1), 10);
     recovery.inner.campaigns.lock().may = true;
     (recovery, anchor)
 }
@@ -39,7 +41,14 @@ fn anchored() -> (Recovery, Held) {
 /// A frame of replica 2, which has heard of one demand.
 fn said(takes_part: bool) -> Said<'static> {
     const EMPTY: Promise = Promise { vote: None, last: None };
-    Said { replica: 2, boot: 20, takes_part, demands: &[(2, 20)], begun: Slot::default(), promise: &EMPTY }
+    Said {
+        raft_id: RaftId::new(2),
+        boot: 20,
+        takes_part,
+        demands: const { &[incarnation(2, 20)] },
+        begun: Slot::default(),
+        promise: &EMPTY,
+    }
 }
 
 #[test]
@@ -48,9 +57,9 @@ fn a_doubt_that_was_heard_makes_ones_own_word_doubtful_until_it_is_settled() {
     recovery.note(&said(false)).unwrap();
     assert_eq!(recovery.memory(), Memory::Whole, "who takes no part yet demands nothing");
     recovery.note(&said(true)).unwrap();
-    assert_eq!(recovery.demands().all(), [(2, 20)], "whoever counts on a doubtful vote doubts too");
+    assert_eq!(recovery.demands().all(), [incarnation(2, 20)], "whoever counts on a doubtful vote doubts too");
     assert_eq!(recovery.memory(), Memory::Doubtful, "and says so");
-    recovery.settle(&VecDeque::from([(2, 20)])).unwrap();
+    recovery.settle(&VecDeque::from([incarnation(2, 20)])).unwrap();
     assert_eq!(recovery.memory(), Memory::Whole);
 }
 
@@ -64,7 +73,7 @@ fn there_is_no_anchor_while_anything_is_owed() {
     assert_eq!(anchor.promise(), None, "a restart must not excuse it from the demand");
     recovery.synced(promise(3, 1, Some((3, 11)))).unwrap();
     assert_eq!(anchor.promise(), None, "nor after a later sync");
-    recovery.settle(&VecDeque::from([(2, 20)])).unwrap();
+    recovery.settle(&VecDeque::from([incarnation(2, 20)])).unwrap();
     assert_eq!(anchor.promise(), Some(promise(3, 1, Some((3, 11)))));
     recovery.inner.campaigns.lock().may = false;
     recovery.synced(promise(3, 1, Some((3, 12)))).unwrap();
@@ -89,18 +98,18 @@ fn the_next_process_and_whoever_calls_the_roll_know_who_has_taken_whose_place() 
         assert_eq!(recovery.note(&undoubted(boot)).unwrap(), Noted::Heard);
     }
     let restarted = Recovery::new(Promise::default());
-    restarted.continues(&anchor.read(1).unwrap().successions);
+    restarted.continues(&anchor.read(RaftId::new(1)).unwrap().successions);
     assert_eq!(restarted.memory(), Memory::Whole);
-    assert_eq!(restarted.heard_of(2), None, "what it has promised is for its own process to say");
+    assert_eq!(restarted.heard_of(RaftId::new(2)), None, "what it has promised is for its own process to say");
     assert_eq!(restarted.note(&undoubted(20)).unwrap(), Noted::Superseded, "the anchor was written when 21 was heard");
     assert_eq!(restarted.note(&undoubted(21)).unwrap(), Noted::Heard);
 
     let asking = Recovery::new(Promise::default());
     assert_eq!(asking.note(&undoubted(20)).unwrap(), Noted::Heard);
-    let answer = |of: &Recovery, boot| seen(of, boot, 1, StoredMembership::default());
-    let mut answers = BTreeMap::from([(2, answer(&anchored().0, 20)), (3, answer(&recovery, 30))]);
+    let answer = |of: &Recovery, boot| seen(of, boot, RaftId::new(1), StoredMembership::default());
+    let mut answers = BTreeMap::from([(RaftId::new(2), answer(&anchored().0, 20)), (RaftId::new(3), answer(&recovery, 30))]);
     asking.hear_out(&mut answers);
-    assert_eq!(answers.keys().copied().collect::<Vec<_>>(), [3], "it was told that 20 is gone");
+    assert_eq!(answers.keys().copied().collect::<Vec<_>>(), [RaftId::new(3)], "it was told that 20 is gone");
     assert_eq!(asking.note(&undoubted(20)).unwrap(), Noted::Superseded);
 }
 

@@ -1,6 +1,6 @@
 //! The way from a start to taking part: the roll call, and what is owed after it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,6 +12,7 @@ use super::{LINGER, RaftHandle, Recovery};
 use crate::admission::Enlistment;
 use crate::causes::in_full;
 use crate::entry::StoredMembership;
+use crate::incarnation::RaftId;
 use crate::recovery::roll_call::{RollCall, Terms};
 use crate::recovery::{Descent, Memory, Seen, Standing, StartRefusal};
 use crate::runtime;
@@ -111,7 +112,7 @@ impl Recovering {
             }
             let excuses = excused.borrow_and_update().clone();
             let (promise, membership) = (self.recovery.promise(), &self.membership);
-            let (own, name, descent) = (self.shared.me.replica, self.shared.me.name, &self.descent);
+            let (own, name, descent) = (self.shared.me.raft_id, self.shared.me.name, &self.descent);
             let call = RollCall { own, name, promise: &promise, descent, membership, answers: &answers, excused: &excuses };
             match call.conclude() {
                 Standing::Refused(refusal) => return Err(refusal),
@@ -127,15 +128,15 @@ impl Recovering {
                     }
                 }
                 Standing::Waiting { missing } => {
+                    *self.recovery.inner.missing.lock() = missing;
                     if said.is_none_or(|said| runtime::elapsed(said) >= SAY) {
                         tracing::info!(
-                            ?missing,
+                            missing = ?self.recovery.missing().values().map(|name| name.get()).collect::<Vec<_>>(),
                             ?refusals,
                             "recovering: these replicas have not answered since this process started"
                         );
                         said = Some(runtime::now());
                     }
-                    *self.recovery.inner.missing.lock() = missing;
                 }
             }
             tokio::select! {
@@ -147,14 +148,16 @@ impl Recovering {
     }
 
     /// Gives why some did not answer: one whose place another one has taken never will.
-    async fn ask(&self, request: fn() -> Request, answers: &mut BTreeMap<u64, Seen>) -> Vec<String> {
-        let own = self.shared.me.replica;
+    async fn ask(&self, request: fn() -> Request, answers: &mut BTreeMap<RaftId, Seen>) -> Vec<String> {
+        let own = self.shared.me.raft_id;
         let known = answers.values().map(|answer: &Seen| &answer.membership).chain([&self.membership]);
-        let listed: BTreeSet<u64> = known.flat_map(|known| known.membership.members.keys().copied()).collect();
-        let asked = listed.into_iter().filter(|id| *id != own).map(|id| async move {
+        let listed: BTreeMap<_, _> =
+            known.flat_map(|known| &known.membership.members).map(|(id, member)| (*id, member.name)).collect();
+        self.recovery.inner.names.lock().extend(&listed);
+        let asked = listed.into_iter().filter(|(id, _)| *id != own).map(|(id, name)| async move {
             match self.client.call(id, Lane::Heartbeat, request(), WAIT).await {
                 Ok(Response::RollCall(answer)) => Ok((id, answer)),
-                Ok(_) => Err(format!("replica {id} answers something else")),
+                Ok(_) => Err(format!("replica {name} answers something else")),
                 Err(error) => Err(error.to_string()),
             }
         });
@@ -195,7 +198,7 @@ impl Recovering {
         if *doubtful || gave_up {
             let me = self.shared.me;
             let mut applied = self.progress.applied.subscribe();
-            drop(applied.wait_for(|_| self.state.read().settled().contains(&(me.replica, me.boot))).await);
+            drop(applied.wait_for(|_| self.state.read().settled().contains(&me.incarnation())).await);
             recovery.become_whole().map_err(|error| error.to_string())?;
             tracing::info!("the closing that this replica demanded is applied");
         }
@@ -204,7 +207,7 @@ impl Recovering {
 
     fn demand_closing(&self) {
         let me = self.shared.me;
-        self.recovery.inner.demands.adopt(&[(me.replica, me.boot)]);
+        self.recovery.inner.demands.adopt(&[me.incarnation()]);
         self.recovery.inner.memory.send_replace(Memory::Doubtful);
     }
 

@@ -1,17 +1,19 @@
 use super::*;
 use crate::entry::MembershipRecord;
+use crate::incarnation::RaftId;
+use crate::incarnation::tests::raft_ids;
 use crate::raft::VoteRecord;
 use crate::recovery::Succession;
 use crate::recovery::promise::tests::promise;
 
 fn membership(voters: &[u64], index: u64) -> StoredMembership {
-    let configurations = vec![voters.iter().copied().collect()];
+    let configurations = vec![voters.iter().copied().map(RaftId::new).collect()];
     StoredMembership { set_by: Some((1, index)), membership: MembershipRecord { configurations, members: BTreeMap::new() } }
 }
 
 fn seen(memory: Memory, promise: Promise, membership: StoredMembership) -> Seen {
     // Of replica 1 everybody has heard the process that had the store last.
-    let successions = Successions::from([(1, Succession::of(LAST))]);
+    let successions = Successions::from([(RaftId::new(1), Succession::of(LAST))]);
     Seen { boot: 1, memory, promise, heard_of_you: None, successions, membership }
 }
 
@@ -22,8 +24,8 @@ struct Case {
     own: Promise,
     descent: Descent,
     membership: StoredMembership,
-    answers: BTreeMap<u64, Seen>,
-    excused: BTreeSet<u64>,
+    answers: BTreeMap<RaftId, Seen>,
+    excused: BTreeSet<RaftId>,
 }
 
 impl Case {
@@ -35,13 +37,13 @@ impl Case {
 
     fn heard(mut self, from: u64, memory: Memory, promise: Promise) -> Self {
         let membership = self.membership.clone();
-        self.answers.insert(from, seen(memory, promise, membership));
+        self.answers.insert(RaftId::new(from), seen(memory, promise, membership));
         self
     }
 
     fn conclude(&self) -> Standing {
         let Self { own, descent, membership, answers, excused } = self;
-        RollCall { own: 1, name: ReplicaId::new(1), promise: own, descent, membership, answers, excused }.conclude()
+        RollCall { own: RaftId::new(1), name: ReplicaId::new(1), promise: own, descent, membership, answers, excused }.conclude()
     }
 
     /// Term, and the last entry that is awaited.
@@ -59,7 +61,7 @@ impl Case {
 }
 
 fn missing(ids: &[u64]) -> Standing {
-    Standing::Waiting { missing: ids.iter().copied().collect() }
+    Standing::Waiting { missing: ids.iter().copied().map(RaftId::new).collect() }
 }
 
 const OLD: Option<(u64, u64)> = Some((3, 10));
@@ -72,7 +74,7 @@ fn three_voters_wait_for_both_others_whoever_they_are() {
     assert_eq!(case.conclude(), missing(&[3]), "{{1, 3}} may have committed what 2 lags behind");
     let case = case.heard(3, Memory::Whole, promise(5, 3, Some((4, 12))));
     assert_eq!(case.term_and_end(), (5, Some((4, 12))), "the highest of both, though 2 knew less");
-    assert_eq!(case.terms().ahead_of(OLD), BTreeMap::from([(3, (4, 12))]), "who could give it");
+    assert_eq!(case.terms().ahead_of(OLD), BTreeMap::from([(RaftId::new(3), (4, 12))]), "who could give it");
     assert!(!case.terms().doubtful && case.terms().unheard.is_empty());
 }
 
@@ -106,7 +108,7 @@ fn five_voters_need_three_others_and_doubt_who_was_not_heard() {
     assert_eq!(case.conclude(), missing(&[4, 5]));
     let case = case.heard(4, Memory::Whole, promise(3, 1, OLD));
     assert!(case.terms().doubtful, "5 may lead, with an acknowledgement of ours that we forgot");
-    assert_eq!(case.terms().unheard, BTreeSet::from([5]));
+    assert_eq!(case.terms().unheard, raft_ids([5]));
     assert!(!case.heard(5, Memory::Whole, promise(3, 1, OLD)).terms().doubtful);
 }
 
@@ -125,7 +127,7 @@ fn another_doubtful_memory_makes_this_one_doubtful() {
 #[test]
 fn the_log_of_a_voter_that_was_given_up_is_never_the_latest_again() {
     let heard = Case::of(&[1, 2, 3], promise(7, 1, OLD)).heard(2, Memory::Recovering, promise(8, 1, OLD));
-    let mut without = Case { excused: BTreeSet::from([3]), ..heard };
+    let mut without = Case { excused: raft_ids([3]), ..heard };
     assert!(without.terms().term > 1_000_000, "it may be some terms further");
     without = without.heard(3, Memory::Whole, promise(12, 1, OLD));
     assert_eq!(without.terms().term, 12, "it was heard");
@@ -162,7 +164,7 @@ fn an_unused_cluster_waits_for_all_and_has_nothing_to_close() {
 fn a_store_that_the_last_process_never_had_is_refused_if_who_knows_that_one_has_a_log() {
     let knows = |promised| {
         let mut case = Case::of(&[1, 2, 3], promise(5, 1, Some((5, 99)))).heard(2, Memory::Whole, promised);
-        case.answers.get_mut(&2).unwrap().successions.insert(1, Succession::of(8));
+        case.answers.get_mut(&RaftId::new(2)).unwrap().successions.insert(RaftId::new(1), Succession::of(8));
         case
     };
     let mut case = knows(promise(3, 1, OLD));
@@ -181,9 +183,9 @@ fn a_log_that_no_voter_has_heard_of_is_in_doubt() {
         Memory::Whole,
         promise(3, 1, OLD),
     );
-    case.answers.get_mut(&2).unwrap().successions.clear();
+    case.answers.get_mut(&RaftId::new(2)).unwrap().successions.clear();
     assert!(!case.terms().doubtful, "one of them has heard who had it");
-    case.answers.get_mut(&3).unwrap().successions.clear();
+    case.answers.get_mut(&RaftId::new(3)).unwrap().successions.clear();
     assert!(case.terms().doubtful, "it may be of a cluster before");
 }
 
@@ -201,7 +203,7 @@ fn voters_without_a_log_do_not_vouch_for_one() {
 #[test]
 fn who_is_excused_is_not_waited_for_and_leaves_a_doubt() {
     let mut case = Case::of(&[1, 2, 3], promise(3, 1, OLD)).heard(2, Memory::Whole, promise(3, 1, OLD));
-    case.excused.insert(3);
+    case.excused.insert(RaftId::new(3));
     assert!(case.terms().doubtful);
 }
 
@@ -212,20 +214,20 @@ fn the_latest_membership_says_who_must_be_heard() {
         Memory::Whole,
         promise(3, 1, OLD),
     );
-    case.answers.get_mut(&2).unwrap().membership = membership(&[1, 2, 4], 9);
+    case.answers.get_mut(&RaftId::new(2)).unwrap().membership = membership(&[1, 2, 4], 9);
     assert_eq!(case.conclude(), missing(&[4]));
     let mut joint = membership(&[1, 2, 3], 9);
-    joint.membership.configurations.push(BTreeSet::from([1, 4, 5]));
-    case.answers.get_mut(&2).unwrap().membership = joint;
+    joint.membership.configurations.push(raft_ids([1, 4, 5]));
+    case.answers.get_mut(&RaftId::new(2)).unwrap().membership = joint;
     assert_eq!(case.conclude(), missing(&[4, 5]), "every configuration of a joint one");
 }
 
 #[test]
 fn a_promise_that_another_has_seen_and_the_store_lacks_is_a_rollback() {
     let mut case = Case::of(&[1, 2, 3], promise(3, 1, OLD)).heard(2, Memory::Whole, promise(3, 1, OLD));
-    case.answers.get_mut(&2).unwrap().heard_of_you = Some(promise(3, 1, OLD));
+    case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you = Some(promise(3, 1, OLD));
     assert_eq!(case.conclude(), missing(&[3]));
-    case.answers.get_mut(&2).unwrap().heard_of_you = Some(promise(3, 1, Some((3, 11))));
+    case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you = Some(promise(3, 1, Some((3, 11))));
     let Standing::Refused(refusal) = case.conclude() else { panic!("taken back") };
     let text = refusal.to_string();
     assert!(text.contains("rolled back") && text.contains("replica 2") && text.contains("cluster heal 1"), "{text}");
@@ -234,8 +236,8 @@ fn a_promise_that_another_has_seen_and_the_store_lacks_is_a_rollback() {
 #[test]
 fn a_vote_that_another_has_seen_counts_as_a_promise() {
     let mut case = Case::of(&[1, 2, 3], promise(3, 1, OLD)).heard(2, Memory::Whole, promise(4, 2, OLD));
-    let voted = VoteRecord { term: 4, voted_for: 2, committed: false };
-    case.answers.get_mut(&2).unwrap().heard_of_you = Some(Promise { vote: Some(voted), ..promise(4, 2, OLD) });
+    let voted = VoteRecord { term: 4, voted_for: RaftId::new(2), committed: false };
+    case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you = Some(Promise { vote: Some(voted), ..promise(4, 2, OLD) });
     assert!(matches!(case.conclude(), Standing::Refused(StartRefusal::RolledBack { .. })));
 }
 
@@ -244,8 +246,8 @@ fn a_new_store_of_a_new_id_has_nothing_to_forget() {
     let mut case = Case::of(&[2, 3, 4], Promise::default());
     case.membership.set_by = None;
     assert_eq!(case.conclude(), missing(&[2, 3, 4]));
-    case.answers.insert(2, seen(Memory::Whole, promise(3, 2, OLD), membership(&[2, 3, 4], 5)));
+    case.answers.insert(RaftId::new(2), seen(Memory::Whole, promise(3, 2, OLD), membership(&[2, 3, 4], 5)));
     assert!(!case.terms().doubtful);
-    case.answers.get_mut(&2).unwrap().membership = membership(&[1, 2, 3], 5);
+    case.answers.get_mut(&RaftId::new(2)).unwrap().membership = membership(&[1, 2, 3], 5);
     assert_eq!(case.conclude(), missing(&[3]), "it is a voter there: its store may have been another one");
 }

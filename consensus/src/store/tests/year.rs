@@ -13,6 +13,7 @@ use ollin_protocol::units::{BlockIndex, L1BlockNumber, SigningRoot, Slot};
 use super::*;
 use crate::attempt::{AttemptContent, AttemptRequest, Fees, MinedAt, Outcome};
 use crate::command::{Command, Envelope, Origin};
+use crate::incarnation::tests::incarnation;
 
 const MONTHS: u64 = 12;
 const MONTH_SLOTS: u64 = 36_500;
@@ -72,7 +73,7 @@ struct Replica {
 impl Replica {
     async fn append(&mut self, commands: Vec<Command>) {
         let entry = |(index, command)| {
-            let origin = Origin { replica: 7, boot: 1, sequence: index };
+            let origin = Origin { process: incarnation(7, 1), sequence: index };
             Entry { term: 1, index, body: Body::Command(Bytes::from(Envelope { origin, command }.encode())) }
         };
         let entries: Vec<Entry> = (self.index..).zip(commands).map(entry).collect();

@@ -10,21 +10,22 @@ use super::*;
 use crate::entry::Body;
 use crate::fuzz::member;
 use crate::halt::Halt;
+use crate::incarnation::RaftId;
 use crate::recovery::{Promise, Recovery};
 use crate::retired::RetiredMark;
 use crate::simulation::MemoryDisk;
 use crate::store::Database;
 use crate::transport::frame::Frame;
-use crate::transport::peers::Self_;
+use crate::transport::peers::LocalProcess;
 use crate::transport::server::Server;
 use crate::transport::tls::Fingerprint;
 use crate::transport::wire::{Parcel, Serving, Wire, WireError};
 
-const LEADS: VoteRecord = VoteRecord { term: 1, voted_for: 1, committed: true };
+const LEADS: VoteRecord = VoteRecord { term: 1, voted_for: RaftId::new(1), committed: true };
 
 fn shared(replica: u64) -> Shared {
-    let me = Self_ { cluster: [0; 16], name: ReplicaId::new(replica), replica, boot: replica };
-    let members = [1, 2].map(|id| (id, member(id))).into();
+    let me = LocalProcess { cluster: [0; 16], name: ReplicaId::new(replica), raft_id: RaftId::new(replica), boot: replica };
+    let members = [1, 2].map(|id| (RaftId::new(id), member(id))).into();
     Shared::new(me, members, Arc::default(), Recovery::whole(Promise::default()), Halt::new())
 }
 
@@ -51,7 +52,7 @@ impl Wire for Late {
                 self.second.notified().await;
                 Appended::Success
             };
-            Ok(self.shared.frame(1, Response::Append(appended)).encode())
+            Ok(self.shared.frame(RaftId::new(1), Response::Append(appended)).encode())
         })
     }
 
@@ -72,7 +73,7 @@ impl Wire for Passed {
 
     fn carry(&self, _parcel: Parcel) -> BoxFuture<'_, Result<Bytes, WireError>> {
         self.shared.recovery.distrust().unwrap();
-        let answer = self.shared.frame(1, Response::Append(Appended::Success)).encode();
+        let answer = self.shared.frame(RaftId::new(1), Response::Append(Appended::Success)).encode();
         Box::pin(async { Ok(answer) })
     }
 
@@ -94,7 +95,7 @@ impl Wire for Flatterer {
 
     fn carry(&self, _parcel: Parcel) -> BoxFuture<'_, Result<Bytes, WireError>> {
         let later = VoteRecord { term: self.term, ..LEADS };
-        let answer = self.shared.frame(1, Response::Append(Appended::HigherVote(later))).encode();
+        let answer = self.shared.frame(RaftId::new(1), Response::Append(Appended::HigherVote(later))).encode();
         Box::pin(async { Ok(answer) })
     }
 
@@ -124,7 +125,7 @@ impl Wire for Stopped {
             (true, _) => Response::Append(Appended::Success),
         };
         self.heard.lock().push(asked);
-        let answer = self.shared.frame(1, answer).encode();
+        let answer = self.shared.frame(RaftId::new(1), answer).encode();
         Box::pin(async { Ok(answer) })
     }
 
@@ -138,7 +139,7 @@ fn way(wire: impl Wire) -> Peer {
     let (database, _) = Database::open(Box::new(MemoryDisk::new("leader"))).unwrap();
     let shared = shared(1);
     let client = Client::new(shared.clone(), Arc::new(wire), RetiredMark::new(&Arc::new(database)));
-    Network::new(client, shared).peer(2, Lane::Replication)
+    Network::new(client, shared).peer(RaftId::new(2), Lane::Replication)
 }
 
 fn append(index: u64) -> AppendEntriesRequest<Raft> {

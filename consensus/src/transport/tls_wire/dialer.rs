@@ -37,7 +37,7 @@ pub(super) struct Dialer {
 struct Inner {
     tls: TlsIdentity,
     /// A lock per connection and an outer one for the table: dialling one replica holds up nobody who calls another.
-    connections: SyncMutex<BTreeMap<(u64, Lane), Slot>>,
+    connections: SyncMutex<BTreeMap<(ReplicaId, Lane), Slot>>,
 }
 
 /// One connection, or none yet. Whoever holds the lock dials.
@@ -62,9 +62,9 @@ impl Dialer {
     }
 
     pub(super) async fn carry(&self, parcel: Parcel) -> Result<Bytes, WireError> {
-        let Parcel { to, name, address, fingerprint, lane, freight, frame } = parcel;
+        let Parcel { name, address, fingerprint, lane, freight, frame } = parcel;
         let slot = match lane {
-            Some(lane) => Arc::clone(self.inner.connections.lock().entry((to, lane)).or_default()),
+            Some(lane) => Arc::clone(self.inner.connections.lock().entry((name, lane)).or_default()),
             None => Slot::default(),
         };
         let path = match freight {
