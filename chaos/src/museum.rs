@@ -6,6 +6,7 @@
 mod artifacts;
 mod catalogue;
 mod exhibit;
+mod patch;
 mod rules;
 mod trial;
 
@@ -19,13 +20,14 @@ use anyhow::Context;
 use clap::Args;
 use futures::{StreamExt, stream};
 use ollin_chaos::Sample;
-use ollin_guard::Fault;
 use serde_json::json;
+use tokio::sync::Mutex;
 
 use artifacts::Artifacts;
 use catalogue::CATALOGUE;
-use exhibit::{Catcher, Exhibit};
-use trial::{Outcome, run};
+use exhibit::{Catcher, Exhibit, Planting, Suite};
+use patch::GuardCopy;
+use trial::{Outcome, Trial, run};
 
 /// Which faults to plant, and with which tests.
 #[derive(Args)]
@@ -35,7 +37,7 @@ pub(crate) struct Museum {
     quick: bool,
     /// Only this fault; may be repeated.
     #[arg(long, value_parser = fault)]
-    only: Vec<Fault>,
+    only: Vec<&'static str>,
     /// Only one of ten parts, 0 to 9.
     #[arg(long)]
     sample: Option<Sample>,
@@ -62,7 +64,7 @@ struct Tried {
 impl Museum {
     /// Prints one line for each fault and catcher. Exit code 0: every fault was caught by all that claim to; 1: some was not.
     pub(crate) fn run(&self) -> anyhow::Result<ExitCode> {
-        let exhibits = CATALOGUE.iter().filter(|exhibit| self.only.is_empty() || self.only.contains(&exhibit.fault));
+        let exhibits = CATALOGUE.iter().filter(|exhibit| self.only.is_empty() || self.only.contains(&exhibit.fault.name()));
         let mut exhibits: Vec<_> = exhibits.filter(|exhibit| self.catchers(exhibit).next().is_some()).collect();
         if let Some(sample) = self.sample {
             exhibits = sample.of(exhibits).collect();
@@ -70,7 +72,7 @@ impl Museum {
         if self.list {
             println!("| Rule | Scripted histories | Planted faults |\n|---|---|---|");
             rules::rows()?.iter().for_each(|row| println!("{row}"));
-            println!("\n| Fault | What goes wrong | Rule | Switched off in | Caught by |\n|---|---|---|---|---|");
+            println!("\n| Fault | What goes wrong | Rule | Planted in | Caught by |\n|---|---|---|---|---|");
             exhibits.iter().for_each(|exhibit| println!("{}", exhibit.row()));
             return Ok(ExitCode::SUCCESS);
         }
@@ -103,13 +105,14 @@ impl Museum {
         let green = stream::iter(all).map(|(name, catcher)| async move { (name, run(catcher, None, artifacts).await) });
         let green: BTreeMap<_, _> = green.buffer_unordered(workers).collect().await;
 
+        let copy = &Mutex::new(GuardCopy::new(&artifacts.binary(Suite::Guard)?.executable.with_file_name("museum"))?);
         let (green, catchers) = (&green, |exhibit| self.catchers(exhibit).collect::<Vec<_>>());
         let red = stream::iter(exhibits).map(|exhibit| async move {
             let mut tried = Tried { exhibit, outcomes: Vec::new() };
             for catcher in catchers(exhibit) {
                 let started = Instant::now();
                 let outcome = match green.get(&catcher.name()) {
-                    Some(Ok(sober)) if sober.passed => match run(catcher, Some(exhibit.fault), artifacts).await {
+                    Some(Ok(sober)) if sober.passed => match run_planted(catcher, exhibit, artifacts, copy).await {
                         Ok(trial) => Outcome::of(trial, catcher.says()),
                         Err(error) => Outcome::NotRun(format!("{error:#}")),
                     },
@@ -161,7 +164,23 @@ impl Tried {
     }
 }
 
-fn fault(text: &str) -> anyhow::Result<Fault> {
-    let found = Fault::ALL.iter().find(|fault| fault.name() == text);
-    found.copied().with_context(|| format!("no fault is called {text}: `chaos museum --list` has them all"))
+/// The lock is held until the catcher has run: the next patch is built over this one.
+async fn run_planted(
+    catcher: &Catcher,
+    exhibit: &Exhibit,
+    artifacts: &Artifacts,
+    copy: &Mutex<GuardCopy>,
+) -> anyhow::Result<Trial> {
+    match exhibit.fault {
+        Planting::Switch(fault) => run(catcher, Some(fault), artifacts).await,
+        Planting::Patch(..) => {
+            let copy = copy.lock().await;
+            run(catcher, None, &copy.build(exhibit)?).await
+        }
+    }
+}
+
+fn fault(text: &str) -> anyhow::Result<&'static str> {
+    let found = CATALOGUE.iter().map(|exhibit| exhibit.fault.name()).find(|name| *name == text);
+    found.with_context(|| format!("no fault is called {text}: `chaos museum --list` has them all"))
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 

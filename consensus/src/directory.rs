@@ -4,7 +4,7 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 
 const LOCK_FILE: &str = "replica.lock";
 

@@ -80,7 +80,7 @@ pub use log::{
 };
 pub use membership::{MemberChanged, MemberKind, MemberOrder, MemberRefusal};
 pub use offline::{OfflineError, OfflineLog};
-pub use ollin_guard::{Binding, Duty, DutyKind, Evidence, Fault, Phase, Refusal, Sighting, planted};
+pub use ollin_guard::{Binding, Duty, DutyKind, Evidence, Phase, Refusal, Sighting};
 pub use readiness::{Draft, DraftAsked, NotReady, Protection, Ready};
 pub use recovery::{Anchor, LastWord, Memory, Promise, StartRefusal, Succession, Successions, default_anchor_directory};
 pub use role::{LogIndex, Role, Term};

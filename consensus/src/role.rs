@@ -1,6 +1,6 @@
 //! Whether this replica acts for the attesters.
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
 /// A Raft term.

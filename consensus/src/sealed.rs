@@ -1,6 +1,6 @@
 //! The coat of every stored value that has no chain of its own: `version (1) ‖ SHA-256 of version and body (32) ‖ body`.
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};

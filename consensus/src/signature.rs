@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
-use ollin_guard::{Duty, Fault, Guard, planted};
+use ollin_guard::{Duty, Guard};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::signature::{Signature, SignatureError, recover};
 use ollin_protocol::units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};

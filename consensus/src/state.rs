@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use ollin_guard::{Fault, Guard, GuardCommand, GuardReply, Phase, SnapshotError, planted};
+use ollin_guard::{Guard, GuardCommand, GuardReply, Phase, SnapshotError};
+use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
 use crate::attempt::{AttemptContent, AttemptLedger};

@@ -21,7 +21,8 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use futures::future::join_all;
-use ollin_guard::{AttesterState, Fault, Phase, planted};
+use ollin_guard::{AttesterState, Phase};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{ReplicaId, Slot};
 
 use crate::admission::Standing;

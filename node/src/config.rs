@@ -60,7 +60,7 @@ pub(crate) struct NodeConfig {
     /// The folder of armed failpoints; only in a build that has them.
     pub(crate) failpoints: Option<PathBuf>,
     /// The rule that is broken on purpose; only in a build that can.
-    pub(crate) planted: Option<ollin_consensus::Fault>,
+    pub(crate) planted: Option<ollin_planted::Fault>,
     /// The versions of the rules that it supports; more than a release does only in a build that can.
     pub(crate) rules: ollin_consensus::Supported,
     /// What the operator should know about these settings: logged once at start.

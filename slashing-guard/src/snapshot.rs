@@ -3,7 +3,6 @@
 //! The checksum finds damage, not forgery: whoever hands snapshots around authenticates the sender.
 
 use crate::guard::State;
-use crate::{Fault, planted};
 
 /// The only version that this build reads and writes.
 const VERSION: u8 = 4;
@@ -66,13 +65,13 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<State, SnapshotError> {
         return Err(SnapshotError::Version { found: *version });
     }
     let (found, computed) = (u32::from_le_bytes(*checksum), crc32fast::hash(covered));
-    if found != computed && !planted(Fault::SnapshotUnchecked) {
+    if found != computed {
         return Err(SnapshotError::Checksum { found, computed });
     }
     let state: State = postcard::from_bytes(body)?;
     state.check()?;
     // Equal states must have equal bytes on every replica, and postcard alone takes repeated keys and trailing bytes.
-    if encode(&state) != bytes && !planted(Fault::SnapshotUnchecked) {
+    if encode(&state) != bytes {
         return Err(SnapshotError::NotCanonical);
     }
     Ok(state)

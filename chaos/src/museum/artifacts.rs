@@ -62,7 +62,7 @@ impl Artifacts {
         Self::parse(&text)
     }
 
-    fn parse(text: &str) -> anyhow::Result<Self> {
+    pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
         let mut binaries = BTreeMap::new();
         for line in text.lines().filter(|line| line.starts_with('{')) {
             let message: Message = serde_json::from_str(line).context("a message of cargo")?;

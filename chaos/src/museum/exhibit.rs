@@ -1,17 +1,26 @@
 //! A planted fault, and who catches it.
 
-use ollin_guard::Fault;
+use ollin_planted::Fault;
 
 /// One row of the museum.
 #[derive(Debug)]
 pub(crate) struct Exhibit {
-    pub(crate) fault: Fault,
+    pub(crate) fault: Planting,
     /// The safety rule (R) or the invariant (S) that it breaks.
     pub(crate) rule: &'static str,
-    /// The file with the switch.
+    /// The file with the switch, or the one that is patched.
     pub(crate) place: &'static str,
     /// All of them must catch it.
     pub(crate) catchers: &'static [Catcher],
+}
+
+/// How a fault gets into the program.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Planting {
+    /// A switch at run time: for crates that take minutes to build.
+    Switch(Fault),
+    /// A file of `chaos/patches`, and what goes wrong under it: for the guard, whose text is to be nothing but the rule.
+    Patch(&'static str, &'static str),
 }
 
 /// What turns red under a fault.
@@ -45,11 +54,34 @@ pub(crate) struct Seeds {
 }
 
 impl Exhibit {
-    /// Its row in `docs/museum.md`.
+    /// Its row in `chaos/MUSEUM.md`.
     pub(crate) fn row(&self) -> String {
         let Self { fault, rule, place, catchers } = self;
         let catchers: Vec<_> = catchers.iter().map(|catcher| format!("`{}`", catcher.name())).collect();
         format!("| `{}` | {} | {rule} | `{place}` | {} |", fault.name(), fault.what(), catchers.join(", "))
+    }
+}
+
+impl Planting {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Switch(fault) => fault.name(),
+            Self::Patch(name, _) => name,
+        }
+    }
+
+    pub(crate) const fn what(self) -> &'static str {
+        match self {
+            Self::Switch(fault) => fault.what(),
+            Self::Patch(_, what) => what,
+        }
+    }
+
+    pub(crate) const fn switch(self) -> Option<Fault> {
+        match self {
+            Self::Switch(fault) => Some(fault),
+            Self::Patch(..) => None,
+        }
     }
 }
 

@@ -48,7 +48,7 @@ fn histories() -> anyhow::Result<Vec<(String, String)>> {
         }
     }
     let link = |(file, name, place): (String, String, &str)| {
-        let link = format!("[{name}](../chaos/histories/{place}{})", file.replace('+', "%2B"));
+        let link = format!("[{name}](histories/{place}{})", file.replace('+', "%2B"));
         (name, link)
     };
     Ok(files.into_iter().map(link).collect())

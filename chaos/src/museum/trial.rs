@@ -4,7 +4,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use ollin_guard::Fault;
+use ollin_planted::Fault;
 use tokio::process::Command;
 
 use super::artifacts::Artifacts;

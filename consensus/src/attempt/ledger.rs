@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
-use ollin_guard::{DutyKind, Fault, planted};
+use ollin_guard::DutyKind;
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use ollin_guard::{Claim, Duty, DutyKind, Fault, GuardCommand, GuardReply, Refusal, Usage, Verdict, planted};
+use ollin_guard::{Claim, Duty, DutyKind, GuardCommand, GuardReply, Refusal, Usage, Verdict};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::units::{SigningRoot, Slot};
 

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use ollin_guard::interchange::{Doubt, Interchange};
-use ollin_guard::{Binding, Fault, Guard, GuardCommand, Phase, planted};
+use ollin_guard::{Binding, Guard, GuardCommand, Phase};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 
 use super::error::CommandError;

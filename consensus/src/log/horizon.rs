@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use parking_lot::RwLock;
 

@@ -5,7 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ollin_guard::{Fault, GuardReply, planted};
+use ollin_guard::GuardReply;
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;

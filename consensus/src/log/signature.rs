@@ -2,7 +2,8 @@
 
 use std::time::Instant;
 
-use ollin_guard::{Duty, Fault, planted};
+use ollin_guard::Duty;
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::SigningRoot;
 
 use super::SigningLog;

@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
 use super::order::{MemberOrder, MemberRefusal};

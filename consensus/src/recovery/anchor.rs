@@ -10,7 +10,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 

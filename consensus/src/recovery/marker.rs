@@ -1,12 +1,11 @@
 //! The marker that tells a data directory from a copy of it (safety rule R8).
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::{fs, io};
 
 use nix::sys::statvfs::statvfs;
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
 use crate::sealed;

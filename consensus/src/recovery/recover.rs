@@ -9,7 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{ReplicaId, Slot};
 use openraft::raft::VoteRequest;
 use parking_lot::Mutex;

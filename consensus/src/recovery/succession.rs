@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
 use super::{Promise, Said};

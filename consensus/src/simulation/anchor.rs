@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use parking_lot::Mutex;
 
 use crate::incarnation::RaftId;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

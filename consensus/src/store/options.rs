@@ -1,6 +1,6 @@
 //! RocksDB's settings, with the reasons.
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use rocksdb::{BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBRecoveryMode, Options};
 
 use super::disk::Table;

@@ -5,7 +5,7 @@ use std::sync::mpsc as channel;
 use std::thread;
 use std::time::Duration;
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -14,10 +14,9 @@ use super::database::Database;
 use super::durable::Durable;
 use super::error::StoreError;
 use crate::causes::in_full;
-use crate::failpoint;
 use crate::raft::Raft;
 use crate::recovery::Promise;
-use crate::runtime;
+use crate::{failpoint, runtime};
 
 /// Requests that may wait for one sync.
 const CAPACITY: usize = 1024;

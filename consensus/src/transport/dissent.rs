@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 
 use crate::chain::Place;
 use crate::incarnation::{Incarnation, RaftId};

@@ -1,7 +1,8 @@
 //! What replicas say to each other: `version ‖ postcard`, in our own types.
 
 use bytes::Bytes;
-use ollin_guard::{CommandRejection, Fault, planted};
+use ollin_guard::CommandRejection;
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

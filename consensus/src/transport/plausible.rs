@@ -1,7 +1,7 @@
 //! What Raft takes for granted of a frame. openraft asserts it, also in a release, and counts on from whatever number it is given:
 //! a replica must not end because another one is wrong.
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 
 use super::frame::{AppendAsked, Appended, Frame, Request, Response};
 use crate::chain::{Place, Position};

@@ -3,7 +3,7 @@
 //! No request claims: a leader claims for its own process alone (R3), and a witness that leads does not (R11). What comes before a claim
 //! is a right of its own.
 
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
 use super::frame::{Refused, Request};

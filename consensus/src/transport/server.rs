@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::poll;
-use ollin_guard::{CommandRejection, Fault, planted};
+use ollin_guard::CommandRejection;
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{

@@ -4,7 +4,7 @@ use std::fmt;
 
 use alloy_primitives::{Address, B256};
 use k256::ecdsa::SigningKey;
-use ollin_consensus::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::signature::{Signature, SignatureError, recover};
 use ollin_protocol::units::SigningRoot;
 

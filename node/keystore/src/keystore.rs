@@ -8,7 +8,8 @@ use std::time::Instant;
 
 use alloy_primitives::Address;
 use futures::future::join_all;
-use ollin_consensus::{AttemptGrant, CommandError, Duty, Fault, Grant, RecordedAttempt, SigningLog, planted};
+use ollin_consensus::{AttemptGrant, CommandError, Duty, Grant, RecordedAttempt, SigningLog};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::field::Fr;
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::signature::Signature;

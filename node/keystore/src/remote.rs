@@ -8,7 +8,8 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::{Fault, Grant, SignerError, UnrecordedSignature, planted};
+use ollin_consensus::{Grant, SignerError, UnrecordedSignature};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::duty_kind::DutyKind;
 use ollin_protocol::signature::{Signature, SignatureError};
 use reqwest::redirect::Policy;

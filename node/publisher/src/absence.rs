@@ -7,8 +7,9 @@
 use std::time::{Duration, Instant};
 
 use alloy::primitives::{Address, B256};
-use ollin_consensus::{Fault, RecordedAttempt, planted};
+use ollin_consensus::RecordedAttempt;
 use ollin_l1::{EndpointAnswer, L1, L1Error, Receipt};
+use ollin_planted::{Fault, planted};
 
 use crate::origin;
 

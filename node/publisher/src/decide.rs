@@ -1,6 +1,7 @@
 //! The next action for a slot's bundle: a plain function over the log and L1's head.
 
-use ollin_consensus::{AttemptContent, Fault, RecordedAttempt, planted};
+use ollin_consensus::{AttemptContent, RecordedAttempt};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 
 /// What is known about the publisher's open nonce while a bundle waits for L1.

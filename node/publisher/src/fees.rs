@@ -1,7 +1,8 @@
 //! Fees of attempts at one nonce: each at least twice every earlier recorded one, so that the newest wins in any pool.
 
 use alloy::primitives::U256;
-use ollin_consensus::{Fault, Fees, planted};
+use ollin_consensus::Fees;
+use ollin_planted::{Fault, planted};
 
 /// What L1 asks for at its head, wei per gas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

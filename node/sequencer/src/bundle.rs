@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
-use ollin_consensus::{Fault, planted};
 use ollin_keystore::{SignError, Signed};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry, required_signatures};
 use ollin_protocol::payload::BundlePayload;
 use ollin_protocol::signature::{Signature, recover};

@@ -1,8 +1,9 @@
 //! The checkpoint of a slot: built from L1's inputs, or re-executed from a claimed payload.
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::{BoundDuty, Fault, Ready, planted};
+use ollin_consensus::{BoundDuty, Ready};
 use ollin_execution::{Conditions, MAX_TRANSACTIONS};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::blob::{self, BlobCommitment};
 use ollin_protocol::chain::{BlockContent, BuiltCheckpoint, ChainError, ChainState, CheckpointInputs, build_checkpoint};
 use ollin_protocol::field::Fr;

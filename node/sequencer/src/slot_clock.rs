@@ -3,7 +3,8 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ollin_archiver::ArchiverHandle;
-use ollin_consensus::{Fault, SigningLog, planted};
+use ollin_consensus::SigningLog;
+use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 

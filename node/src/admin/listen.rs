@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
 use ollin_archiver::{AtWork, keys_at_work};
-use ollin_consensus::{Duty, DutyKind, Fault, SigningLog, planted};
+use ollin_consensus::{Duty, DutyKind, SigningLog};
 use ollin_l1::{L1, Shown};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_rpc::{CommandRefused, CreateOrder};
 

@@ -33,11 +33,11 @@ pub(crate) fn failpoints(text: &str) -> Result<PathBuf, Expected> {
 }
 
 /// The name of a planted fault, in a build that has them.
-pub(crate) fn planted(text: &str) -> Result<ollin_consensus::Fault, Expected> {
+pub(crate) fn planted(text: &str) -> Result<ollin_planted::Fault, Expected> {
     if !cfg!(feature = "failpoints") {
         return Err(Expected::rule("nothing").remedy("this build has no planted faults, unset it"));
     }
-    let fault = ollin_consensus::Fault::ALL.iter().find(|fault| fault.name() == text);
+    let fault = ollin_planted::Fault::ALL.iter().find(|fault| fault.name() == text);
     fault.copied().ok_or_else(|| Expected::rule("a fault of `chaos museum --list`"))
 }
 

@@ -5,8 +5,9 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_consensus::{CommandError, Fault, SigningLog, planted};
+use ollin_consensus::{CommandError, SigningLog};
 use ollin_guard::interchange::{Doubt, Interchange};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use ollin_rpc::view::{AttesterMoved, DutiesImported, DutyList};
 use ollin_rpc::{CommandRefused, DutiesAnswer, DutiesRequest};

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::{Address, keccak256};
-use ollin_consensus::{Duty, DutyKind, Evidence, Fault, SeenSignature, Sighting, planted};
+use ollin_consensus::{Duty, DutyKind, Evidence, SeenSignature, Sighting};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::attestations::attestations_and_signers_message;
 use ollin_protocol::propose::ProposeCall;
 use ollin_protocol::signature::{RawSignature, Signature, eip191, recover};

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_consensus::{Duty, DutyKind, Evidence, Fault, SeenSignature, Sighting, planted};
+use ollin_consensus::{Duty, DutyKind, Evidence, SeenSignature, Sighting};
 use ollin_l1::L1Transaction;
+use ollin_planted::{Fault, planted};
 use ollin_protocol::multicall::{BundledCall, MULTICALL3, decode_aggregate3};
 use ollin_protocol::signature::RawSignature;
 use ollin_protocol::units::{SigningRoot, Slot};

@@ -4,7 +4,7 @@ use alloy_primitives::Address;
 use ollin_protocol::units::Slot;
 
 use super::State;
-use crate::{AttesterState, CommandRejection, Evidence, Fault, Phase, Usage, limit, planted};
+use crate::{AttesterState, CommandRejection, Evidence, Phase, Usage, limit};
 
 impl State {
     pub(super) fn add_attester(&mut self, attester: Address, usage: Usage, floor: Slot) -> Result<(), CommandRejection> {
@@ -19,8 +19,7 @@ impl State {
             let count = self.attesters.len() + 1;
             return Err(CommandRejection::TooManyAttesters { count, limit: limit::MAX_ATTESTERS });
         }
-        let floor = Some(floor).filter(|_| !planted(Fault::AddedWithoutFloor));
-        self.attesters.insert(attester, AttesterState { usage, floor, ..AttesterState::default() });
+        self.attesters.insert(attester, AttesterState { usage, floor: Some(floor), ..AttesterState::default() });
         Ok(())
     }
 
@@ -31,8 +30,8 @@ impl State {
         let state = self.attesters.get_mut(&attester).ok_or(CommandRejection::Unbound { attester })?;
         match state.released {
             Some(earlier) if earlier == last_slot => return Ok(()),
-            Some(last_slot) if !planted(Fault::ReleaseRevoked) => return Err(CommandRejection::Released { attester, last_slot }),
-            Some(_) | None => {}
+            Some(last_slot) => return Err(CommandRejection::Released { attester, last_slot }),
+            None => {}
         }
         if let Some(bound_slot) = highest.filter(|highest| *highest > last_slot) {
             return Err(CommandRejection::BoundLater { attester, bound_slot, last_slot });
@@ -47,7 +46,6 @@ impl State {
             return Err(rejection);
         }
         if let Some(state) = self.attesters.get_mut(&evidence.duty.attester)
-            && !planted(Fault::EvidenceIgnored)
             && state.frozen.is_none_or(|known| known.duty.slot < evidence.duty.slot)
         {
             state.frozen = Some(evidence);
@@ -92,12 +90,11 @@ impl State {
         let highest = self.register.highest_slot_of(&attester);
         let state = self.attesters.get_mut(&attester).ok_or(CommandRejection::Unbound { attester })?;
         let evidence = state.frozen.ok_or(CommandRejection::NotFrozen { attester })?;
-        if evidence.duty.slot != last_seen && !planted(Fault::LaterEvidenceAnswered) {
+        if evidence.duty.slot != last_seen {
             return Err(CommandRejection::OtherEvidence { attester, slot: evidence.duty.slot, answered: last_seen });
         }
         state.frozen = None;
-        let answered = planted(Fault::AnsweredTooLow);
-        let line = if answered { Some(floor) } else { Some(floor.max(evidence.duty.slot)).max(highest) };
+        let line = Some(floor.max(evidence.duty.slot)).max(highest);
         state.thawed = state.thawed.max(line);
         state.floor = state.floor.max(line);
         Ok(())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use ollin_guard::{Fault, planted};
+use ollin_planted::{Fault, planted};
 use tokio_util::sync::CancellationToken;
 
 use super::{LINGER, RaftHandle, Recovery};

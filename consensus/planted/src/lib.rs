@@ -1,7 +1,9 @@
 //! Planted faults: each switches off one rule, so that the bug museum (`chaos museum`) can show what catches it.
 //!
 //! Without the cargo feature `planted`, which no release has, [`planted`] is `false` at compile time and every switch vanishes. With
-//! it, `$OLLIN_PLANTED` names the one fault of the process. It lies in the lowest crate that has rules, so that all can ask.
+//! it, `$OLLIN_PLANTED` names the one fault of the process.
+//!
+//! `ollin-guard` has no switch: its faults are patches, in `chaos/patches`.
 
 /// Declares the faults: a sentence, a variant and a name each.
 macro_rules! faults {
@@ -30,54 +32,6 @@ macro_rules! faults {
 }
 
 faults! {
-    /// another root than the bound one is granted
-    ConflictGranted = "conflict-granted",
-    /// a conflict does not hand back the bound payload
-    ConflictWithoutPayload = "conflict-without-payload",
-    /// a later claim of the same root replaces its payload
-    PayloadReplaced = "payload-replaced",
-    /// new roots are bound at or below the floor
-    NoFloor = "no-floor",
-    /// the floor can be lowered
-    FloorFalls = "floor-falls",
-    /// what is bound in a closed slot is still granted
-    ClosedStaysClaimable = "closed-stays-claimable",
-    /// a watermark is applied as L1 asks for it, beyond what was bound
-    WatermarkFromLyingL1 = "watermark-from-lying-l1",
-    /// claims below the watermark, whose records are gone, are decided anew
-    GrantBelowWatermark = "grant-below-watermark",
-    /// claims are granted before the log is opened
-    GrantWhileSealed = "grant-while-sealed",
-    /// records are imported into an open log
-    ImportAfterOpen = "import-after-open",
-    /// of an import in conflict with itself the first records are taken
-    ImportInPart = "import-in-part",
-    /// opening lowers the stop line of an import
-    OpenLowersStopLine = "open-lowers-stop-line",
-    /// an attester that is added later has no floor of its own
-    AddedWithoutFloor = "added-without-floor",
-    /// a released attester's last slot can be moved
-    ReleaseRevoked = "release-revoked",
-    /// a released attester is granted duties after its last slot
-    GrantAfterRelease = "grant-after-release",
-    /// an attester is granted duties by another way than it was bound with
-    BoundBothWays = "bound-both-ways",
-    /// a signature that is not ours freezes nothing
-    EvidenceIgnored = "evidence-ignored",
-    /// a frozen attester is granted what was bound before
-    FrozenStaysClaimable = "frozen-stays-claimable",
-    /// an attester that was unfrozen is granted what lies below its answer
-    ThawedStaysClaimable = "thawed-stays-claimable",
-    /// an answer to evidence takes the slot of the evidence for safe
-    AnsweredTooLow = "answered-too-low",
-    /// an answer to evidence is taken although the copy has signed again since
-    LaterEvidenceAnswered = "later-evidence-answered",
-    /// a snapshot is read whatever its checksum and its spelling say
-    SnapshotUnchecked = "snapshot-unchecked",
-    /// claims of one entry are decided in the order of a hash map
-    MapOrderInApply = "map-order-in-apply",
-    /// the wall clock decides about a claim
-    WallClockInRule = "wall-clock-in-rule",
 
     /// a restarted process leads on by the vote on its disk, without an election
     LeaderByMemory = "leader-by-memory",
@@ -329,20 +283,6 @@ pub const fn planted(_fault: Fault) -> bool {
 #[cfg(feature = "planted")]
 pub fn planted(fault: Fault) -> bool {
     environment::planted() == Some(fault)
-}
-
-/// The claims of one entry, in its order; under [`Fault::MapOrderInApply`] in that of a hash map.
-pub(crate) fn in_order<T>(items: &[T]) -> Vec<&T> {
-    if planted(Fault::MapOrderInApply) {
-        return items.iter().enumerate().collect::<std::collections::HashMap<_, _>>().into_values().collect();
-    }
-    items.iter().collect()
-}
-
-/// What no rule may ask: for [`Fault::WallClockInRule`].
-pub(crate) fn clock_is_odd() -> bool {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    now.as_micros() % 2 == 1
 }
 
 #[cfg(feature = "planted")]
