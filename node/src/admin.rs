@@ -3,7 +3,7 @@
 mod listen;
 mod members;
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use ollin_consensus::{Answer, Ask, Binding, CommandError, CreateError, SigningLog, UpgradeError, Upgraded};
 use ollin_keystore::Keystore;
@@ -156,8 +156,8 @@ async fn create(log: &SigningLog, chain: Option<&Chain>, order: &CreateOrder) ->
 pub(crate) async fn begun_slot(l1: &L1) -> Result<Slot, CommandRefused> {
     let head = l1.head().await.map_err(|error| refused("l1", format!("L1 cannot be read: {error}")))?;
     let schedule = l1.schedule();
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    ollin_sequencer::begun_slot(&schedule, now, head.timestamp).ok_or_else(|| {
+    let now = ollin_clock::now().as_secs();
+    ollin_clock::begun_slot(&schedule, now, head.timestamp).ok_or_else(|| {
         let message = format!(
             "the clock says {now} and the head of L1 {}: more than a slot apart. Set the clock, or wait until L1 follows",
             head.timestamp

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use ollin_archiver::Archiver;
+use ollin_clock::Horizon;
 use ollin_consensus::{ClusterFile, ConsensusConfig, MemberKind, Role, SigningLog, require_unused};
 use ollin_keystore::{Keystore, OutletRecord, UnboundKeystore};
 use ollin_l1::{L1, L1Error, Surroundings};
@@ -224,7 +225,9 @@ impl Engines {
         let engine = SequencerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, claim_timeout: CLAIM_TIMEOUT };
         let sequencer =
             Sequencer::new(log.clone(), Arc::clone(&keystore), l1.clone(), executor.clone(), engine, reports.sequencer);
-        spawn(tasks, "sequencer", ok(sequencer.run(shutdown.clone())));
+        let horizon = Horizon::new(log.clone(), archiver.clone(), l1.schedule());
+        spawn(tasks, "slot's clock", ok(horizon.clone().run(shutdown.clone())));
+        spawn(tasks, "sequencer", ok(sequencer.run(horizon, shutdown.clone())));
         spawn(tasks, "watch of remote signers", ok(signers::watch(Arc::clone(&keystore), shutdown.clone())));
         let rehearsal = Rehearsal::new(log, l1.clone(), executor.clone()).context("drafts are executed in one place")?;
         spawn(tasks, "rehearsal", ok(rehearsal.run(shutdown.clone())));

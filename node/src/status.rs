@@ -1,7 +1,7 @@
 //! The cluster as this replica sees it, gathered for the HTTP ports.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_archiver::{ArchiverView, InSlot, Tip};
@@ -126,12 +126,13 @@ impl StatusFeed {
         let view = self.sources.log.view();
         let role = *self.sources.log.role().borrow();
         let head = archiver.and_then(|archiver| archiver.l1_head.as_ref()).map(|head| head.timestamp);
-        self.note_released(head.and_then(|head| self.slot_at(head, 0)));
+        let schedule = self.sources.chain.as_ref().map(|chain| chain.l1.schedule());
+        self.note_released(head.and_then(|head| schedule?.slot_at(head)));
         if let Some(archiver) = archiver {
             self.note_landed(archiver);
         }
         // A slot is worked on before its first L1 block: what is led now is the slot of the next one.
-        let led = head.and_then(|head| self.slot_at(head, 1));
+        let led = head.and_then(|head| schedule?.slot_of_next_block(head));
         self.leadership.note(now_ms(), led, view.leader, view.term.get());
         let status = self.status(&view, role, archiver);
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
@@ -214,12 +215,6 @@ impl StatusFeed {
     fn publishers(&self) -> Vec<PublisherBalance> {
         let balances = self.balances.borrow();
         balances.iter().map(|(address, balance_wei)| PublisherBalance { address: *address, balance_wei: *balance_wei }).collect()
-    }
-
-    /// The slot of a time and so many L1 blocks.
-    fn slot_at(&self, timestamp: u64, l1_blocks: u64) -> Option<Slot> {
-        let schedule = self.sources.chain.as_ref()?.l1.schedule();
-        schedule.slot_at(timestamp.saturating_add(schedule.ethereum_slot_duration.saturating_mul(l1_blocks)))
     }
 
     /// Slots that are over: what was claimed in them, never what is claimed in the current one (rule R25).
@@ -450,6 +445,6 @@ fn duty_word(kind: DutyKind) -> DutyWord {
 }
 
 fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = ollin_clock::now();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

@@ -4,7 +4,9 @@ use ollin_planted::Fault;
 
 use super::exhibit::Catcher::{Seeds as Simulated, Test};
 use super::exhibit::Planting::{Patch, Switch};
-use super::exhibit::Suite::{Chaos, Consensus, Guard, GuardTests, Keystore, KeystoreTests, Model, Node, Publisher, Sequencer};
+use super::exhibit::Suite::{
+    Chaos, Clock, Consensus, Guard, GuardTests, Keystore, KeystoreTests, Model, Node, Publisher, Sequencer,
+};
 use super::exhibit::{Exhibit, Seeds};
 
 /// All of them, by the parts that they break.
@@ -281,11 +283,11 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::RetiredIgnored), rule: "R12", place: "consensus/src/transport/client.rs", catchers: &[
         Test(Consensus, "log::tests::survivor::only_who_shows_the_recorded_certificate_can_stop_a_replica", "shared.halt.is_halted()"),
     ] },
-    Exhibit { fault: Switch(Fault::FloorWithoutMargin), rule: "R7", place: "node/sequencer/src/slot_clock.rs", catchers: &[
-        Test(Sequencer, "slot_clock::tests::whatever_clock_a_claim_was_admitted_by_a_later_floor_is_not_below_it", "admitted by"),
+    Exhibit { fault: Switch(Fault::FloorWithoutMargin), rule: "R7", place: "node/clock/src/lib.rs", catchers: &[
+        Test(Clock, "tests::whatever_clock_a_claim_was_admitted_by_a_later_floor_is_not_below_it", "admitted by"),
     ] },
-    Exhibit { fault: Switch(Fault::ClockAgainstL1), rule: "R7", place: "node/sequencer/src/slot_clock.rs", catchers: &[
-        Test(Sequencer, "slot_clock::tests::the_latest_slot_follows_the_later_of_clock_and_l1_and_is_unknown_while_they_disagree", "L1 lags, or the clock jumped"),
+    Exhibit { fault: Switch(Fault::ClockAgainstL1), rule: "R7", place: "node/clock/src/lib.rs", catchers: &[
+        Test(Clock, "tests::the_latest_slot_follows_the_later_of_clock_and_l1_and_is_unknown_while_they_disagree", "L1 lags, or the clock jumped"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_second_process_is_not_taken_for_the_first_until_it_answers_at_the_address", "right: Other"),

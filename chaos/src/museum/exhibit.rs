@@ -44,6 +44,7 @@ pub(crate) enum Suite {
     Model,
     Sequencer,
     Publisher,
+    Clock,
     Node,
 }
 
@@ -124,6 +125,7 @@ impl Suite {
             Self::KeystoreTests => ("test", "grants"),
             Self::Model => ("test", "model"),
             Self::Sequencer => ("lib", "ollin_sequencer"),
+            Self::Clock => ("lib", "ollin_clock"),
             Self::Publisher => ("lib", "ollin_publisher"),
             Self::Node => ("bin", "ollin"),
         }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use alloy_primitives::Address;
+use ollin_clock::{begun_slot, latest_slot};
 use ollin_consensus::simulation::{MemoryAnchor, MemoryDisk, World};
 use ollin_consensus::{ClaimError, ClaimRequest, CreateError, Grant, OpenError, Parts, Promise, SigningLog, Timers, in_full};
 use ollin_guard::{Binding, Duty, DutyKind};
@@ -14,7 +15,6 @@ use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_sequencer::decide::{Decision, SlotFacts, decide};
 use ollin_sequencer::proposal::{Origin, Proposal, origin};
-use ollin_sequencer::{begun_slot, latest_slot};
 
 use super::evidence::Disks;
 use super::host::{Clock, L1_SLOT, Outlived, SLOT, Slotted, cluster_file, config, schedule, slot_at, start_of, timestamp};
@@ -259,7 +259,8 @@ impl Site {
         // The process may have stood still since the grant: then what it had applied may lie below the watermark.
         let applied = is_bound || log.view().watermark >= Some(duty.slot);
         self.make_good();
-        let evidence = self.disks.evidence(&root, &log.voters(), applied);
+        let voters = log.voters().map(|sets| sets.iter().map(|set| set.iter().map(|id| id.get()).collect()).collect());
+        let evidence = self.disks.evidence(&root, &voters, applied);
         let took = world().elapsed().saturating_sub(asked_at);
         self.tell(Event::Signed { host: self.host, replica: self.replica, duty, root, took, evidence });
     }

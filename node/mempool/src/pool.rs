@@ -231,7 +231,7 @@ impl Pool {
     fn present(&self, gas_fees: GasFees) -> Result<Present, PoolError> {
         let head = self.archiver.view().borrow().synced_at.ok_or(PoolError::NotSynced)?;
         let (schedule, state) = (self.l1.schedule(), self.archiver.state().tip()?);
-        let slot = schedule.slot_at(head.timestamp.saturating_add(schedule.ethereum_slot_duration)).unwrap_or_default();
+        let slot = schedule.slot_of_next_block(head.timestamp).unwrap_or_default();
         let (block, timestamp) = (state.block().saturating_add(1), schedule.slot_start(slot));
         Ok(Present {
             state,

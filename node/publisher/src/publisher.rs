@@ -6,11 +6,12 @@ mod tests;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use alloy::eips::eip4844::DATA_GAS_PER_BLOB;
 use alloy::primitives::{Address, B256, U256};
 use ollin_archiver::{ArchiverHandle, ArchiverView};
+use ollin_clock::slot_to_publish;
 use ollin_consensus::{
     AttemptContent, AttemptError, AttemptGrant, AttemptRequest, ClaimError, ClaimRequest, CommandError, Fees, RecordedAttempt,
     Role, SigningLog, Term, failpoint,
@@ -274,8 +275,7 @@ impl Publisher {
     /// One look at the slot of the next L1 block.
     async fn publish(&mut self, view: &ArchiverView) {
         let Some(head) = &view.l1_head else { return };
-        let next_block = head.timestamp.saturating_add(self.schedule.ethereum_slot_duration).max(now());
-        let Some(slot) = self.schedule.slot_at(next_block) else {
+        let Some(slot) = slot_to_publish(&self.schedule, head.timestamp) else {
             return;
         };
         if let Some(job) = self.job.take_if(|job| view.tip.slot.is_some_and(|tip| tip >= job.slot)) {
@@ -460,7 +460,7 @@ impl Publisher {
             head_time: head.timestamp,
             slot_start: self.schedule.slot_start(job.slot),
             slot_end: self.schedule.slot_end(job.slot),
-            now: now(),
+            now: ollin_clock::now().as_secs(),
             l1_slot_duration: self.schedule.ethereum_slot_duration,
             stall: self.config.stall,
             max_attempts: self.config.max_attempts,
@@ -592,7 +592,7 @@ impl Publisher {
 
     async fn send(&mut self, job: &mut Job, head: &L1Head, grant: AttemptGrant) -> Result<(), StepError> {
         // A pause may lie between the record and this line: a transaction of a past slot is never started.
-        if now() >= self.schedule.slot_end(job.slot) {
+        if ollin_clock::now().as_secs() >= self.schedule.slot_end(job.slot) {
             return Err(StepError::SlotOver);
         }
         let (nonce, number) = (grant.attempt().request.nonce, grant.attempt().number);
@@ -601,7 +601,7 @@ impl Publisher {
             AttemptContent::Cancellation => grant.attempt().holds_blobs.then(|| sidecar::of_zeros(self.proofs())),
         };
         let transaction = self.sign(Some(&job.material), grant)?;
-        let since = waits_since(head.timestamp, now(), self.schedule.ethereum_slot_duration);
+        let since = waits_since(head.timestamp, ollin_clock::now().as_secs(), self.schedule.ethereum_slot_duration);
         match self.l1.send_raw(&transaction.raw(blobs).map_err(SignError::from)?).await {
             Ok(_) | Err(SendError::AlreadyKnown) => job.sent(nonce, number, since),
             // The pool may hold a newer attempt, or L1 counts further than one endpoint says: the next look tells.
@@ -690,9 +690,4 @@ fn require_funds(request: &AttemptRequest, blobs: usize, balance: U256) -> Resul
     }
     let said = format!("{} has {balance} wei, the next attempt may cost {needed}: refill it", request.publisher);
     Err(SendError::InsufficientFunds(said))
-}
-
-/// Wall clock, seconds since the Unix epoch. It decides when a send is too late, never what may be sent.
-fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }

@@ -21,10 +21,8 @@ pub mod proposal;
 mod rehearsal;
 mod report;
 mod sequencer;
-mod slot_clock;
 
 pub use executor::{BlockPolicy, ExecutedBlock, Executor};
 pub use rehearsal::Rehearsal;
 pub use report::{Hindrance, SlotReport};
 pub use sequencer::{Sequencer, SequencerConfig, SlotOutcome};
-pub use slot_clock::{begun_slot, latest_slot};

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use alloy_primitives::Address;
+use ollin_clock::slot_to_build;
 use ollin_consensus::{Draft, DraftAsked, DutyKind, NotReady, Ready, SigningLog};
 use ollin_l1::L1;
 use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
@@ -16,7 +17,6 @@ use crate::executor::Executor;
 use crate::l1_view::L1View;
 use crate::proposal::{L1Inputs, Proposal};
 use crate::sequencer::{Pass, Retry};
-use crate::slot_clock::slot_to_build;
 
 /// How long a replica may take to read L1 as far as the leader has.
 const READ: Duration = Duration::from_millis(250);

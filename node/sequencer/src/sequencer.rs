@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
+use ollin_clock::{Horizon, since_build_start, slot_to_build};
 use ollin_consensus::{ClaimError, ClaimRequest, Draft, Grant, Role, SigningLog, failpoint};
 use ollin_guard::{Duty, DutyKind, Refusal};
 use ollin_keystore::{Keystore, SignError};
@@ -26,7 +27,6 @@ use crate::l1_view::L1View;
 use crate::proposal::{self, AbandonReason, BuildError, L1Inputs, Origin, Proposal, Recipients};
 use crate::rehearsal::patience;
 use crate::report::SlotReport;
-use crate::slot_clock::{SlotClock, since_build_start, slot_to_build};
 
 /// Pause between looks at a slot when nothing else wakes the loop.
 const TICK: Duration = Duration::from_millis(50);
@@ -189,15 +189,7 @@ impl Sequencer {
     }
 
     /// Works until `shutdown`. A step that was begun ends by itself: every wait in it has a deadline.
-    pub async fn run(self, shutdown: CancellationToken) {
-        let clock = SlotClock { log: self.log.clone(), archiver: self.view.archiver.clone(), schedule: self.schedule };
-        tokio::select! {
-            () = clock.clone().run() => {}
-            () = self.work_slots(&clock, shutdown) => {}
-        }
-    }
-
-    async fn work_slots(mut self, clock: &SlotClock, shutdown: CancellationToken) {
+    pub async fn run(mut self, horizon: Horizon, shutdown: CancellationToken) {
         let mut role = self.log.role();
         let mut view = self.view.archiver.view();
         let mut tick = tokio::time::interval(TICK);
@@ -221,7 +213,7 @@ impl Sequencer {
                 continue;
             }
             // The slot may have begun since the clock's last tick.
-            clock.advance();
+            horizon.advance();
             let outcome = match self.work(slot).await {
                 Ok(outcome) => outcome,
                 Err(Pass::Concluded(outcome)) => *outcome,

@@ -14,10 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_archiver::{ArchiverView, InSlot};
+use ollin_clock::{current_slot, slot_to_build};
 use ollin_consensus::{Phase, SigningLog};
 use ollin_l1::L1Error;
 use ollin_protocol::schedule::Schedule;
@@ -133,7 +134,7 @@ impl Recorder {
     }
 
     fn look(&mut self, archiver: &ArchiverView) {
-        let (schedule, now) = (self.sources.chain.l1.schedule(), now());
+        let (schedule, now) = (self.sources.chain.l1.schedule(), ollin_clock::now().as_secs());
         let view = self.sources.log.view();
         let stale = |timestamp: u64| now > timestamp.saturating_add(STALE_L1_SLOTS * schedule.ethereum_slot_duration);
         // A leader that no quorum answers leads nobody.
@@ -146,7 +147,7 @@ impl Recorder {
             l1_answers: archiver.fault.is_none() && archiver.l1_head.as_ref().is_some_and(|head| !stale(head.timestamp)),
         };
         // A slot is worked from one L1 slot before it.
-        let slots = [schedule.slot_at(now), schedule.slot_at(now.saturating_add(schedule.ethereum_slot_duration))];
+        let slots = [current_slot(&schedule), slot_to_build(&schedule)];
         let slots: BTreeSet<Slot> = slots.into_iter().flatten().collect();
         if self.next.is_none() && look.open {
             // Slots that had begun before the cluster was open were never its own.
@@ -167,12 +168,12 @@ impl Recorder {
     /// Judges the next slot, or, far back, the rest of its epoch, if it is over and L1 read past its end.
     async fn judge_next(&mut self, archiver: &ArchiverView) -> anyhow::Result<Result<(), L1Error>> {
         let (Some(next), schedule) = (self.next, self.sources.chain.l1.schedule()) else { return Ok(Ok(())) };
-        let Some(current) = schedule.slot_at(now()) else { return Ok(Ok(())) };
+        let Some(current) = current_slot(&schedule) else { return Ok(Ok(())) };
         let alone_from = current.saturating_sub(JUDGED_ALONE);
         let last = stretch_end(&schedule, next, alone_from);
         let settled = schedule.slot_end(last).saturating_add(SETTLING_L1_SLOTS * schedule.ethereum_slot_duration);
         let is_read = archiver.synced_at.as_ref().is_some_and(|head| head.timestamp >= schedule.slot_end(last));
-        if now() < settled || !is_read || archiver.fault.is_some() {
+        if ollin_clock::now().as_secs() < settled || !is_read || archiver.fault.is_some() {
             return Ok(Ok(()));
         }
         let judged = if next >= alone_from { self.judge_slot(next).await } else { self.judge_stretch(next..=last).await };
@@ -287,11 +288,6 @@ fn signers(in_slot: InSlot) -> Option<Vec<Address>> {
         InSlot::Checkpoint(checkpoint) => Some(checkpoint.signers),
         InSlot::Nothing | InSlot::Pruned => None,
     }
-}
-
-/// Wall clock, seconds since the Unix epoch. It decides when a slot is judged, never what may be signed.
-fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
 #[cfg(test)]

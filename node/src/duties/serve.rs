@@ -77,8 +77,7 @@ impl Sources<'_> {
 
     /// The slot of now, by the clock; before genesis there is none.
     fn current_slot(&self) -> Option<Slot> {
-        let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        self.chain?.l1.schedule().slot_at(now.as_secs())
+        ollin_clock::current_slot(&self.chain?.l1.schedule())
     }
 
     fn export(&self, attesters: &[Address]) -> Result<String, CommandRefused> {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use nix::sys::statvfs::statvfs;
 use ollin_archiver::ArchiverView;
@@ -84,7 +84,7 @@ impl Readings {
 }
 
 fn delay_ms(timestamp_s: u64) -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+    let now = ollin_clock::now().as_millis();
     i64::try_from(now).unwrap_or(i64::MAX).saturating_sub_unsigned(timestamp_s.saturating_mul(1000))
 }
 

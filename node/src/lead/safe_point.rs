@@ -1,7 +1,6 @@
 //! Moments in a slot at which leadership may go over without anything half done.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
+use ollin_clock::slot_to_build;
 use ollin_consensus::DutyKind;
 
 use super::LeadershipParts;
@@ -29,9 +28,7 @@ fn safe(facts: SlotFacts) -> bool {
 pub(super) fn is_safe(parts: &LeadershipParts) -> bool {
     // Who reads no L1 begins nothing.
     let Some(Chain { l1, archiver, .. }) = &parts.chain else { return true };
-    let schedule = l1.schedule();
-    let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let Some(slot) = schedule.slot_at(now_s.saturating_add(schedule.ethereum_slot_duration)) else {
+    let Some(slot) = slot_to_build(&l1.schedule()) else {
         return true;
     };
     let proposal = |kind: DutyKind| matches!(kind, DutyKind::BlockProposal { .. } | DutyKind::CheckpointProposal);

@@ -52,7 +52,7 @@ impl Bound {
     async fn with(keystore: UnboundKeystore) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let l1 = l1(&[&endpoint(View::default()).await]).await;
-        let slot = l1.schedule().slot_at(now()).unwrap();
+        let slot = l1.schedule().slot_at(ollin_clock::now().as_secs()).unwrap();
         let log = log(&directory, slot).await;
         for slot in [slot.previous().unwrap(), slot] {
             let request = ClaimRequest { duties: vec![duty(slot)], payload: DutyPayload::Bundle(bundle(slot)) };
@@ -79,8 +79,13 @@ impl Bound {
     /// One look at an L1 that shows this.
     async fn step(&mut self, view: View) -> Result<Look, StepError> {
         self.publisher.l1 = l1(&[&endpoint(view).await]).await;
-        let head =
-            L1Head { number: L1BlockNumber::new(5), hash: B256::ZERO, timestamp: now(), base_fee_wei: 1, blob_base_fee_wei: 1 };
+        let head = L1Head {
+            number: L1BlockNumber::new(5),
+            hash: B256::ZERO,
+            timestamp: ollin_clock::now().as_secs(),
+            base_fee_wei: 1,
+            blob_base_fee_wei: 1,
+        };
         self.publisher.step(&mut self.job, &head).await
     }
 

@@ -1,4 +1,4 @@
-//! Which slot it is, for the rules of safety that have to know (R7).
+//! Which slot it is. Every room asks here, so that all mean the same slot; and the horizon of safety rule R7 has a task of its own.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -7,30 +7,36 @@ use ollin_consensus::SigningLog;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
+use tokio_util::sync::CancellationToken;
 
 /// Pause between two looks at the clock.
 const TICK: Duration = Duration::from_millis(50);
 
 /// Tells the log up to which slot claims are admitted.
 #[derive(Clone)]
-pub(crate) struct SlotClock {
-    pub(crate) log: SigningLog,
-    pub(crate) archiver: ArchiverHandle,
-    pub(crate) schedule: Schedule,
+pub struct Horizon {
+    log: SigningLog,
+    archiver: ArchiverHandle,
+    schedule: Schedule,
 }
 
-impl SlotClock {
-    /// Keeps the horizon moving, however long a slot's work takes, and also where this replica does not act: a new leader may have to
-    /// close the slots that have begun.
-    pub(crate) async fn run(self) {
-        loop {
+impl Horizon {
+    /// The horizon of `log`, by this host's clock and the head of L1 that `archiver` has seen.
+    pub const fn new(log: SigningLog, archiver: ArchiverHandle, schedule: Schedule) -> Self {
+        Self { log, archiver, schedule }
+    }
+
+    /// Keeps the horizon moving until `shutdown`, however long a slot's work takes, and also where this replica does not act: a new leader
+    /// may have to close the slots that have begun.
+    pub async fn run(self, shutdown: CancellationToken) {
+        while !shutdown.is_cancelled() {
             self.advance();
             tokio::time::sleep(TICK).await;
         }
     }
 
-    /// The one look at the clock that admits claims: no slot later than that of the next L1 block (rule R7).
-    pub(crate) fn advance(&self) {
+    /// The one look at the clock that admits claims: no slot later than that of the next L1 block.
+    pub fn advance(&self) {
         let head = self.archiver.view().borrow().l1_head;
         if let Some(latest) = head.and_then(|head| latest_slot(&self.schedule, now().as_secs(), head.timestamp)) {
             self.log.set_slot_horizon(latest);
@@ -38,24 +44,35 @@ impl SlotClock {
     }
 }
 
+/// This host's wall clock, from 1970.
+pub fn now() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}
+
+/// The slot that is running; `None` before genesis.
+pub fn current_slot(schedule: &Schedule) -> Option<Slot> {
+    schedule.slot_at(now().as_secs())
+}
+
 /// The slot whose building time it is: the one of the next L1 block.
-pub(crate) fn slot_to_build(schedule: &Schedule) -> Option<Slot> {
-    schedule.slot_at(now().as_secs().saturating_add(schedule.ethereum_slot_duration))
+pub fn slot_to_build(schedule: &Schedule) -> Option<Slot> {
+    schedule.slot_of_next_block(now().as_secs())
+}
+
+/// The slot in which a transaction can land: that of the block after `head`, unless L1 has left blocks out since.
+pub fn slot_to_publish(schedule: &Schedule, head: u64) -> Option<Slot> {
+    schedule.slot_of_next_block(head).max(current_slot(schedule))
 }
 
 /// How long ago a slot's building time began.
-pub(crate) fn since_build_start(schedule: &Schedule, slot: Slot) -> Duration {
+pub fn since_build_start(schedule: &Schedule, slot: Slot) -> Duration {
     now().saturating_sub(Duration::from_secs(schedule.build_start(slot)))
-}
-
-fn now() -> Duration {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
 /// The slot of now and one L1 slot, where now is the later of the clock and L1's head, both in seconds; `None` if they are more than
 /// a slot apart: one of them is wrong, and nothing is to be decided by either. `None` also before genesis.
 pub fn latest_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
-    schedule.slot_at(present(schedule, clock, head)?.saturating_add(schedule.ethereum_slot_duration))
+    schedule.slot_of_next_block(present(schedule, clock, head)?)
 }
 
 /// The last slot that may have begun anywhere: nothing is bound at or below it by whoever comes new, to a cluster or as one. A slot more than
@@ -63,8 +80,8 @@ pub fn latest_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
 /// first one; `None` if clock and head are more than a slot apart.
 pub fn begun_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
     let margin = if planted(Fault::FloorWithoutMargin) { 0 } else { schedule.slot_duration };
-    let latest = present(schedule, clock, head)?.saturating_add(schedule.ethereum_slot_duration).saturating_add(margin);
-    Some(schedule.slot_at(latest).unwrap_or_default())
+    let latest = present(schedule, clock, head)?.saturating_add(margin);
+    Some(schedule.slot_of_next_block(latest).unwrap_or_default())
 }
 
 fn present(schedule: &Schedule, clock: u64, head: u64) -> Option<u64> {
