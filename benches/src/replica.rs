@@ -207,7 +207,7 @@ impl Replica {
             let grant = self.claim(vec![duty], payload).await?.pop().context("one answer for one duty")?;
             timed.claim_us.push(u32::try_from(micros(started))?);
             if signs {
-                self.keystore.sign(&self.log, grant, Instant::now() + PATIENCE).await?;
+                self.keystore.sign(grant, Instant::now() + PATIENCE).await?;
             }
             timed.total_us.push(u32::try_from(micros(started))?);
         }
@@ -233,7 +233,7 @@ impl Replica {
         let grants = self.claim_slot(attesters).await?;
         let claim_us = micros(started);
         let asked = grants.len();
-        let signed = self.keystore.sign_all(&self.log, grants, Instant::now() + PATIENCE).await;
+        let signed = self.keystore.sign_all(grants, Instant::now() + PATIENCE).await;
         let total_us = micros(started);
         let count = signed.iter().filter(|one| one.is_ok()).count();
         if count != attesters || asked != attesters {

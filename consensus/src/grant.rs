@@ -1,14 +1,16 @@
 //! Permissions to let something leave the process. Born only here, from this process's own applied state (safety rule R3).
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use static_assertions::assert_not_impl_any;
 
 use ollin_guard::Duty;
 use ollin_protocol::payload::{BundlePayload, DutyPayload};
+use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
 
 use crate::attempt::RecordedAttempt;
+use crate::writer::Writer;
 
 /// Permission to sign one root for one duty. Only a committed claim of this process yields one: see [`crate::SigningLog::claim`].
 ///
@@ -26,22 +28,44 @@ use crate::attempt::RecordedAttempt;
 /// ```
 /// ```compile_fail,E0624
 /// # use ollin_consensus::Grant;
-/// fn build() -> Grant { Grant::new(unreachable!(), unreachable!(), unreachable!()) }
+/// fn build() -> Grant { Grant::new(unreachable!(), unreachable!(), unreachable!(), None) }
 /// ```
 /// ```compile_fail,E0616
 /// # use ollin_consensus::Grant;
 /// fn redirect(grant: &mut Grant, other: &mut Grant) { std::mem::swap(&mut grant.duty, &mut other.duty); }
 /// ```
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct Grant {
     duty: Duty,
     root: SigningRoot,
     payload: Arc<DutyPayload>,
+    recorded: Option<Signature>,
+    /// Where a signature of it is recorded. Weak: a grant keeps no log open.
+    writer: Weak<Writer>,
+}
+
+impl PartialEq for Grant {
+    fn eq(&self, other: &Self) -> bool {
+        (self.duty, self.root) == (other.duty, other.root)
+    }
 }
 
 impl Grant {
-    pub(crate) fn new(duty: Duty, root: SigningRoot, payload: Arc<DutyPayload>) -> Self {
-        Self { duty, root, payload }
+    pub(crate) fn new(duty: Duty, root: SigningRoot, payload: Arc<DutyPayload>, recorded: Option<Signature>) -> Self {
+        Self { duty, root, payload, recorded, writer: Weak::new() }
+    }
+
+    pub(crate) fn record_by(&mut self, writer: &Arc<Writer>) {
+        self.writer = Arc::downgrade(writer);
+    }
+
+    pub(crate) fn writer(&self) -> Weak<Writer> {
+        Weak::clone(&self.writer)
+    }
+
+    /// The signature that the log holds for the duty. Where there is one, it leaves, and nobody signs again (safety rule R18).
+    pub fn recorded(&self) -> Option<Signature> {
+        self.recorded.or_else(|| self.writer.upgrade()?.recorded(&self.duty, &self.root))
     }
 
     /// The duty that may be signed.

@@ -41,6 +41,7 @@ mod link;
 mod log;
 pub mod membership;
 mod offline;
+mod outcome;
 mod raft;
 mod readiness;
 mod recovery;
@@ -49,14 +50,17 @@ mod role;
 mod rules;
 mod runtime;
 mod sealed;
+mod seen_signature;
 mod signature;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 pub mod state;
 mod store;
+mod submission;
 mod survivor;
 mod transport;
 mod view;
+mod writer;
 
 pub use admission::AdmissionRefusal;
 pub use attempt::{
@@ -75,18 +79,20 @@ pub use leadership::{
 };
 pub use link::{Link, Question, Service};
 pub use log::{
-    AttemptError, BoundDuty, ClaimError, ClaimRequest, CommandError, CreateError, InvalidClaim, MemberError, OpenError, Parts,
-    ProceedError, SeenSignature, SigningLog, UpgradeError,
+    AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, InvalidClaim, OpenError, Parts, ProceedError,
+    SendRefusal, SigningLog,
 };
 pub use membership::{MemberChanged, MemberKind, MemberOrder, MemberRefusal};
 pub use offline::{OfflineError, OfflineLog};
 pub use ollin_guard::{Binding, Duty, DutyKind, Evidence, Phase, Refusal, Sighting};
+pub use outcome::{CommandError, LogError, MemberError, UpgradeError};
 pub use readiness::{Draft, DraftAsked, NotReady, Protection, Ready};
 pub use recovery::{Anchor, LastWord, Memory, Promise, StartRefusal, Succession, Successions, default_anchor_directory};
 pub use role::{LogIndex, Role, Term};
 pub use rules::{RulesVersion, Supported, UpgradeRefusal, Upgraded};
 pub use sealed::SealError;
-pub use signature::{RecordedSignature, SignerError, UnrecordedSignature};
+pub use seen_signature::SeenSignature;
+pub use signature::{SignerError, UnrecordedSignature};
 pub use store::{Batch, Change, Disk, DiskError, Fatal, Record, StoreError, Table};
 pub use survivor::{Confirmed, RecoverError, Recovered, recover_from_survivor};
 pub use transport::{Fingerprint, Freight, Lane, Parcel, Server, Serving, TlsError, Wire, WireError};

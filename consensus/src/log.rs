@@ -10,8 +10,7 @@ mod evidence;
 mod horizon;
 mod members;
 mod open;
-mod propose;
-mod signature;
+mod order;
 #[cfg(test)]
 mod tests;
 mod upgrade;
@@ -19,7 +18,6 @@ mod watch;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
@@ -35,25 +33,24 @@ use tokio_util::sync::CancellationToken;
 use crate::admission::Enlistment;
 use crate::audit::{AuditHead, AuditPage};
 use crate::cluster_file::ClusterFile;
-use crate::command::Command;
 use crate::config::ConsensusConfig;
 use crate::incarnation::RaftId;
 use crate::membership::MemberKind;
+use crate::outcome::CommandError;
 use crate::raft::Raft;
 use crate::recovery::Memory;
 use crate::role::{LogIndex, Role, Term};
 use crate::runtime::{self, JoinHandle};
 use crate::store::{Progress, SharedState, StateMachine, SyncClock};
+use crate::submission;
 use crate::transport::{Client, Order, Shared};
 use crate::view::{ClusterView, MemberView};
+use crate::writer::Writer;
 
 use horizon::Horizon;
 
 pub use claim::ClaimRequest;
-pub use error::{
-    AttemptError, ClaimError, CommandError, CreateError, InvalidClaim, MemberError, OpenError, ProceedError, UpgradeError,
-};
-pub use evidence::SeenSignature;
+pub use error::{AttemptError, ClaimError, ClaimRejection, CreateError, InvalidClaim, OpenError, ProceedError, SendRefusal};
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) use open::Opened;
 pub use open::Parts;
@@ -78,9 +75,7 @@ pub(crate) struct Inner {
     pub(crate) client: Client,
     pub(crate) sync_clock: SyncClock,
     role: channel::Receiver<Role>,
-    term: channel::Receiver<Term>,
-    /// Numbers this process's proposals.
-    sequence: Arc<AtomicU64>,
+    writer: Arc<Writer>,
     horizon: Arc<Horizon>,
     enlistment: Enlistment,
     /// To the task that changes the members.
@@ -106,7 +101,7 @@ impl SigningLog {
     }
 
     /// Sets the latest slot for which claims are admitted: the slot of now + one L1 slot (safety rule R7). Until it is set for the
-    /// first time every claim is [`ClaimError::TooEarly`]. It is set on every tick, on every replica, whether it acts or not, and
+    /// first time every claim is [`ClaimRejection::TooEarly`]. It is set on every tick, on every replica, whether it acts or not, and
     /// only while the clock and L1 agree: a leader that must close the slots that have begun waits for it. It need not rise.
     pub fn set_slot_horizon(&self, latest: Slot) {
         self.inner.horizon.set(latest, crate::runtime::now());
@@ -129,7 +124,7 @@ impl SigningLog {
     /// [`CommandError`]; the guard rejects one that is bound, or was ever released.
     pub async fn add_attester(&self, attester: Address, floor: Slot, deadline: Instant) -> Result<(), CommandError> {
         let usage = Usage::Native;
-        self.command(Command::Guard(GuardCommand::AddAttester { attester, usage, floor }), deadline).await
+        self.command(GuardCommand::AddAttester { attester, usage, floor }, deadline).await
     }
 
     /// Gives an attester up after `last_slot`, irrevocably: whoever takes the key over signs above it.
@@ -137,7 +132,7 @@ impl SigningLog {
     /// # Errors
     /// [`CommandError`]; the guard rejects a last slot below a bound one, and any other than that of an earlier release.
     pub async fn release_attester(&self, attester: Address, last_slot: Slot, deadline: Instant) -> Result<(), CommandError> {
-        self.command(Command::Guard(GuardCommand::ReleaseAttester { attester, last_slot }), deadline).await
+        self.command(GuardCommand::ReleaseAttester { attester, last_slot }, deadline).await
     }
 
     /// What this replica holds of its attesters, or of some, for the next holder of their keys.
@@ -185,7 +180,7 @@ impl SigningLog {
     /// # Errors
     /// [`CommandError`].
     pub async fn raise_watermark(&self, slot: Slot, deadline: Instant) -> Result<(), CommandError> {
-        self.command(Command::Guard(GuardCommand::RaiseWatermark { slot }), deadline).await
+        self.command(GuardCommand::RaiseWatermark { slot }, deadline).await
     }
 
     /// Binds nothing new at or below `slot`.
@@ -193,7 +188,7 @@ impl SigningLog {
     /// # Errors
     /// [`CommandError`].
     pub async fn raise_floor(&self, slot: Slot, deadline: Instant) -> Result<(), CommandError> {
-        self.command(Command::Guard(GuardCommand::RaiseFloor { slot }), deadline).await
+        self.command(GuardCommand::RaiseFloor { slot }, deadline).await
     }
 
     /// Forgets payloads at or below `slot`; applied as far as the guard's rules allow.
@@ -201,7 +196,11 @@ impl SigningLog {
     /// # Errors
     /// [`CommandError`].
     pub async fn drop_payloads(&self, slot: Slot, deadline: Instant) -> Result<(), CommandError> {
-        self.command(Command::Guard(GuardCommand::DropPayloads { slot }), deadline).await
+        self.command(GuardCommand::DropPayloads { slot }, deadline).await
+    }
+
+    async fn command(&self, command: GuardCommand, deadline: Instant) -> Result<(), CommandError> {
+        Ok(self.inner.writer.submit(submission::guard(command), deadline).await??)
     }
 
     /// Whether this replica acts. Being `Active` permits work; only a grant permits a signature.

@@ -40,6 +40,10 @@ pub(crate) fn elapsed(since: Instant) -> Duration {
     now().saturating_duration_since(since)
 }
 
+pub(crate) fn elapsed_ms(since: Instant) -> u64 {
+    u64::try_from(elapsed(since).as_millis()).unwrap_or(u64::MAX)
+}
+
 /// Runs a future on its own. It ends with the process, not with its handle.
 pub(crate) fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where

@@ -3,16 +3,19 @@
 //!
 //! Whoever is granted the duty later, in whatever process, releases the recorded signature and does not have the root signed again.
 
-use std::collections::BTreeMap;
+use std::sync::Weak;
+use std::time::Instant;
 
 use alloy_primitives::Address;
-use ollin_guard::{Duty, Guard};
+use ollin_guard::Duty;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::signature::{Signature, SignatureError, recover};
-use ollin_protocol::units::{SigningRoot, Slot};
-use serde::{Deserialize, Serialize};
+use ollin_protocol::units::SigningRoot;
 
 use crate::grant::Grant;
+use crate::outcome::{CommandError, LogError};
+use crate::writer::Writer;
+use crate::{runtime, submission};
 
 /// Why what a signer answered is not the granted signature.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,7 +33,7 @@ pub enum SignerError {
     },
 }
 
-/// The attester's signature over a granted root that must not leave yet. Nothing reads it but [`crate::SigningLog::record_signature`]:
+/// The attester's signature over a granted root that must not leave yet. Nothing reads it but [`Self::record`]:
 ///
 /// ```
 /// # use ollin_consensus::UnrecordedSignature;
@@ -41,9 +44,10 @@ pub enum SignerError {
 /// fn leak(unrecorded: UnrecordedSignature) { let _ = unrecorded.signature; }
 /// ```
 pub struct UnrecordedSignature {
-    pub(crate) duty: Duty,
-    pub(crate) root: SigningRoot,
-    pub(crate) signature: Signature,
+    duty: Duty,
+    root: SigningRoot,
+    signature: Signature,
+    writer: Weak<Writer>,
 }
 
 impl UnrecordedSignature {
@@ -58,52 +62,26 @@ impl UnrecordedSignature {
         if recovered != duty.attester && !planted(Fault::OtherSignerRecorded) {
             return Err(SignerError::Other { expected: duty.attester, recovered });
         }
-        Ok(Self { duty, root, signature })
+        Ok(Self { duty, root, signature, writer: grant.writer() })
     }
-}
 
-/// The signature that this process's own applied state holds for a granted duty: the only one that may leave for it.
-#[derive(Debug, PartialEq, Eq)]
-pub struct RecordedSignature(pub(crate) Signature);
-
-impl RecordedSignature {
-    /// The signature.
-    pub const fn get(&self) -> &Signature {
-        &self.0
-    }
-}
-
-/// The recorded signatures, each as long as its duty is bound: there are never more of them than live duties.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SignatureRegister {
-    first: BTreeMap<Duty, Signature>,
-}
-
-impl SignatureRegister {
-    /// Records a signature of a duty that is bound to `root`, unless one is recorded already.
-    pub(crate) fn record(&mut self, guard: &Guard, duty: &Duty, root: &SigningRoot, signature: &Signature) {
-        if guard.bound(duty).is_none_or(|bound| bound.root != *root) {
-            return;
+    /// Records it in the log that gave the grant, and returns the signature that may leave: the first that was recorded for the duty,
+    /// which may be another.
+    ///
+    /// # Errors
+    /// [`CommandError`]. After [`LogError::Unknown`] it may still be recorded: nothing leaves; claim the duty again.
+    pub async fn record(self, deadline: Instant) -> Result<Signature, CommandError> {
+        let (started, Self { duty, root, signature, writer }) = (runtime::now(), self);
+        let writer = writer.upgrade().ok_or_else(|| LogError::Halted { reason: "the log is closed".to_owned() })?;
+        let outcome = writer.submit(submission::signature(duty, root, signature), deadline).await;
+        if planted(Fault::SignatureUnrecorded) {
+            return Ok(signature);
         }
-        if planted(Fault::LaterSignatureWins) {
-            self.first.remove(duty);
-        }
-        self.first.entry(*duty).or_insert(*signature);
-    }
-
-    pub(crate) fn of(&self, duty: &Duty) -> Option<&Signature> {
-        self.first.get(duty)
-    }
-
-    /// Forgets what the guard has forgotten: everything at or below its watermark.
-    pub(crate) fn forget(&mut self, watermark: Option<Slot>) {
-        while let Some(first) = self.first.first_entry().filter(|first| Some(first.key().slot) <= watermark) {
-            first.remove();
-        }
-    }
-
-    pub(crate) fn is_consistent(&self, guard: &Guard) -> bool {
-        self.first.keys().all(|duty| guard.bound(duty).is_some())
+        outcome?;
+        // From this process's own state, and only while the duty is bound to that very root.
+        let state = writer.state.read();
+        let bound = state.guard().bound(&duty).filter(|bound| bound.root == root);
+        bound.and_then(|_| state.signatures().of(&duty).copied()).ok_or_else(|| LogError::unknown(started))
     }
 }
 
@@ -114,6 +92,7 @@ pub(crate) mod tests {
     use alloy_primitives::{B256, address};
     use ollin_guard::DutyKind;
     use ollin_protocol::payload::DutyPayload;
+    use ollin_protocol::units::Slot;
     use secp256k1::{Message, SECP256K1, SecretKey};
 
     use super::*;
@@ -137,7 +116,7 @@ pub(crate) mod tests {
         let root = payload.signing_root();
         let taken = |attester, signature| {
             let duty = Duty { attester, slot: Slot::new(7), kind: DutyKind::CheckpointProposal };
-            let grant = Grant::new(duty, root, Arc::clone(&payload));
+            let grant = Grant::new(duty, root, Arc::clone(&payload), None);
             UnrecordedSignature::verified(&grant, signature).map(|unrecorded| unrecorded.signature)
         };
         assert_eq!(taken(ATTESTER, signed(&root, 1)), Ok(signed(&root, 1)));

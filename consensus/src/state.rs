@@ -1,5 +1,7 @@
 //! The replicated state: the guard, recorded signatures, the attempts, the members and their ids, and where in the log it stands.
 
+mod signature_register;
+
 use std::collections::VecDeque;
 
 use ollin_guard::{Guard, GuardCommand, GuardReply, Phase, SnapshotError};
@@ -16,7 +18,7 @@ use crate::lineage::Lineage;
 use crate::membership::Roster;
 use crate::rules::{RulesVersion, Supported};
 use crate::sealed::{self, SealError};
-use crate::signature::SignatureRegister;
+use signature_register::SignatureRegister;
 
 /// Settled demands that are remembered. One that comes up again after that costs another closing, and no more.
 const SETTLED_KEPT: usize = 256;

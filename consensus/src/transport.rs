@@ -30,7 +30,7 @@ pub(crate) use greeter::greet;
 pub(crate) use network::Network;
 pub(crate) use peers::{LocalProcess, Shared};
 pub use server::Server;
-pub(crate) use server::{Order, Sources};
+pub(crate) use server::{Order, OrderAnswer, Sources};
 pub use tls::Fingerprint;
 pub use tls::TlsError;
 pub(crate) use tls::{TlsIdentity, fingerprint, server_name};

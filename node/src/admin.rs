@@ -5,7 +5,7 @@ mod members;
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{Answer, Ask, Binding, CommandError, CreateError, SigningLog, UpgradeError, Upgraded};
+use ollin_consensus::{Answer, Ask, Binding, CommandError, CreateError, LogError, SigningLog, UpgradeRefusal, Upgraded};
 use ollin_keystore::Keystore;
 use ollin_l1::L1;
 use ollin_protocol::units::{ReplicaId, Slot};
@@ -77,15 +77,23 @@ pub(crate) async fn serve(
 async fn upgrade(log: &SigningLog) -> Result<RulesUpgraded, CommandRefused> {
     let Upgraded { version, already } = log.upgrade().await.map_err(|error| {
         tracing::warn!(%error, "the version of the rules is not raised");
-        let code = match &error {
-            UpgradeError::NotLeader { .. } => "not_leader",
-            UpgradeError::Unknown { .. } => "unknown",
-            UpgradeError::Refused(refusal) => refusal.code(),
-            UpgradeError::Halted { .. } => "halted",
-        };
-        CommandRefused { code: code.to_owned(), message: error.to_string() }
+        not_done(&error, UpgradeRefusal::code, "the version may have been raised, ask again")
     })?;
     Ok(RulesUpgraded { version: version.get(), already })
+}
+
+/// An order that any replica takes was not carried out. `if_unknown`: what to do where it may have been.
+fn not_done<R: std::fmt::Display>(error: &LogError<R>, code: fn(&R) -> &'static str, if_unknown: &str) -> CommandRefused {
+    match error {
+        LogError::NotLeader { leader: Some(_) } => refused("not_leader", format!("{error}: ask again")),
+        LogError::NotLeader { leader: None } => {
+            let lasting = "most voters are down: start them, or, if they are lost for good, see `ollin cluster recover --help`";
+            refused("not_leader", format!("{error}: ask again. If that lasts, {lasting}"))
+        }
+        LogError::Unknown { .. } => refused("unknown", format!("{error}: {if_unknown}")),
+        LogError::Halted { .. } => refused("halted", error.to_string()),
+        LogError::Refused(refusal) => refused(code(refusal), error.to_string()),
+    }
 }
 
 fn proceed_without(log: &SigningLog, replica: ReplicaId) -> Answer {
@@ -178,7 +186,7 @@ pub(crate) fn code(error: &CreateError) -> &'static str {
         CreateError::Recovering { .. } => "recovering",
         CreateError::NotElected { .. } => "not_elected",
         CreateError::Import(_) => "import",
-        CreateError::Command(CommandError::Rejected(_)) => "rejected",
+        CreateError::Command(CommandError::Refused(_)) => "rejected",
         CreateError::Command(_) => "unknown",
         CreateError::Raft { .. } => "raft",
     }

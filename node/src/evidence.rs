@@ -279,7 +279,7 @@ impl EvidenceScan {
             match log.report_signature(*signature).await {
                 Ok(()) => tracing::error!(%duty, %root, %seen, "a key of ours has signed elsewhere: its attester is frozen"),
                 // This replica is behind; the next look sees the same.
-                Err(CommandError::Rejected(rejection)) => tracing::debug!(%duty, %rejection, "no evidence"),
+                Err(CommandError::Refused(rejection)) => tracing::debug!(%duty, %rejection, "no evidence"),
                 Err(error) => tracing::warn!(%duty, %root, %error, "a foreign signature is not reported yet"),
             }
         }

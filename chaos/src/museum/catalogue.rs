@@ -158,15 +158,15 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::GrantFromVerdict), rule: "R3", place: "consensus/src/log/claim.rs", catchers: &[
         Test(Consensus, "log::claim::tests::a_verdict_alone_grants_nothing_the_own_state_must_bind_the_very_root", "another root is bound"),
     ] },
-    Exhibit { fault: Switch(Fault::WaiterByIndex), rule: "R3", place: "consensus/src/log/propose.rs", catchers: &[
-        Test(Consensus, "log::propose::tests::the_answer_at_a_proposals_index_counts_only_if_it_is_the_answer_to_this_proposal", "another proposal took its place"),
+    Exhibit { fault: Switch(Fault::WaiterByIndex), rule: "R3", place: "consensus/src/writer.rs", catchers: &[
+        Test(Consensus, "writer::tests::the_answer_at_a_proposals_index_counts_only_if_it_is_the_answer_to_this_proposal", "another proposal took its place"),
     ] },
     Exhibit { fault: Switch(Fault::SigningOnUnknown), rule: "S2", place: "consensus/src/log/claim.rs", catchers: &[
         Test(Consensus, "log::tests::without_a_quorum_a_claim_ends_at_its_deadline_and_nothing_is_granted", "Ok([Ok(Grant"),
         Simulated(Seeds { end: 60 }, "S2:"),
     ] },
     Exhibit { fault: Switch(Fault::ClaimTooEarly), rule: "R7", place: "consensus/src/log/claim.rs", catchers: &[
-        Test(Consensus, "log::tests::claims_that_contradict_themselves_or_come_too_early_are_not_logged", "ClaimError::TooEarly"),
+        Test(Consensus, "log::tests::claims_that_contradict_themselves_or_come_too_early_are_not_logged", "ClaimRejection::TooEarly"),
     ] },
     Exhibit { fault: Switch(Fault::AttemptByFollower), rule: "R4", place: "consensus/src/log/attempts.rs", catchers: &[
         Test(Consensus, "log::tests::publishing::an_attempt_is_granted_with_its_bundle_and_the_successor_resumes_it", "only who acts sends"),
@@ -362,11 +362,11 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::OtherSignerRecorded), rule: "R18", place: "consensus/src/signature.rs", catchers: &[
         Test(Consensus, "signature::tests::only_the_attesters_own_signature_of_the_granted_root_is_taken", "what is recorded is never replaced"),
     ] },
-    Exhibit { fault: Switch(Fault::LaterSignatureWins), rule: "R18", place: "consensus/src/signature.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::LaterSignatureWins), rule: "R18", place: "consensus/src/state/signature_register.rs", catchers: &[
         Test(Consensus, "state::tests::the_first_signature_of_a_duty_stays_as_long_as_the_duty_is_bound", "the first one wins"),
         Test(Model, "state::the_state_machine_answers_as_the_histories_say", "r18-first-signature-stays"),
     ] },
-    Exhibit { fault: Switch(Fault::SignatureUnrecorded), rule: "R18", place: "consensus/src/log/signature.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::SignatureUnrecorded), rule: "R18", place: "consensus/src/signature.rs", catchers: &[
         Test(Consensus, "log::tests::signature::every_leader_releases_the_signature_that_was_recorded_first", "it is not recorded, and may not leave"),
     ] },
     Exhibit { fault: Switch(Fault::SignerWithoutDeadline), rule: "R18", place: "node/keystore/src/remote.rs", catchers: &[

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use ollin_consensus::simulation::{ProcessId, World};
 use ollin_consensus::{
-    AttemptContent, AttemptError, AttemptGrant, AttemptRequest, CommandError, Outcome, PublisherState, SigningLog,
+    AttemptContent, AttemptError, AttemptGrant, AttemptRefusal, AttemptRequest, CommandError, LogError, Outcome, PublisherState,
+    SigningLog,
 };
 use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::units::{L1BlockNumber, Slot};
@@ -55,6 +56,8 @@ enum StepError {
     Attempt(#[from] AttemptError),
     #[error(transparent)]
     Command(#[from] CommandError),
+    #[error(transparent)]
+    Outcome(#[from] LogError<AttemptRefusal>),
     #[error(transparent)]
     Fees(#[from] AboveCap),
     #[error("L1 does not answer")]

@@ -8,28 +8,22 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::payload::{BundlePayload, DutyPayload};
 
 use super::SigningLog;
-use super::error::{AttemptError, CommandError};
-use super::propose::elapsed_ms;
-use crate::attempt::{AttemptContent, AttemptRequest, Outcome, PublisherState, RecordedAttempt};
-use crate::command::{Command, Reply};
+use super::error::{AttemptError, SendRefusal};
+use crate::attempt::{AttemptContent, AttemptRefusal, AttemptRequest, Outcome, PublisherState, RecordedAttempt};
 use crate::grant::AttemptGrant;
-use crate::runtime;
+use crate::outcome::LogError;
 use crate::state::State;
+use crate::{runtime, submission};
 
 impl SigningLog {
     /// Records an attempt and permits its sending. Asked for again while it is the newest at its nonce, it is the same attempt.
     ///
     /// # Errors
-    /// [`AttemptError`]. After [`AttemptError::Unknown`] it may still be recorded: send nothing, ask for the same again.
+    /// [`AttemptError`]. After [`LogError::Unknown`] it may still be recorded: send nothing, ask for the same again.
     pub async fn record_attempt(&self, request: AttemptRequest, deadline: Instant) -> Result<AttemptGrant, AttemptError> {
         let started = runtime::now();
-        let unknown = || AttemptError::Unknown { waited_ms: elapsed_ms(started) };
-        let number = match self.propose(Command::Attempt(request), deadline).await? {
-            Reply::Attempt(answer) => answer?,
-            Reply::Guard(_) | Reply::Outcome(_) | Reply::Reserved(_) | Reply::Enlisted(_) | Reply::Upgraded(_) => {
-                return Err(unknown());
-            }
-        };
+        let unknown = || LogError::unknown(started);
+        let number = self.inner.writer.submit(submission::attempt(request), deadline).await?.map_err(SendRefusal::Ledger)?;
         let state = self.inner.state.read();
         let recorded = state.attempts().open_attempt(request.publisher, request.nonce, number);
         let recorded = recorded.filter(|recorded| recorded.request == request && !self.closing_is_demanded(&state));
@@ -40,7 +34,7 @@ impl SigningLog {
     /// Permits a recorded attempt to be sent again: the same bytes. Only where this replica acts, only at a nonce that is open.
     ///
     /// # Errors
-    /// [`AttemptError::NotLeader`], [`AttemptError::NotOpen`], [`AttemptError::PayloadGone`] or [`AttemptError::Halted`].
+    /// [`LogError::NotLeader`], [`SendRefusal::NotOpen`], [`SendRefusal::PayloadGone`] or [`LogError::Halted`].
     pub async fn reissue_attempt(&self, publisher: Address, nonce: u64, number: u32) -> Result<AttemptGrant, AttemptError> {
         if let Some(reason) = self.inner.shared.halt.reason() {
             return Err(AttemptError::Halted { reason });
@@ -53,15 +47,15 @@ impl SigningLog {
             return Err(AttemptError::NotLeader { leader: None });
         }
         let recorded = state.attempts().open_attempt(publisher, nonce, number);
-        grant(&state, recorded.ok_or(AttemptError::NotOpen { nonce, number })?)
+        grant(&state, recorded.ok_or(SendRefusal::NotOpen { nonce, number })?)
     }
 
     /// Records what L1 showed of a nonce.
     ///
     /// # Errors
-    /// [`CommandError`].
-    pub async fn record_outcome(&self, outcome: Outcome, deadline: Instant) -> Result<(), CommandError> {
-        self.command(Command::Outcome(outcome), deadline).await
+    /// [`LogError`].
+    pub async fn record_outcome(&self, outcome: Outcome, deadline: Instant) -> Result<(), LogError<AttemptRefusal>> {
+        Ok(self.inner.writer.submit(submission::outcome(outcome), deadline).await??)
     }
 
     /// What is recorded for a publisher, as far as this replica has applied the log.
@@ -87,6 +81,6 @@ fn bundle(state: &State, recorded: &RecordedAttempt) -> Result<Option<Arc<Bundle
     let bound = state.guard().bound(&duty).filter(|bound| Some(bound.root) == recorded.root);
     match bound.and_then(|bound| bound.payload).map(DutyPayload::decode) {
         Some(Ok(DutyPayload::Bundle(bundle))) => Ok(Some(Arc::new(bundle))),
-        Some(Ok(_) | Err(_)) | None => Err(AttemptError::PayloadGone { duty }),
+        Some(Ok(_) | Err(_)) | None => Err(SendRefusal::PayloadGone { duty }.into()),
     }
 }

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use ollin_guard::{Claim, Duty, DutyKind, GuardCommand, GuardReply, Refusal, Usage, Verdict};
+use ollin_guard::{Claim, Duty, DutyKind, Refusal, Usage, Verdict};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::payload::DutyPayload;
-use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_protocol::units::SigningRoot;
 
 use super::SigningLog;
-use super::error::{ClaimError, InvalidClaim};
-use super::propose::{ProposeError, elapsed_ms};
-use crate::command::{Command, Reply};
+use super::error::{ClaimError, ClaimRejection, InvalidClaim};
 use crate::grant::Grant;
-use crate::runtime;
+use crate::outcome::LogError;
 use crate::state::State;
+use crate::writer::MAX_COMMAND_BYTES;
+use crate::{runtime, submission};
 
 /// One payload and the duties that it is claimed for: one for a proposer's message, any number for an attestation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,48 +39,50 @@ impl SigningLog {
     /// the log holds. A claim of the same root is granted again; it always goes through the log.
     ///
     /// # Errors
-    /// [`ClaimError`]. After [`ClaimError::Unknown`] the claim may still commit: sign nothing, and claim the same payloads again.
+    /// [`ClaimError`]. After [`LogError::Unknown`] the claim may still commit: sign nothing, and claim the same payloads again.
     pub async fn claim(&self, requests: Vec<ClaimRequest>, deadline: Instant) -> Result<Vec<Result<Grant, Refusal>>, ClaimError> {
         let started = runtime::now();
-        if requests.is_empty() {
-            return Err(InvalidClaim::Empty.into());
-        }
-        let mut asked = Vec::with_capacity(requests.len());
-        for request in requests {
-            self.check_horizon(request.payload.slot())?;
-            asked.push(check(request)?);
-        }
-        let claims = asked.iter().map(|asked| Claim::native(asked.duties.clone(), asked.root, asked.payload.encode()));
-        let command = Command::Guard(GuardCommand::Claim(claims.collect()));
-        let wanted = || Ok(Reply::Guard(GuardReply::Verdicts(all_granted(&asked))));
-        let replayed = planted(Fault::GrantFromReplay) && self.grants(&asked, all_granted(&asked)).is_some();
-        let answer = match if replayed { wanted() } else { self.propose(command, deadline).await } {
-            Err(ProposeError::Unknown { .. }) if planted(Fault::SigningOnUnknown) => wanted(),
-            answer => answer,
-        };
-        let verdicts = match answer? {
-            Reply::Guard(GuardReply::Verdicts(verdicts)) => verdicts,
-            Reply::Guard(GuardReply::Rejected(rejection)) => return Err(rejection.into()),
-            Reply::Guard(GuardReply::Done)
-            | Reply::Attempt(_)
-            | Reply::Outcome(_)
-            | Reply::Reserved(_)
-            | Reply::Enlisted(_)
-            | Reply::Upgraded(_) => Vec::new(),
-        };
-        let answers = self.grants(&asked, verdicts).ok_or(ClaimError::Unknown { waited_ms: elapsed_ms(started) })?;
+        let asked = self.admit(requests)?;
+        let verdicts = self.verdicts(&asked, deadline).await?;
+        let answers = self.grants(&asked, verdicts).ok_or_else(|| LogError::unknown(started))?;
         metrics::histogram!("ollin_claim_seconds").record(runtime::elapsed(started));
         Ok(answers)
     }
 
-    fn check_horizon(&self, slot: Slot) -> Result<(), ClaimError> {
+    fn admit(&self, requests: Vec<ClaimRequest>) -> Result<Vec<Asked>, ClaimRejection> {
+        if requests.is_empty() {
+            return Err(InvalidClaim::Empty.into());
+        }
         let horizon = self.inner.horizon.latest();
-        if Some(slot) <= horizon || planted(Fault::ClaimTooEarly) { Ok(()) } else { Err(ClaimError::TooEarly { slot, horizon }) }
+        let admit = |request: ClaimRequest| {
+            let slot = request.payload.slot();
+            if Some(slot) > horizon && !planted(Fault::ClaimTooEarly) {
+                return Err(ClaimRejection::TooEarly { slot, horizon });
+            }
+            Ok(check(request)?)
+        };
+        requests.into_iter().map(admit).collect()
+    }
+
+    /// What the guard answers once the entry is applied here.
+    async fn verdicts(&self, asked: &[Asked], deadline: Instant) -> Result<Vec<Verdict>, ClaimError> {
+        let claims: Vec<_> =
+            asked.iter().map(|asked| Claim::native(asked.duties.clone(), asked.root, asked.payload.encode())).collect();
+        check_size(&claims).map_err(ClaimRejection::Invalid)?;
+        if planted(Fault::GrantFromReplay) && self.grants(asked, all_granted(asked)).is_some() {
+            return Ok(all_granted(asked));
+        }
+        match self.inner.writer.submit(submission::claims(claims), deadline).await {
+            Err(LogError::Unknown { .. }) if planted(Fault::SigningOnUnknown) => Ok(all_granted(asked)),
+            answer => Ok(answer?.map_err(ClaimRejection::Guard)?),
+        }
     }
 
     fn grants(&self, asked: &[Asked], verdicts: Vec<Verdict>) -> Option<Vec<Result<Grant, Refusal>>> {
         let state = self.inner.state.read();
-        grants(&state, self.closing_is_demanded(&state), asked, verdicts)
+        let mut answers = grants(&state, self.closing_is_demanded(&state), asked, verdicts)?;
+        answers.iter_mut().flatten().for_each(|grant| grant.record_by(&self.inner.writer));
+        Some(answers)
     }
 }
 
@@ -114,7 +116,7 @@ fn grants(
                         Some(_) | None => {
                             let bytes = bound.and_then(|bound| bound.payload);
                             let payload = payload.get_or_insert_with(|| held(bytes, &asked.payload));
-                            Ok(Grant::new(*duty, asked.root, Arc::clone(payload)))
+                            Ok(Grant::new(*duty, asked.root, Arc::clone(payload), state.signatures().of(duty).copied()))
                         }
                     }
                 }
@@ -133,6 +135,13 @@ fn all_granted(asked: &[Asked]) -> Vec<Verdict> {
 fn held(bound: Option<&[u8]>, asked: &Arc<DutyPayload>) -> Arc<DutyPayload> {
     let held = bound.and_then(|bytes| DutyPayload::decode(bytes).ok());
     held.map_or_else(|| Arc::clone(asked), Arc::new)
+}
+
+fn check_size(claims: &[Claim]) -> Result<(), InvalidClaim> {
+    /// More than a duty takes, a root with its lengths, or the head of a command.
+    const ITEM_BYTES: usize = 48;
+    let bytes = claims.iter().map(|claim| claim.payload.len() + ITEM_BYTES * (claim.duties.len() + 2)).sum();
+    if bytes <= MAX_COMMAND_BYTES { Ok(()) } else { Err(InvalidClaim::TooLarge { bytes, limit: MAX_COMMAND_BYTES }) }
 }
 
 fn check(request: ClaimRequest) -> Result<Asked, InvalidClaim> {
@@ -155,15 +164,15 @@ fn check(request: ClaimRequest) -> Result<Asked, InvalidClaim> {
 mod tests {
     use alloy_primitives::{Address, B256};
     use bytes::Bytes;
-    use ollin_guard::{Binding, Sighting};
+    use ollin_guard::{Binding, GuardCommand, Sighting};
     use ollin_protocol::field::Fr;
     use ollin_protocol::header::CheckpointHeader;
     use ollin_protocol::payload::AttestationPayload;
     use ollin_protocol::signature::Signature;
-    use ollin_protocol::units::L1BlockNumber;
+    use ollin_protocol::units::{L1BlockNumber, Slot};
 
     use super::*;
-    use crate::command::{Envelope, Origin};
+    use crate::command::{Command, Envelope, Origin};
     use crate::entry::{Body, Entry};
     use crate::incarnation::tests::incarnation;
 

@@ -9,12 +9,10 @@ use ollin_guard::{Binding, Guard, GuardCommand, Phase};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 
-use super::error::CommandError;
-use super::propose::elapsed_ms;
 use super::{CreateError, SigningLog};
-use crate::command::Command;
 use crate::incarnation::RaftId;
 use crate::membership::Member;
+use crate::outcome::CommandError;
 use crate::recovery::Memory;
 use crate::role::Role;
 use crate::runtime;
@@ -100,7 +98,7 @@ impl SigningLog {
         let mut made = self.inner.state.read().guard().clone();
         made.apply(&command);
         loop {
-            match self.command(Command::Guard(command.clone()), deadline).await {
+            match self.command(command.clone(), deadline).await {
                 Err(CommandError::Unknown { .. } | CommandError::NotLeader { .. }) if runtime::now() < deadline => {}
                 applied => return Ok(applied?),
             }
@@ -188,7 +186,7 @@ impl SigningLog {
             }
             let leader = self.view().leader;
             if runtime::now() >= deadline {
-                return Err(CreateError::NotElected { waited_ms: elapsed_ms(started), leader });
+                return Err(CreateError::NotElected { waited_ms: runtime::elapsed_ms(started), leader });
             }
             match leader {
                 // Before the cluster exists, Raft ids are names.

@@ -1,4 +1,4 @@
-//! Errors of the signing log, one per family of calls, split by what the caller does next.
+//! What opening and creating a log, claims and attempts are refused for.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -14,9 +14,9 @@ use crate::config::ConfigError;
 use crate::directory::DirectoryError;
 use crate::incarnation::RaftId;
 use crate::leadership::Misfit;
-use crate::membership::MemberRefusal;
+use crate::outcome::{CommandError, LogError};
 use crate::recovery::StartRefusal;
-use crate::rules::{RulesVersion, Supported, UpgradeRefusal};
+use crate::rules::{RulesVersion, Supported};
 use crate::store::StoreError;
 use crate::transport::TlsError;
 
@@ -163,20 +163,11 @@ impl OpenError {
 }
 
 /// Why a claim did not return verdicts.
+pub type ClaimError = LogError<ClaimRejection>;
+
+/// Why no duty of a claim was judged.
 #[derive(Debug, thiserror::Error)]
-pub enum ClaimError {
-    /// Nothing was logged; another replica leads, or none, or this one is not ready to.
-    #[error("not the leader (leader: {leader:?})")]
-    NotLeader {
-        /// Who leads, as far as this replica knows.
-        leader: Option<ReplicaId>,
-    },
-    /// The claim may or may not have committed: do not sign, claim the same root again.
-    #[error("no quorum answered within {waited_ms} ms")]
-    Unknown {
-        /// How long it waited.
-        waited_ms: u64,
-    },
+pub enum ClaimRejection {
     /// Nothing was logged: the request contradicts itself.
     #[error(transparent)]
     Invalid(#[from] InvalidClaim),
@@ -190,13 +181,7 @@ pub enum ClaimError {
     },
     /// The guard refused the command whole; nothing was bound.
     #[error(transparent)]
-    Rejected(#[from] CommandRejection),
-    /// This replica stopped granting.
-    #[error("this replica is halted: {reason}")]
-    Halted {
-        /// Why.
-        reason: String,
-    },
+    Guard(#[from] CommandRejection),
 }
 
 /// A claim that contradicts itself.
@@ -237,23 +222,14 @@ pub enum InvalidClaim {
 }
 
 /// Why an attempt was not granted.
+pub type AttemptError = LogError<SendRefusal>;
+
+/// Why an attempt may not be sent.
 #[derive(Debug, thiserror::Error)]
-pub enum AttemptError {
-    /// Nothing was logged; another replica leads, or none, or this one is not ready to.
-    #[error("not the leader (leader: {leader:?})")]
-    NotLeader {
-        /// Who leads, as far as this replica knows.
-        leader: Option<ReplicaId>,
-    },
-    /// The attempt may or may not be recorded: send nothing, ask for the same attempt again or read the ledger.
-    #[error("no quorum answered within {waited_ms} ms")]
-    Unknown {
-        /// How long it waited.
-        waited_ms: u64,
-    },
+pub enum SendRefusal {
     /// It breaks a rule of the ledger; nothing was recorded.
     #[error(transparent)]
-    Refused(#[from] AttemptRefusal),
+    Ledger(#[from] AttemptRefusal),
     /// No such attempt is recorded at a nonce that is still open.
     #[error("attempt {number} at nonce {nonce} is not recorded or no longer open")]
     NotOpen {
@@ -267,104 +243,6 @@ pub enum AttemptError {
     PayloadGone {
         /// The bundle's duty.
         duty: Duty,
-    },
-    /// This replica stopped granting.
-    #[error("this replica is halted: {reason}")]
-    Halted {
-        /// Why.
-        reason: String,
-    },
-}
-
-/// Why a command that grants nothing was not applied.
-#[derive(Debug, thiserror::Error)]
-pub enum CommandError {
-    /// Nothing was logged; another replica leads, or none, or this one is not ready to.
-    #[error("not the leader (leader: {leader:?})")]
-    NotLeader {
-        /// Who leads, as far as this replica knows.
-        leader: Option<ReplicaId>,
-    },
-    /// It may or may not be applied; it may be asked again.
-    #[error("no quorum answered within {waited_ms} ms")]
-    Unknown {
-        /// How long it waited.
-        waited_ms: u64,
-    },
-    /// The guard rejected it; nothing was changed.
-    #[error(transparent)]
-    Rejected(#[from] CommandRejection),
-    /// The ledger refused it; nothing was changed.
-    #[error(transparent)]
-    Refused(#[from] AttemptRefusal),
-    /// This replica stopped granting.
-    #[error("this replica is halted: {reason}")]
-    Halted {
-        /// Why.
-        reason: String,
-    },
-}
-
-fn not_leader(leader: Option<ReplicaId>) -> String {
-    match leader {
-        Some(leader) => format!("not the leader (leader: replica {leader}): ask again"),
-        None => {
-            "no leader is known: ask again. If that lasts, most voters are down: start them, or, if they are lost for good, see \
-                 `ollin cluster recover --help`"
-                .to_owned()
-        }
-    }
-}
-
-/// Why the members were not changed, or are not known to be.
-#[derive(Debug, thiserror::Error)]
-pub enum MemberError {
-    /// Nothing was logged; another replica leads and could not be asked, or none does.
-    #[error("{}", not_leader(*leader))]
-    NotLeader {
-        /// Who leads, as far as this replica knows.
-        leader: Option<ReplicaId>,
-    },
-    /// The change may have been made: look at the members before asking again.
-    #[error("no quorum answered within {waited_ms} ms: the change may have been made, look at the members")]
-    Unknown {
-        /// How long it waited.
-        waited_ms: u64,
-    },
-    /// It breaks a rule of the membership; nothing was changed.
-    #[error(transparent)]
-    Refused(#[from] MemberRefusal),
-    /// This replica stopped.
-    #[error("this replica is halted: {reason}")]
-    Halted {
-        /// Why.
-        reason: String,
-    },
-}
-
-/// Why the version of the rules was not raised, or is not known to be.
-#[derive(Debug, thiserror::Error)]
-pub enum UpgradeError {
-    /// Nothing was logged; another replica leads and could not be asked, or none does.
-    #[error("not the leader (leader: {}): ask again", leader.map_or_else(|| "none is known".to_owned(), |leader| format!("replica {leader}")))]
-    NotLeader {
-        /// Who leads, as far as this replica knows.
-        leader: Option<ReplicaId>,
-    },
-    /// It may have been raised.
-    #[error("no quorum answered within {waited_ms} ms: the version may have been raised, ask again")]
-    Unknown {
-        /// How long it waited.
-        waited_ms: u64,
-    },
-    /// A member does not support it; nothing was changed.
-    #[error(transparent)]
-    Refused(#[from] UpgradeRefusal),
-    /// This replica stopped.
-    #[error("this replica is halted: {reason}")]
-    Halted {
-        /// Why.
-        reason: String,
     },
 }
 

@@ -3,47 +3,19 @@
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_guard::{CommandRejection, Evidence, GuardCommand, GuardReply};
-use ollin_protocol::signature::{Signature, recover};
+use ollin_guard::{CommandRejection, Evidence, GuardCommand};
 use ollin_protocol::units::Slot;
-use serde::{Deserialize, Serialize};
 
 use super::SigningLog;
-use super::error::{CommandError, MemberError};
-use super::propose::elapsed_ms;
-use crate::command::{Command, Reply};
+use crate::outcome::{CommandError, LogError};
 use crate::runtime;
-use crate::transport::{CallError, Lane, Request, Response};
+use crate::seen_signature::SeenSignature;
+use crate::transport::{Request, Response};
 
 /// How long the log may take to take evidence in.
 const DEADLINE: Duration = Duration::from_secs(5);
 /// How long the leader has to answer.
 const PASSED_ON: Duration = Duration::from_secs(8);
-
-/// A duty, a root, and the signature of the duty's attester over that root.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SeenSignature {
-    evidence: Evidence,
-    signature: Signature,
-}
-
-impl SeenSignature {
-    /// Takes a signature that was seen; `None` if it is not the duty's attester's.
-    pub fn verified(evidence: Evidence, signature: Signature) -> Option<Self> {
-        let seen = Self { evidence, signature };
-        seen.is_verified().then_some(seen)
-    }
-
-    /// What was signed, and where it was seen.
-    pub const fn evidence(&self) -> &Evidence {
-        &self.evidence
-    }
-
-    /// Asked again of one that came in a frame.
-    pub(crate) fn is_verified(&self) -> bool {
-        recover(&self.evidence.root, &self.signature).is_ok_and(|signer| signer == self.evidence.duty.attester)
-    }
-}
 
 impl SigningLog {
     /// Why a signature proves nothing about a second holder of a key, as far as this replica has applied the log: it is ours, or
@@ -63,43 +35,23 @@ impl SigningLog {
     /// passes it on to the leader, which compares it with its own state first. The guard decides once more when it is applied.
     ///
     /// # Errors
-    /// [`CommandError::Rejected`] if it is no evidence; with every other error it is to be reported again.
+    /// [`LogError::Refused`] if it is no evidence; with every other error it is to be reported again.
     pub async fn report_signature(&self, seen: SeenSignature) -> Result<(), CommandError> {
-        if let Some(rejection) = self.no_evidence(&seen.evidence) {
-            return Err(rejection.into());
+        match self.take_evidence(seen).await {
+            Err(LogError::NotLeader { .. }) => {}
+            answer => return answer,
         }
-        let started = runtime::now();
-        if self.inner.role.borrow().active_term().is_some() {
-            return self.command(foreign(&seen), started + DEADLINE).await;
-        }
-        let not_leader = || CommandError::NotLeader { leader: self.view().leader };
-        let own = self.inner.shared.me.raft_id;
-        let leader = self.leader_id().filter(|leader| *leader != own).ok_or_else(not_leader)?;
-        match self.inner.client.call(leader, Lane::Heartbeat, Request::Evidence(seen), PASSED_ON).await {
-            Ok(Response::Evidence(answer)) => Ok(answer?),
-            Err(CallError::Unreachable { .. } | CallError::Refused { .. }) => Err(not_leader()),
-            Ok(_) | Err(CallError::Timeout { .. } | CallError::Broken { .. }) => {
-                Err(CommandError::Unknown { waited_ms: elapsed_ms(started) })
-            }
-        }
+        let read = |response| if let Response::Evidence(answer) = response { Some(answer) } else { None };
+        self.pass_on(Request::Evidence(seen), PASSED_ON, read, None).await
     }
 
-    /// The leader's answer to another replica's report.
-    pub(super) async fn take_evidence(&self, seen: SeenSignature) -> Result<Result<(), CommandRejection>, MemberError> {
-        let started = runtime::now();
-        if let Some(rejection) = self.no_evidence(&seen.evidence) {
-            return Ok(Err(rejection));
+    /// Compares a report with this replica's state, and puts it into the log if it leads.
+    pub(super) async fn take_evidence(&self, seen: SeenSignature) -> Result<(), CommandError> {
+        if let Some(rejection) = self.no_evidence(seen.evidence()) {
+            return Err(rejection.into());
         }
-        match self.propose(foreign(&seen), started + DEADLINE).await? {
-            Reply::Guard(GuardReply::Done) => Ok(Ok(())),
-            Reply::Guard(GuardReply::Rejected(rejection)) => Ok(Err(rejection)),
-            Reply::Guard(GuardReply::Verdicts(_))
-            | Reply::Attempt(_)
-            | Reply::Outcome(_)
-            | Reply::Reserved(_)
-            | Reply::Enlisted(_)
-            | Reply::Upgraded(_) => Err(MemberError::Unknown { waited_ms: elapsed_ms(started) }),
-        }
+        let Evidence { duty, root, seen } = *seen.evidence();
+        self.command(GuardCommand::Foreign { duty, root, seen }, runtime::now() + DEADLINE).await
     }
 
     /// An operator's answer to the evidence that froze an attester: it signs again above `floor`, and at or below it is granted
@@ -115,11 +67,6 @@ impl SigningLog {
         reason: String,
         deadline: Instant,
     ) -> Result<(), CommandError> {
-        self.command(Command::Guard(GuardCommand::Unfreeze { attester, floor, last_seen, reason }), deadline).await
+        self.command(GuardCommand::Unfreeze { attester, floor, last_seen, reason }, deadline).await
     }
-}
-
-fn foreign(seen: &SeenSignature) -> Command {
-    let Evidence { duty, root, seen } = seen.evidence;
-    Command::Guard(GuardCommand::Foreign { duty, root, seen })
 }

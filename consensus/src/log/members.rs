@@ -10,21 +10,19 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError};
 use openraft::raft::{ChangeMembershipRequest, Precondition};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
 use super::SigningLog;
-use super::error::MemberError;
-use super::propose::{ProposeError, elapsed_ms};
-use crate::command::{Command, Reply};
 use crate::entry::MembershipRecord;
 use crate::incarnation::RaftId;
 use crate::membership::rule::{self, Answering, Health, Plan, Situation};
 use crate::membership::{EnlistRefusal, EnlistToken, Member, MemberChanged, MemberOrder, MemberRefusal};
+use crate::outcome::{LogError, MemberError};
 use crate::raft::{LogId, Raft, from_log_id};
 use crate::recovery::Memory;
 use crate::rules::Supported;
-use crate::transport::{Answered, CallError, Lane, Order, Refused, Request, Response};
-use crate::{failpoint, runtime};
+use crate::transport::{Answered, CallError, Order, Refused, Request, Response};
+use crate::{failpoint, runtime, submission};
 
 /// How long one change may take: two entries and their quorums.
 const DEADLINE: Duration = Duration::from_secs(15);
@@ -42,48 +40,23 @@ impl SigningLog {
     /// is committed; a new learner is not caught up then.
     ///
     /// # Errors
-    /// [`MemberError`]. After [`MemberError::Unknown`] the change may have been made: look at the members before asking again.
+    /// [`MemberError`]. After [`LogError::Unknown`] the change may have been made: look at the members before asking again.
     pub async fn change_members(&self, order: MemberOrder) -> Result<MemberChanged, MemberError> {
-        let started = runtime::now();
-        let (answer, answered) = oneshot::channel();
-        let asked = self.inner.orders.try_send(Order::Members { order: order.clone(), answer });
-        asked.map_err(|_| MemberError::Refused(MemberRefusal::UnderWay))?;
-        let unknown = || MemberError::Unknown { waited_ms: elapsed_ms(started) };
-        match answered.await.map_err(|_| unknown())? {
-            Err(MemberError::NotLeader { leader: Some(leader) }) if leader != self.replica() => {
-                self.pass_on(leader, order, started).await
-            }
-            answer => answer,
+        match self.queue(|answer| Order::Members { order: order.clone(), answer }, MemberRefusal::UnderWay).await {
+            Err(LogError::NotLeader { .. }) => {}
+            answer => return answer,
         }
-    }
-
-    async fn pass_on(&self, leader: ReplicaId, order: MemberOrder, started: Instant) -> Result<MemberChanged, MemberError> {
-        let not_leader = || MemberError::NotLeader { leader: Some(leader) };
-        let id = self.leader_id().ok_or_else(not_leader)?;
-        match self.inner.client.call(id, Lane::Heartbeat, Request::Members(order), PASSED_ON).await {
-            Ok(Response::Members(answer)) => {
-                let changed = answer?;
-                self.wait_until_applied(changed.index).await;
-                Ok(changed)
-            }
-            Err(CallError::Refused { refused: Refused::NotPermitted { .. }, .. }) => {
-                Err(MemberRefusal::FromWitness { replica: self.replica() }.into())
-            }
-            Err(CallError::Unreachable { .. } | CallError::Refused { .. }) => Err(not_leader()),
-            Ok(_) | Err(CallError::Timeout { .. } | CallError::Broken { .. }) => {
-                Err(MemberError::Unknown { waited_ms: elapsed_ms(started) })
-            }
-        }
+        let read = |response| if let Response::Members(answer) = response { Some(answer) } else { None };
+        let as_witness = MemberRefusal::FromWitness { replica: self.replica() };
+        let changed = self.pass_on(Request::Members(order), PASSED_ON, read, Some(as_witness)).await?;
+        self.wait_until_applied(changed.index).await;
+        Ok(changed)
     }
 
     /// So that whoever asked here sees what was done (safety rule R3). One that lags says so by itself.
     async fn wait_until_applied(&self, index: u64) {
         let mut applied = self.applied();
         drop(runtime::timeout(APPLIED, applied.wait_for(|applied| *applied >= index)).await);
-    }
-
-    pub(super) fn leader_id(&self) -> Option<RaftId> {
-        self.inner.raft.metrics().borrow_watched().current_leader
     }
 
     /// Serves orders, one after the other, and finishes what an earlier leader has left; until the log stops.
@@ -123,32 +96,23 @@ impl SigningLog {
     }
 
     /// Who does not support the rules in force would stop at once, and might count as a voter until it is noticed (safety rule R13).
-    async fn enlist(
-        &self,
-        (id, token): (RaftId, EnlistToken),
-        rules: Supported,
-    ) -> Result<Result<(), EnlistRefusal>, MemberError> {
+    async fn enlist(&self, (id, token): (RaftId, EnlistToken), rules: Supported) -> Result<(), LogError<EnlistRefusal>> {
         let started = runtime::now();
         if self.inner.role.borrow().active_term().is_none() {
-            return Err(self.not_leader().into());
+            return Err(self.inner.writer.not_leader());
         }
         let version = self.rules();
         if !rules.includes(version) {
-            return Ok(Err(EnlistRefusal::Rules { version, supported: rules }));
+            return Err(EnlistRefusal::Rules { version, supported: rules }.into());
         }
-        match self.propose(Command::Enlist { id, token }, started + DEADLINE).await? {
-            Reply::Enlisted(answer) => Ok(answer),
-            Reply::Guard(_) | Reply::Attempt(_) | Reply::Outcome(_) | Reply::Reserved(_) | Reply::Upgraded(_) => {
-                Err(MemberError::Unknown { waited_ms: elapsed_ms(started) })
-            }
-        }
+        Ok(self.inner.writer.submit(submission::enlistment(id, token), started + DEADLINE).await??)
     }
 
     async fn carry_out(&self, order: &MemberOrder) -> Result<MemberChanged, MemberError> {
         let started = runtime::now();
         let deadline = started + DEADLINE;
         if self.inner.role.borrow().active_term().is_none() {
-            return Err(self.not_leader().into());
+            return Err(self.inner.writer.not_leader());
         }
         let answers = self.answers_of(order).await;
         let (situation, set_by) = self.situation();
@@ -162,12 +126,7 @@ impl SigningLog {
         let (change, keep, subject) = match plan {
             Plan::Learner { member, dropped } => {
                 let replica = member.name;
-                let id = match self.propose(Command::ReserveId { replica }, deadline).await? {
-                    Reply::Reserved(id) => id,
-                    Reply::Guard(_) | Reply::Attempt(_) | Reply::Outcome(_) | Reply::Enlisted(_) | Reply::Upgraded(_) => {
-                        return Err(MemberError::Unknown { waited_ms: elapsed_ms(started) });
-                    }
-                };
+                let id = self.inner.writer.submit(submission::reservation(replica), deadline).await?;
                 failpoint::reach("id-reserved", Slot::new(0)).await;
                 let changes = [ChangeMembers::AddNodes(BTreeMap::from([(id, member)])), ChangeMembers::RemoveNodes(dropped)];
                 (changes.to_vec(), true, (id, replica))
@@ -208,7 +167,7 @@ impl SigningLog {
         let started = runtime::now();
         let changed = self.inner.raft.change_membership_with_payload(request);
         let Ok(changed) = runtime::timeout_at(deadline, changed).await else {
-            return Err(MemberError::Unknown { waited_ms: elapsed_ms(started) });
+            return Err(LogError::unknown(started));
         };
         let error = match changed {
             Ok(outcome) => return Ok(outcome.uniform.log_id.index),
@@ -223,7 +182,7 @@ impl SigningLog {
             | ClientWriteError::ChangeMembershipError(_)
             | ClientWriteError::LogEntryDiscarded(_) => {
                 tracing::warn!(%error, "a change of the members did not end");
-                MemberError::Unknown { waited_ms: elapsed_ms(started) }
+                LogError::unknown(started)
             }
         })
     }
@@ -317,16 +276,5 @@ impl SigningLog {
         let membership = metrics.membership_config.membership();
         let names = membership.voter_ids().filter_map(|id| membership.get_node(&id).map(|member: &Member| member.name));
         names.collect::<BTreeSet<_>>().into_iter().collect()
-    }
-}
-
-impl From<ProposeError> for MemberError {
-    fn from(error: ProposeError) -> Self {
-        match error {
-            ProposeError::NotLeader { leader } => Self::NotLeader { leader },
-            ProposeError::Unknown { waited_ms } => Self::Unknown { waited_ms },
-            ProposeError::Halted { reason } => Self::Halted { reason },
-            ProposeError::TooLarge { bytes } => Self::Halted { reason: format!("a command of {bytes} bytes") },
-        }
     }
 }

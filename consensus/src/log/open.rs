@@ -46,6 +46,7 @@ use crate::store::{
 use crate::transport::{
     CallError, Client, Fingerprint, LocalProcess, Network, Refused, Server, Shared, Sources, TlsIdentity, TlsWire, Wire, greet,
 };
+use crate::writer::Writer;
 
 /// How long another process under our id has to answer.
 const GREETING: Duration = Duration::from_millis(500);
@@ -317,6 +318,16 @@ impl SigningLog {
             runtime::spawn(suspicion.run()),
             runtime::spawn(watchdog),
         ];
+        let writer = Writer {
+            raft: raft.clone(),
+            state: Arc::clone(&state),
+            progress: progress.clone(),
+            shared: shared.clone(),
+            role: role_seen.clone(),
+            term: term_seen,
+            stalled: shared.leadership.stalled(),
+            sequence,
+        };
         let inner = Inner {
             config,
             cluster,
@@ -327,8 +338,7 @@ impl SigningLog {
             client,
             sync_clock,
             role: role_seen,
-            term: term_seen,
-            sequence,
+            writer: Arc::new(writer),
             horizon,
             enlistment,
             orders,

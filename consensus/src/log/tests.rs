@@ -99,7 +99,7 @@ async fn a_cluster_that_imports_signs_nothing_at_or_below_the_stop_line_of_the_o
     let sealed = cluster::claim_one(&new.leader().await, &attestation(30, 1)).await;
     assert_eq!(sealed, Err(Refusal::Sealed), "an import opens nothing");
     let again = first.import_duties(cluster::binding(), &file, &BTreeSet::new()).await;
-    assert!(matches!(again, Err(CreateError::Command(CommandError::Rejected(_)))), "an import is taken once: {again:?}");
+    assert!(matches!(again, Err(CreateError::Command(CommandError::Refused(_)))), "an import is taken once: {again:?}");
     first.create_cluster(cluster::binding(), Slot::new(FLOOR)).await.unwrap();
     let leader = new.leader().await;
     assert_eq!(leader.view().floor, Some(Slot::new(20)), "the opening cannot lower the stop line");
@@ -114,7 +114,7 @@ async fn a_cluster_that_imports_signs_nothing_at_or_below_the_stop_line_of_the_o
     let newcomer = alloy_primitives::Address::repeat_byte(0xa9);
     leader.add_attester(newcomer, Slot::new(40), deadline()).await.unwrap();
     let bound = leader.add_attester(attester, Slot::new(0), deadline()).await;
-    assert!(matches!(bound, Err(CommandError::Rejected(_))), "{bound:?}");
+    assert!(matches!(bound, Err(CommandError::Refused(_))), "{bound:?}");
     for (slot, granted) in [(40, false), (41, true)] {
         let payload = attestation(slot, 1);
         let duties = vec![Duty { attester: newcomer, ..duty_of(&payload) }];
@@ -381,18 +381,26 @@ async fn claims_that_contradict_themselves_or_come_too_early_are_not_logged() {
     let other_kind = Duty { kind: ollin_guard::DutyKind::CheckpointProposal, ..duty_of(&payload) };
     for duty in [other_slot, other_kind] {
         let refused = claim(vec![duty], payload.clone()).await;
-        assert!(matches!(refused, Err(ClaimError::Invalid(InvalidClaim::Mismatch { .. }))), "{refused:?}");
+        assert!(
+            matches!(refused, Err(ClaimError::Refused(ClaimRejection::Invalid(InvalidClaim::Mismatch { .. })))),
+            "{refused:?}"
+        );
     }
     let nothing = claim(Vec::new(), payload.clone()).await;
-    assert!(matches!(nothing, Err(ClaimError::Invalid(InvalidClaim::Empty))));
+    assert!(matches!(nothing, Err(ClaimError::Refused(ClaimRejection::Invalid(InvalidClaim::Empty)))));
     let two = cluster::duties_of_all(&bundle(10));
     let many = claim(two, bundle(10)).await;
-    assert!(matches!(many, Err(ClaimError::Invalid(InvalidClaim::ManyAttesters { count: 2, .. }))), "{many:?}");
+    assert!(
+        matches!(many, Err(ClaimError::Refused(ClaimRejection::Invalid(InvalidClaim::ManyAttesters { count: 2, .. })))),
+        "{many:?}"
+    );
 
     leader.set_slot_horizon(Slot::new(20));
     let early = leader.claim(vec![request(&attestation(21, 1))], Instant::now() + SECOND).await;
     let horizon = Some(Slot::new(20));
-    assert!(matches!(early, Err(ClaimError::TooEarly { slot, horizon: found }) if slot == Slot::new(21) && found == horizon));
+    assert!(
+        matches!(early, Err(ClaimError::Refused(ClaimRejection::TooEarly { slot, horizon: found })) if slot == Slot::new(21) && found == horizon)
+    );
     assert_eq!(leader.view().last_log, before);
     cluster::claim_one_unlimited(&leader, &attestation(20, 1)).await.unwrap();
     cluster.shutdown().await;
@@ -403,7 +411,7 @@ async fn before_the_cluster_exists_nothing_is_granted_and_creation_needs_everyon
     let mut cluster = Cluster::started().await;
     let first = cluster.log(1);
     let refused = first.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
-    assert!(matches!(refused, Err(ClaimError::TooEarly { horizon: None, .. })));
+    assert!(matches!(refused, Err(ClaimError::Refused(ClaimRejection::TooEarly { horizon: None, .. }))));
     first.set_slot_horizon(Slot::new(1000));
     let refused = first.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
     assert!(matches!(refused, Err(ClaimError::NotLeader { leader: None })), "{refused:?}");

@@ -1,19 +1,15 @@
 //! Raising the version of the rules (safety rule R13); decided by [`crate::rules::upgrade`].
 
-use std::time::{Duration, Instant};
-
-use tokio::sync::oneshot;
+use std::time::Duration;
 
 use super::SigningLog;
-use super::error::UpgradeError;
-use super::propose::elapsed_ms;
-use crate::command::{Command, Reply};
 use crate::incarnation::RaftId;
 use crate::membership::rule::Situation;
+use crate::outcome::{LogError, UpgradeError};
 use crate::rules::upgrade::{FRESH_MS, Plan, Standing, plan};
 use crate::rules::{RulesVersion, Supported, UpgradeRefusal, Upgraded};
-use crate::runtime;
-use crate::transport::{CallError, Lane, Order, Refused, Request, Response};
+use crate::transport::{Order, Request, Response};
+use crate::{runtime, submission};
 
 /// How long one entry and its quorum may take.
 const DEADLINE: Duration = Duration::from_secs(15);
@@ -30,56 +26,32 @@ impl SigningLog {
     /// passes the order on.
     ///
     /// # Errors
-    /// [`UpgradeError`]. After [`UpgradeError::Unknown`] it may have been raised; to ask again is safe.
+    /// [`UpgradeError`]. After [`LogError::Unknown`] it may have been raised; to ask again is safe.
     pub async fn upgrade(&self) -> Result<Upgraded, UpgradeError> {
-        let started = runtime::now();
-        let (answer, answered) = oneshot::channel();
-        let asked = self.inner.orders.try_send(Order::Upgrade { answer });
-        asked.map_err(|_| UpgradeError::Refused(UpgradeRefusal::UnderWay))?;
-        match answered.await.map_err(|_| UpgradeError::Unknown { waited_ms: elapsed_ms(started) })? {
-            Err(UpgradeError::NotLeader { leader: Some(leader) }) if leader != self.replica() => {
-                self.pass_upgrade_on(UpgradeError::NotLeader { leader: Some(leader) }, started).await
-            }
-            answer => answer,
+        match self.queue(|answer| Order::Upgrade { answer }, UpgradeRefusal::UnderWay).await {
+            Err(LogError::NotLeader { .. }) => {}
+            answer => return answer,
         }
-    }
-
-    async fn pass_upgrade_on(&self, not_leader: UpgradeError, started: Instant) -> Result<Upgraded, UpgradeError> {
-        let Some(id) = self.leader_id() else { return Err(not_leader) };
-        match self.inner.client.call(id, Lane::Heartbeat, Request::Upgrade, PASSED_ON).await {
-            Ok(Response::Upgrade(answer)) => Ok(answer?),
-            Err(CallError::Refused { refused: Refused::NotPermitted { .. }, .. }) => {
-                Err(UpgradeRefusal::FromWitness { replica: self.replica() }.into())
-            }
-            Err(CallError::Unreachable { .. } | CallError::Refused { .. }) => Err(not_leader),
-            Ok(_) | Err(CallError::Timeout { .. } | CallError::Broken { .. }) => {
-                Err(UpgradeError::Unknown { waited_ms: elapsed_ms(started) })
-            }
-        }
+        let read = |response| if let Response::Upgrade(answer) = response { Some(answer) } else { None };
+        self.pass_on(Request::Upgrade, PASSED_ON, read, Some(UpgradeRefusal::FromWitness { replica: self.replica() })).await
     }
 
     /// Carries the order out, as leader. Changes of the members and enlistments come one at a time with it.
     pub(super) async fn raise_rules(&self) -> Result<Upgraded, UpgradeError> {
         let started = runtime::now();
         if self.inner.role.borrow().active_term().is_none() {
-            return Err(self.not_leader().into());
+            return Err(self.inner.writer.not_leader());
         }
         let version = match plan(&self.standing())? {
             Plan::Newest => return Ok(Upgraded { version: self.rules(), already: true }),
             Plan::Raise(version) => version,
         };
-        match self.propose(Command::Upgrade { version }, started + DEADLINE).await? {
-            Reply::Upgraded(found) if found >= version => {
-                tracing::info!(%version, "the version of the rules is raised");
-                Ok(Upgraded { version: found, already: false })
-            }
-            Reply::Upgraded(_)
-            | Reply::Guard(_)
-            | Reply::Attempt(_)
-            | Reply::Outcome(_)
-            | Reply::Reserved(_)
-            | Reply::Enlisted(_) => Err(UpgradeError::Unknown { waited_ms: elapsed_ms(started) }),
+        let found = self.inner.writer.submit(submission::upgrade(version), started + DEADLINE).await?;
+        if found < version {
+            return Err(LogError::unknown(started));
         }
+        tracing::info!(%version, "the version of the rules is raised");
+        Ok(Upgraded { version: found, already: false })
     }
 
     fn standing(&self) -> Standing {

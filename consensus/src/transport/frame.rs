@@ -13,13 +13,13 @@ use crate::entry::Entry;
 use crate::fitness::Report;
 use crate::incarnation::{Incarnation, RaftId};
 use crate::leadership::{Answer, Ask};
-use crate::log::SeenSignature;
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberOrder, MemberRefusal};
 use crate::raft::VoteRecord;
 use crate::readiness::{Draft, NotReady, Ready};
 use crate::recovery::{Memory, Promise, Said, Seen};
 use crate::rules::{Supported, UpgradeRefusal, Upgraded};
 use crate::sealed::{self, SealError};
+use crate::seen_signature::SeenSignature;
 
 const VERSION: u8 = 10;
 
@@ -124,8 +124,14 @@ pub(crate) struct VoteAsked {
 pub(crate) enum Response {
     Hello,
     Append(Appended),
-    Vote { vote: VoteRecord, granted: bool, last: Option<Place> },
-    Snapshot { vote: VoteRecord },
+    Vote {
+        vote: VoteRecord,
+        granted: bool,
+        last: Option<Place>,
+    },
+    Snapshot {
+        vote: VoteRecord,
+    },
     TransferLeader(Result<(), TransferRefused>),
     Yield,
     Refused(Refused),
@@ -138,6 +144,8 @@ pub(crate) enum Response {
     Evidence(Result<(), CommandRejection>),
     Upgrade(Result<Upgraded, UpgradeRefusal>),
     Ready(Result<Ready, NotReady>),
+    /// An order may or may not have been carried out. The first release cannot read this answer, and concludes the same.
+    Unknown,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -276,6 +284,7 @@ impl Response {
             | Self::Report(_)
             | Self::Answer(_)
             | Self::Found
+            | Self::Unknown
             | Self::Enlist(_)
             | Self::Members(_)
             | Self::RollCall(_)

@@ -68,7 +68,7 @@ mod tests {
 
     use super::super::fuzz::requests;
     use super::*;
-    use crate::log::SeenSignature;
+    use crate::seen_signature::SeenSignature;
 
     fn evidence() -> Request {
         let root = SigningRoot::new(B256::repeat_byte(1));

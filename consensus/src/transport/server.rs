@@ -28,12 +28,13 @@ use crate::admission::{Enlistment, Testimony};
 use crate::chain::{Place, Position};
 use crate::entry::{Entry, StoredMembership};
 use crate::incarnation::{Incarnation, RaftId};
-use crate::log::{MemberError, SeenSignature, UpgradeError};
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberOrder, MemberRefusal};
+use crate::outcome::LogError;
 use crate::raft::{Raft, RaftEntryOf, VoteRecord, from_log_id, log_id};
 use crate::recovery::{Memory, Said, seen};
 use crate::rules::{Supported, UpgradeRefusal, Upgraded};
 use crate::sealed;
+use crate::seen_signature::SeenSignature;
 use crate::state::{State, StateBytesError};
 use crate::store::{SharedState, StateMachine};
 
@@ -66,24 +67,13 @@ struct Inner {
 
 /// What another replica asks of the log. Whoever receives it answers once.
 pub(crate) enum Order {
-    Enlist {
-        id: RaftId,
-        token: EnlistToken,
-        rules: Supported,
-        answer: oneshot::Sender<Result<Result<(), EnlistRefusal>, MemberError>>,
-    },
-    Members {
-        order: MemberOrder,
-        answer: oneshot::Sender<Result<MemberChanged, MemberError>>,
-    },
-    Evidence {
-        seen: SeenSignature,
-        answer: oneshot::Sender<Result<Result<(), CommandRejection>, MemberError>>,
-    },
-    Upgrade {
-        answer: oneshot::Sender<Result<Upgraded, UpgradeError>>,
-    },
+    Enlist { id: RaftId, token: EnlistToken, rules: Supported, answer: OrderAnswer<(), EnlistRefusal> },
+    Members { order: MemberOrder, answer: OrderAnswer<MemberChanged, MemberRefusal> },
+    Evidence { seen: SeenSignature, answer: OrderAnswer<(), CommandRejection> },
+    Upgrade { answer: OrderAnswer<Upgraded, UpgradeRefusal> },
 }
+
+pub(crate) type OrderAnswer<T, R> = oneshot::Sender<Result<T, LogError<R>>>;
 
 /// What a server answers from.
 pub(crate) struct Sources {
@@ -276,12 +266,25 @@ impl Server {
         Refused::Retired { id: from, index: retired.index, later }
     }
 
-    /// Hands an order to the log, and waits for its answer. An outcome that is not known is no answer.
-    async fn order<T>(&self, order: impl FnOnce(oneshot::Sender<Result<T, MemberError>>) -> Order) -> Result<T, MemberError> {
+    /// Hands an order to the log, and waits for its answer. `busy` is the refusal where too many wait.
+    async fn order<T, R: std::error::Error + 'static>(
+        &self,
+        order: impl FnOnce(OrderAnswer<T, R>) -> Order,
+        respond: fn(Result<T, R>) -> Response,
+        busy: Option<R>,
+    ) -> Result<Response, Refused> {
         let (send, answer) = oneshot::channel();
-        let taken = self.inner.orders.try_send(order(send));
-        taken.map_err(|_| MemberError::Refused(MemberRefusal::UnderWay))?;
-        answer.await.map_err(|_| MemberError::Halted { reason: "stopping".to_owned() })?
+        if self.inner.orders.try_send(order(send)).is_err() {
+            return busy
+                .map(|busy| respond(Err(busy)))
+                .ok_or_else(|| Refused::NotServing { reason: "too many orders wait".to_owned() });
+        }
+        match answer.await {
+            Ok(Ok(done)) => Ok(respond(Ok(done))),
+            Ok(Err(LogError::Refused(refusal))) => Ok(respond(Err(refusal))),
+            Ok(Err(error @ (LogError::NotLeader { .. } | LogError::Halted { .. }))) => Err(request_refused(&error)),
+            Ok(Err(LogError::Unknown { .. })) | Err(_) => Ok(Response::Unknown),
+        }
     }
 
     /// A frame of Raft counts only from the process that answers at the member's address (safety rule R8): not votes alone, for the
@@ -439,40 +442,18 @@ impl Server {
                 Ok(Response::Found)
             }
             Request::Enlist { token, rules } => {
-                let answer = self.order(|answer| Order::Enlist { id: from, token, rules, answer }).await;
-                answer.map(Response::Enlist).map_err(|error| request_refused(&error))
+                self.order(|answer| Order::Enlist { id: from, token, rules, answer }, Response::Enlist, None).await
             }
-            Request::Evidence(seen) => {
-                if !seen.is_verified() {
-                    return Err(Refused::Request { reason: "the signature is not the attester's".to_owned() });
-                }
-                let answer = self.order(|answer| Order::Evidence { seen, answer }).await;
-                answer.map(Response::Evidence).map_err(|error| request_refused(&error))
+            Request::Evidence(seen) if !seen.is_verified() => {
+                Err(Refused::Request { reason: "the signature is not the attester's".to_owned() })
             }
+            Request::Evidence(seen) => self.order(|answer| Order::Evidence { seen, answer }, Response::Evidence, None).await,
             Request::Upgrade => {
-                let (answer, answered) = oneshot::channel();
-                let taken = self.inner.orders.try_send(Order::Upgrade { answer });
-                taken.map_err(|_| request_refused(&UpgradeRefusal::UnderWay))?;
-                match answered.await {
-                    Ok(Ok(upgraded)) => Ok(Response::Upgrade(Ok(upgraded))),
-                    Ok(Err(UpgradeError::Refused(refusal))) => Ok(Response::Upgrade(Err(refusal))),
-                    Ok(Err(error @ (UpgradeError::NotLeader { .. } | UpgradeError::Halted { .. }))) => {
-                        Err(request_refused(&error))
-                    }
-                    // The asker must not take it for a refusal.
-                    Ok(Err(UpgradeError::Unknown { .. })) | Err(_) => Ok(Response::Hello),
-                }
+                self.order(|answer| Order::Upgrade { answer }, Response::Upgrade, Some(UpgradeRefusal::UnderWay)).await
             }
-            Request::Members(order) => match self.order(|answer| Order::Members { order, answer }).await {
-                Ok(changed) => Ok(Response::Members(Ok(changed))),
-                Err(MemberError::Refused(refusal)) => Ok(Response::Members(Err(refusal))),
-                Err(error @ (MemberError::NotLeader { .. } | MemberError::Halted { .. })) => Err(request_refused(&error)),
-                // The asker must not take it for a refusal.
-                Err(error @ MemberError::Unknown { .. }) => {
-                    tracing::warn!(%error, "the outcome of a change of the members is not known");
-                    Ok(Response::Hello)
-                }
-            },
+            Request::Members(order) => {
+                self.order(|answer| Order::Members { order, answer }, Response::Members, Some(MemberRefusal::UnderWay)).await
+            }
         }
     }
 }

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use alloy_primitives::Address;
 use futures::future::join_all;
-use ollin_consensus::{AttemptGrant, CommandError, Duty, Grant, RecordedAttempt, SigningLog};
+use ollin_consensus::{AttemptGrant, CommandError, Duty, Grant, RecordedAttempt};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::field::Fr;
 use ollin_protocol::payload::DutyPayload;
@@ -179,22 +179,22 @@ impl Keystore {
     }
 
     /// Signs what was granted: computes the root from the payload again, signs, recovers the signer, writes the outlet line.
-    /// The same grant, given again after a failover or a restart, leads to the same signature: a remote signer's is recorded in `log`
+    /// The same grant, given again after a failover or a restart, leads to the same signature: a remote signer's is recorded in the log
     /// before it is returned, and not asked for again.
     ///
     /// # Errors
     /// [`SignError`]; then nothing has left.
-    pub async fn sign(&self, log: &SigningLog, grant: Grant, deadline: Instant) -> Result<Signed, SignError> {
+    pub async fn sign(&self, grant: Grant, deadline: Instant) -> Result<Signed, SignError> {
         match self.signer(&grant)? {
-            Signer::Deterministic(key) => self.sign_here(key, log, &grant),
-            Signer::Varying(remote) => self.sign_there(remote, log, &grant, deadline).await,
+            Signer::Deterministic(key) => self.sign_here(key, &grant),
+            Signer::Varying(remote) => self.sign_there(remote, &grant, deadline).await,
         }
     }
 
     /// Signs every grant of a batch, with the keys of this host on all cores, and all remote signers at once: the answers are in the
     /// order of the grants, each as [`Keystore::sign`] gives it. Blocks for as long as the own signatures take, some 0.1 ms of one core
     /// each.
-    pub async fn sign_all(&self, log: &SigningLog, grants: Vec<Grant>, deadline: Instant) -> Vec<Result<Signed, SignError>> {
+    pub async fn sign_all(&self, grants: Vec<Grant>, deadline: Instant) -> Vec<Result<Signed, SignError>> {
         let (mut answers, mut here, mut there) = (Vec::new(), Vec::new(), Vec::new());
         for (place, grant) in grants.into_iter().enumerate() {
             match self.signer(&grant) {
@@ -203,18 +203,18 @@ impl Keystore {
                 Err(error) => answers.push((place, Err(error))),
             }
         }
-        answers.extend(self.sign_all_here(log, here));
+        answers.extend(self.sign_all_here(here));
         let asked = there
             .into_iter()
-            .map(|(place, grant, remote)| async move { (place, self.sign_there(remote, log, &grant, deadline).await) });
+            .map(|(place, grant, remote)| async move { (place, self.sign_there(remote, &grant, deadline).await) });
         answers.extend(join_all(asked).await);
         answers.sort_unstable_by_key(|(place, _)| *place);
         answers.into_iter().map(|(_, answer)| answer).collect()
     }
 
-    fn sign_all_here(&self, log: &SigningLog, grants: Vec<Placed<'_>>) -> Vec<(usize, Result<Signed, SignError>)> {
+    fn sign_all_here(&self, grants: Vec<Placed<'_>>) -> Vec<(usize, Result<Signed, SignError>)> {
         let sign_each = |grants: Vec<Placed<'_>>| -> Vec<_> {
-            grants.into_iter().map(|(place, grant, key)| (place, self.sign_here(key, log, &grant))).collect()
+            grants.into_iter().map(|(place, grant, key)| (place, self.sign_here(key, &grant))).collect()
         };
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         let share = grants.len().div_ceil(cores).max(SHARE_MIN);
@@ -240,35 +240,29 @@ impl Keystore {
     }
 
     /// A replica that holds the key itself releases what another one's remote signer has signed first (safety rule R18).
-    fn sign_here(&self, key: &Key, log: &SigningLog, grant: &Grant) -> Result<Signed, SignError> {
+    fn sign_here(&self, key: &Key, grant: &Grant) -> Result<Signed, SignError> {
         self.check(grant)?;
-        let signature = match log.recorded_signature(grant) {
-            Some(recorded) => *recorded.get(),
+        let signature = match grant.recorded() {
+            Some(recorded) => recorded,
             None => key.sign(grant.root()).map_err(|error| failed(key, &error))?,
         };
         self.release(grant, signature)
     }
 
     /// Releases the signature that the log holds for the duty, which is asked for only if there is none.
-    async fn sign_there(
-        &self,
-        remote: &RemoteSigner,
-        log: &SigningLog,
-        grant: &Grant,
-        deadline: Instant,
-    ) -> Result<Signed, SignError> {
+    async fn sign_there(&self, remote: &RemoteSigner, grant: &Grant, deadline: Instant) -> Result<Signed, SignError> {
         self.check(grant)?;
-        let recorded = match log.recorded_signature(grant) {
+        let recorded = match grant.recorded() {
             Some(recorded) => recorded,
             None => {
                 let client = self.client.get_or_init(remote::client);
                 let signed = remote.sign(client, grant, deadline).await;
                 let unrecorded = signed.map_err(|error| not_signed(remote.address, &error))?;
-                let recorded = log.record_signature(unrecorded, deadline).await;
+                let recorded = unrecorded.record(deadline).await;
                 recorded.map_err(|error| SignError::Unrecorded(Box::new(error)))?
             }
         };
-        self.release(grant, *recorded.get())
+        self.release(grant, recorded)
     }
 
     /// Whether the payload is the duty's, and has the root that was granted.

@@ -81,7 +81,7 @@ impl World {
     }
 
     async fn sign(&self, grant: Grant) -> Result<Signed, SignError> {
-        self.keystore.sign(&self.log, grant, deadline()).await
+        self.keystore.sign(grant, deadline()).await
     }
 
     /// The keystore of another process, in which a remote signer holds the attester's key.
@@ -219,7 +219,7 @@ async fn a_batch_gives_each_grant_the_signature_that_it_has_alone_in_its_place()
         batch.push(claim(duty).await);
         alone.push(claim(duty).await);
     }
-    let answers = world.keystore.sign_all(&world.log, batch, deadline()).await;
+    let answers = world.keystore.sign_all(batch, deadline()).await;
     assert_eq!(answers.len(), duties.len());
     for ((answer, grant), duty) in answers.into_iter().zip(alone).zip(duties) {
         match answer {
@@ -302,7 +302,7 @@ async fn what_cannot_be_signed_or_recorded_does_not_leave() {
         Some(full),
     );
     let grant = world.claim(ATTESTER, &attestation(), DutyKind::Attestation).await;
-    let refused = keystore.sign(&world.log, grant, deadline()).await;
+    let refused = keystore.sign(grant, deadline()).await;
     assert!(matches!(refused, Err(SignError::Outlet(_))), "{refused:?}");
     world.log.shutdown().await;
 }
@@ -315,8 +315,8 @@ async fn a_remote_signers_signature_leaves_as_it_is_recorded_and_is_the_same_eve
     let (one, other) = (world.with_signer(&signer.url), world.with_signer(&signer.url));
     let payload = attestation();
     let grant = async || world.claim(ATTESTER, &payload, DutyKind::Attestation).await;
-    let first = one.sign(&world.log, grant().await, deadline()).await.unwrap();
-    let again = other.sign_all(&world.log, vec![grant().await], deadline()).await.remove(0).unwrap();
+    let first = one.sign(grant().await, deadline()).await.unwrap();
+    let again = other.sign_all(vec![grant().await], deadline()).await.remove(0).unwrap();
     assert_eq!((&first, signer.asked.load(Ordering::SeqCst)), (&again, 1), "it is in the log and not asked for again");
     assert_eq!(recover(&payload.signing_root(), &first.signature).unwrap(), ATTESTER);
     assert_eq!(world.outlets().len(), 2);
@@ -326,7 +326,7 @@ async fn a_remote_signers_signature_leaves_as_it_is_recorded_and_is_the_same_eve
     // Both may have asked before either one's answer is recorded.
     let grant = async || world.claim(ATTESTER, &bundle(), DutyKind::AttestationsAndSigners).await;
     let grants = (grant().await, grant().await);
-    let signed = tokio::join!(one.sign(&world.log, grants.0, deadline()), other.sign(&world.log, grants.1, deadline()));
+    let signed = tokio::join!(one.sign(grants.0, deadline()), other.sign(grants.1, deadline()));
     assert_eq!(signed.0.unwrap(), signed.1.unwrap(), "the first one wins");
     world.log.shutdown().await;
 }
@@ -337,15 +337,15 @@ async fn what_a_remote_signer_gets_wrong_is_neither_used_nor_recorded() {
     let payload = attestation();
     let grant = async || world.claim(ATTESTER, &payload, DutyKind::Attestation).await;
     let stranger = VaryingSigner::start(KEY_1).await;
-    let refused = world.with_signer(&stranger.url).sign(&world.log, grant().await, deadline()).await;
+    let refused = world.with_signer(&stranger.url).sign(grant().await, deadline()).await;
     assert!(matches!(refused, Err(SignError::Signer { address: ATTESTER, .. })), "{refused:?}");
     let grant = grant().await;
-    assert_eq!((world.log.recorded_signature(&grant), world.outlets().len()), (None, 0));
+    assert_eq!((grant.recorded(), world.outlets().len()), (None, 0));
     let signer = VaryingSigner::start(KEY_0).await;
-    world.with_signer(&signer.url).sign(&world.log, grant, deadline()).await.unwrap();
+    world.with_signer(&signer.url).sign(grant, deadline()).await.unwrap();
 
     let vote = world.claim(ATTESTER, &signal(CHAIN, ROLLUP), DutyKind::GovernanceVote).await;
-    let refused = world.with_signer(&signer.url).sign(&world.log, vote, deadline()).await;
+    let refused = world.with_signer(&signer.url).sign(vote, deadline()).await;
     assert!(matches!(refused, Err(SignError::Signer { .. })), "`eth_sign` cannot sign a vote: {refused:?}");
     world.log.shutdown().await;
 }
@@ -357,7 +357,7 @@ async fn a_remote_signer_is_not_waited_for_beyond_the_deadline() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let keystore = world.with_signer(&format!("http://{}", silent.local_addr().unwrap()));
     let grant = world.claim(ATTESTER, &attestation(), DutyKind::Attestation).await;
-    let signed = keystore.sign(&world.log, grant, Instant::now() + Duration::from_millis(300));
+    let signed = keystore.sign(grant, Instant::now() + Duration::from_millis(300));
     let signed = tokio::time::timeout(Duration::from_secs(10), signed).await;
     let passing = matches!(&signed, Ok(Err(error @ SignError::NoAnswer { .. })) if error.may_pass());
     assert!(passing, "it is waited for beyond the deadline: {signed:?}");

@@ -13,8 +13,8 @@ use alloy::primitives::{Address, B256, U256};
 use ollin_archiver::{ArchiverHandle, ArchiverView};
 use ollin_clock::slot_to_publish;
 use ollin_consensus::{
-    AttemptContent, AttemptError, AttemptGrant, AttemptRequest, ClaimError, ClaimRequest, CommandError, Fees, RecordedAttempt,
-    Role, SigningLog, Term, failpoint,
+    AttemptContent, AttemptError, AttemptGrant, AttemptRefusal, AttemptRequest, ClaimError, ClaimRequest, CommandError, Fees,
+    LogError, RecordedAttempt, Role, SendRefusal, SigningLog, Term, failpoint,
 };
 use ollin_guard::{Duty, DutyKind, Refusal};
 use ollin_keystore::{Keystore, SignError, SignedTransaction, TransactionParts};
@@ -78,6 +78,8 @@ enum StepError {
     Attempt(#[from] AttemptError),
     #[error("outcome: {0}")]
     Command(#[from] CommandError),
+    #[error(transparent)]
+    Outcome(#[from] LogError<AttemptRefusal>),
     #[error("signing: {0}")]
     Sign(#[from] SignError),
     #[error("sidecar: {0}")]
@@ -124,7 +126,7 @@ impl StepError {
             Self::Refused(_)
                 | Self::PayloadGone { .. }
                 | Self::NoPublisher { .. }
-                | Self::Attempt(AttemptError::PayloadGone { .. })
+                | Self::Attempt(AttemptError::Refused(SendRefusal::PayloadGone { .. }))
         )
     }
 
@@ -426,7 +428,7 @@ impl Publisher {
         let mut verdicts = self.log.claim(vec![ClaimRequest { duties: vec![duty], payload }], self.deadline()).await?.into_iter();
         let grant =
             verdicts.next().ok_or(StepError::PayloadGone { duty })?.map_err(|refusal| StepError::Refused(Box::new(refusal)))?;
-        let signed = self.keystore.sign(&self.log, grant, self.deadline()).await?;
+        let signed = self.keystore.sign(grant, self.deadline()).await?;
         let DutyPayload::Bundle(bundle) = signed.payload.as_ref() else {
             return Err(StepError::PayloadGone { duty });
         };

@@ -385,7 +385,7 @@ impl Sequencer {
         });
         let root = payload.signing_root();
         let grants = self.claim_attestations(slot, ClaimRequest { duties, payload }).await?;
-        let signed = self.keystore.sign_all(&self.log, grants, self.deadline()).await;
+        let signed = self.keystore.sign_all(grants, self.deadline()).await;
         for error in signed.iter().filter_map(|one| one.as_ref().err()) {
             tracing::warn!(%slot, %error, "an attestation is not signed");
         }
@@ -446,7 +446,7 @@ impl Sequencer {
     }
 
     async fn sign(&self, grant: Grant) -> Result<(Address, Signature), Pass> {
-        let signed = self.keystore.sign(&self.log, grant, self.deadline()).await.map_err(unsigned)?;
+        let signed = self.keystore.sign(grant, self.deadline()).await.map_err(unsigned)?;
         Ok((signed.duty.attester, signed.signature))
     }
 

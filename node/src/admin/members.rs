@@ -6,6 +6,7 @@ use ollin_consensus::{Answer, Ask, MemberChanged, MemberError, MemberKind, Membe
 use ollin_protocol::units::ReplicaId;
 use ollin_rpc::{CommandRefused, MemberChange, MembersChanged};
 
+use super::{not_done, refused};
 use crate::lead::LeadershipHandle;
 
 /// How often leadership is handed over for one order. It comes back only if the successor fails at once.
@@ -96,9 +97,10 @@ async fn hand_over(leadership: &LeadershipHandle, error: &MemberError) -> Result
 fn answer(log: &SigningLog, error: &MemberError, handed_over_to: Option<ReplicaId>) -> CommandRefused {
     // A replica that is taken out may hear of it before it hears the answer.
     let halted = log.view().halted.filter(|_| matches!(error, MemberError::NotLeader { .. } | MemberError::Unknown { .. }));
-    let (code, what) = halted.map_or_else(|| (code(error), error.to_string()), |halted| ("halted", halted));
+    let of_log = || not_done(error, MemberRefusal::code, "the change may have been made, look at the members");
+    let CommandRefused { code, message } = halted.map_or_else(of_log, |halted| refused("halted", halted));
     let done = handed_over_to.map_or_else(String::new, |to| format!("leadership was handed over to replica {to}, and then: "));
-    refused(code, format!("{done}{what}"))
+    refused(&code, format!("{done}{message}"))
 }
 
 fn order(change: MemberChange) -> Result<MemberOrder, CommandRefused> {
@@ -116,19 +118,6 @@ fn order(change: MemberChange) -> Result<MemberOrder, CommandRefused> {
         MemberChange::Remove { replica } => MemberOrder::Remove { replica },
         MemberChange::Replace { old, new } => MemberOrder::Replace { old, new },
     })
-}
-
-fn code(error: &MemberError) -> &'static str {
-    match error {
-        MemberError::NotLeader { .. } => "not_leader",
-        MemberError::Unknown { .. } => "unknown",
-        MemberError::Refused(refusal) => refusal.code(),
-        MemberError::Halted { .. } => "halted",
-    }
-}
-
-fn refused(code: &str, message: String) -> CommandRefused {
-    CommandRefused { code: code.to_owned(), message }
 }
 
 #[cfg(test)]

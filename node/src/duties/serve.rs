@@ -178,7 +178,7 @@ fn of_command(error: &CommandError) -> CommandRefused {
                           duties before asking again";
             refused("unknown", format!("{error}: {advice}"))
         }
-        CommandError::Rejected(_) | CommandError::Refused(_) => refused("rejected", error.to_string()),
+        CommandError::Refused(_) => refused("rejected", error.to_string()),
         CommandError::Halted { .. } => refused("halted", error.to_string()),
     }
 }

@@ -139,8 +139,8 @@ async fn the_replicas_go_on_and_sign_again_what_they_had_signed_and_nothing_in_i
     let mut signed = BTreeMap::new();
     for (duty, root) in exported.duties().iter().filter(|(duty, _)| duty.slot >= PAYLOADS_FROM) {
         let payload = cluster.logs[0].bound(duty).unwrap().payload.unwrap();
-        let (log, granted) = cluster.claim(*duty, &payload).await;
-        let again = keystore.sign(log, granted.unwrap(), cluster::deadline()).await.unwrap();
+        let (_, granted) = cluster.claim(*duty, &payload).await;
+        let again = keystore.sign(granted.unwrap(), cluster::deadline()).await.unwrap();
         assert_eq!(again.root, *root);
         signed.insert(*duty, again);
     }

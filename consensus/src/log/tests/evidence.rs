@@ -8,6 +8,7 @@ use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::*;
 use crate::audit::AuditEvent;
 use crate::fitness::Report;
+use crate::seen_signature::SeenSignature;
 
 const SEEN: Sighting = Sighting::L1 { block: L1BlockNumber::new(7), transaction: alloy_primitives::B256::ZERO };
 
@@ -63,7 +64,7 @@ async fn a_foreign_signature_that_a_follower_sees_freezes_its_attester_everywher
     let answered = |event: &AuditEvent| matches!(event, AuditEvent::Unfrozen { floor, reason, .. } if *floor == thawed && reason == "the copy is gone");
     assert!(leader.audit_page(0).records.iter().any(|record| answered(&record.event)));
     let again = follower.report_signature(seen).await;
-    assert!(matches!(again, Err(CommandError::Rejected(CommandRejection::NoEvidence { .. }))), "{again:?}");
+    assert!(matches!(again, Err(CommandError::Refused(CommandRejection::NoEvidence { .. }))), "{again:?}");
     drop((leader, follower));
     cluster.shutdown().await;
 }

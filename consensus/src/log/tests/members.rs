@@ -8,6 +8,7 @@ use crate::admission::Testimony;
 use crate::incarnation::RaftId;
 use crate::link::{MAX_ENVELOPE_BYTES, Service};
 use crate::membership::{MemberKind, MemberOrder, MemberRefusal};
+use crate::outcome::MemberError;
 use crate::transport::{CallError, Lane, Refused, Request};
 
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
@@ -306,7 +307,8 @@ async fn a_witness_votes_and_stores_but_never_acts() {
         successor.inner.raft.trigger().transfer_leader(witness.view().raft_id).await.unwrap();
         cluster::until(|| witness.view().term.get() > term).await;
         let refused = witness.claim(vec![request(&attestation(20, round))], Instant::now() + SECOND).await;
-        let is_refused = matches!(refused, Err(ClaimError::NotLeader { .. } | ClaimError::TooEarly { .. }));
+        let is_refused =
+            matches!(refused, Err(ClaimError::NotLeader { .. } | ClaimError::Refused(ClaimRejection::TooEarly { .. })));
         assert!(is_refused, "the witness acted: {refused:?}");
         cluster::until(|| successor.role().borrow().active_term().is_some_and(|active| active.get() >= term + 2)).await;
     }

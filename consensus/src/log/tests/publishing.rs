@@ -26,7 +26,7 @@ async fn an_attempt_is_granted_with_its_bundle_and_the_successor_resumes_it() {
     let leader = cluster.leader().await;
     let deadline = || Instant::now() + SECOND * 10;
     let unbound = leader.record_attempt(attempt(10, 4, 1), deadline()).await;
-    assert!(matches!(unbound, Err(AttemptError::Refused(AttemptRefusal::NoBundle { .. }))), "{unbound:?}");
+    assert!(matches!(unbound, Err(AttemptError::Refused(SendRefusal::Ledger(AttemptRefusal::NoBundle { .. })))), "{unbound:?}");
 
     cluster::claim_one(&leader, &bundle(10)).await.unwrap();
     let grant = leader.record_attempt(attempt(10, 4, 1), deadline()).await.unwrap();
@@ -38,7 +38,10 @@ async fn an_attempt_is_granted_with_its_bundle_and_the_successor_resumes_it() {
         assert!(matches!(refused, Err(AttemptError::NotLeader { .. })), "only who acts sends: {refused:?}");
     }
     let cheap = leader.record_attempt(AttemptRequest { gas_limit: 2, ..attempt(10, 4, 1) }, deadline()).await;
-    assert!(matches!(cheap, Err(AttemptError::Refused(AttemptRefusal::FeeTooLow { least: 2, .. }))), "{cheap:?}");
+    assert!(
+        matches!(cheap, Err(AttemptError::Refused(SendRefusal::Ledger(AttemptRefusal::FeeTooLow { least: 2, .. })))),
+        "{cheap:?}"
+    );
 
     cluster.kill(leader.replica()).await;
     let successor = cluster.leader().await;
@@ -60,7 +63,7 @@ async fn an_attempt_is_granted_with_its_bundle_and_the_successor_resumes_it() {
     };
     successor.record_outcome(mined, deadline()).await.unwrap();
     let spent = successor.reissue_attempt(PUBLISHER, 4, 1).await;
-    assert!(matches!(spent, Err(AttemptError::NotOpen { nonce: 4, number: 1 })));
+    assert!(matches!(spent, Err(AttemptError::Refused(SendRefusal::NotOpen { nonce: 4, number: 1 }))));
     assert_eq!(successor.publisher_state(PUBLISHER).next_nonce, Some(5));
     cluster.shutdown().await;
 }

@@ -10,6 +10,7 @@ use super::*;
 use crate::incarnation::RaftId;
 use crate::membership::rule::Answering;
 use crate::membership::{MemberOrder, MemberRefusal};
+use crate::outcome::MemberError;
 use crate::raft::VoteRecord;
 use crate::recovery::{Memory, Promise, StartRefusal};
 use crate::transport::{AppendAsked, CallError, Lane, Refused, Request, Response, VoteAsked};

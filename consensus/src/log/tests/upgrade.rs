@@ -3,6 +3,7 @@
 use super::cluster::{Cluster, attestation, claim_one, until};
 use super::*;
 use crate::membership::{MemberKind, MemberOrder};
+use crate::outcome::UpgradeError;
 use crate::rules::{RulesVersion, Supported, UpgradeRefusal, Upgraded};
 
 fn name(number: u64) -> ReplicaId {
@@ -40,7 +41,10 @@ async fn the_version_is_raised_only_when_every_member_supports_it() {
     }
     let heard = |cluster: &Cluster, log: &SigningLog| {
         let supports = |id: u64| if id == 3 { Supported::RELEASED } else { cluster.config(id).rules };
-        log.view().members.iter().all(|member| member.rules == Some(supports(member.id.get())))
+        log.view()
+            .members
+            .iter()
+            .all(|member| member.program.as_ref().map(|program| program.rules) == Some(supports(member.id.get())))
     };
     for log in cluster.logs() {
         until(|| heard(&cluster, &log)).await;
@@ -52,11 +56,18 @@ async fn the_version_is_raised_only_when_every_member_supports_it() {
     // A silent one may have any program.
     cluster.stop(name(3)).await;
     cluster.set_rules(3, Supported::BUILD);
-    until(|| cluster.logs().iter().all(|log| log.view().members[2].rules.is_none())).await;
+    until(|| cluster.logs().iter().all(|log| log.view().members[2].program.as_ref().map(|program| program.rules).is_none()))
+        .await;
     let silent = cluster.leader().await.upgrade().await;
     assert!(matches!(silent, Err(UpgradeError::Refused(UpgradeRefusal::Unheard { .. }))), "{silent:?}");
     cluster.start(name(3)).await.unwrap();
-    until(|| cluster.logs().iter().all(|log| log.view().members[2].rules == Some(Supported::BUILD))).await;
+    until(|| {
+        cluster
+            .logs()
+            .iter()
+            .all(|log| log.view().members[2].program.as_ref().map(|program| program.rules) == Some(Supported::BUILD))
+    })
+    .await;
 
     let raised = upgrade(&cluster).await.unwrap();
     assert_eq!(raised.version, RulesVersion::NEXT);
@@ -125,15 +136,28 @@ async fn a_learner_is_waited_for_too() {
     let add = cluster.order_to_add(4, MemberKind::Witness);
     cluster.leader().await.change_members(add).await.unwrap();
     let leader = cluster.leader().await;
-    let others = |log: &SigningLog| log.view().members.iter().take(3).all(|member| member.rules == Some(Supported::BUILD));
+    let others = |log: &SigningLog| {
+        log.view()
+            .members
+            .iter()
+            .take(3)
+            .all(|member| member.program.as_ref().map(|program| program.rules) == Some(Supported::BUILD))
+    };
     until(|| others(&leader)).await;
     let refused = leader.upgrade().await;
     let unheard = |refusal: &UpgradeRefusal| *refusal == UpgradeRefusal::Unheard { replicas: vec![name(4)] };
     assert!(matches!(&refused, Err(UpgradeError::Refused(refusal)) if unheard(refusal)), "{refused:?}");
     drop(leader);
     cluster.start(name(4)).await.unwrap();
-    until(|| cluster.logs().iter().any(|log| log.view().members.iter().any(|member| member.rules == Some(Supported::RELEASED))))
-        .await;
+    until(|| {
+        cluster.logs().iter().any(|log| {
+            log.view()
+                .members
+                .iter()
+                .any(|member| member.program.as_ref().map(|program| program.rules) == Some(Supported::RELEASED))
+        })
+    })
+    .await;
     let refused = upgrade(&cluster).await;
     assert!(matches!(refused, Err(UpgradeError::Refused(UpgradeRefusal::Unsupported { .. }))), "{refused:?}");
     exchange(&mut cluster, 4).await;

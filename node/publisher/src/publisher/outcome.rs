@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use alloy::primitives::{Address, B256};
-use ollin_consensus::{AttemptContent, CommandError, MinedNonce, Outcome, PublisherState, RecordedAttempt};
+use ollin_consensus::{AttemptContent, AttemptRefusal, LogError, MinedNonce, Outcome, PublisherState, RecordedAttempt};
 use ollin_l1::Receipt;
 
 use super::{Publisher, StepError};
@@ -106,7 +106,7 @@ impl Publisher {
                 Ok(true)
             }
             // It is forgotten: only the operator can fill it.
-            Err(CommandError::Refused(_)) => Ok(false),
+            Err(LogError::Refused(_)) => Ok(false),
             Err(error) => Err(error.into()),
         }
     }
@@ -116,7 +116,7 @@ impl Publisher {
     }
 
     /// Records what became of a nonce: what was said of it before does not matter any more.
-    async fn conclude(&mut self, publisher: Address, nonce: u64, outcome: Outcome) -> Result<(), CommandError> {
+    async fn conclude(&mut self, publisher: Address, nonce: u64, outcome: Outcome) -> Result<(), LogError<AttemptRefusal>> {
         self.log.record_outcome(outcome, self.deadline()).await?;
         self.disputes.remove(&(publisher, nonce));
         self.hashes.retain(|attempt, _| attempt.request.publisher != publisher || attempt.request.nonce > nonce);

@@ -1,37 +1,49 @@
 //! Putting a command into the log and waiting until this process has applied it.
 
 use std::future::IntoFuture;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ollin_guard::GuardReply;
+use ollin_guard::Duty;
 use ollin_planted::{Fault, planted};
-use ollin_protocol::units::ReplicaId;
+use ollin_protocol::signature::Signature;
+use ollin_protocol::units::SigningRoot;
+use openraft::async_runtime::WatchReceiver;
 use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
+use tokio::sync::watch;
 
-use super::SigningLog;
-use super::error::{AttemptError, ClaimError, CommandError, InvalidClaim, UpgradeError};
-use crate::command::{Command, Envelope, Origin, Reply};
+use crate::command::{Envelope, Origin, Reply};
+use crate::incarnation::RaftId;
+use crate::outcome::LogError;
 use crate::raft::{CommandBytes, Raft};
 use crate::role::{Role, Term};
 use crate::runtime;
 use crate::state::Applied;
+use crate::store::{Progress, SharedState, StateMachine};
+use crate::submission::Submission;
+use crate::transport::Shared;
 
 /// Bytes of one encoded command: the guard's limit on payloads, with room for duties.
-const MAX_COMMAND_BYTES: usize = 8 << 20;
+pub(crate) const MAX_COMMAND_BYTES: usize = 8 << 20;
 /// A fresh leader takes no write before its first quorum answer; it is asked again after this.
 const RETRY: Duration = Duration::from_millis(5);
 
-/// Why a command was not applied, or is not known to be.
-#[derive(Debug)]
-pub(super) enum ProposeError {
-    NotLeader { leader: Option<ReplicaId> },
-    Unknown { waited_ms: u64 },
-    Halted { reason: String },
-    TooLarge { bytes: usize },
+/// This process's way into the log.
+pub(crate) struct Writer {
+    pub(crate) raft: openraft::Raft<Raft, StateMachine>,
+    pub(crate) state: SharedState,
+    pub(crate) progress: Progress,
+    pub(crate) shared: Shared,
+    pub(crate) role: watch::Receiver<Role>,
+    pub(crate) term: watch::Receiver<Term>,
+    /// A write or sync of the log does not end.
+    pub(crate) stalled: watch::Receiver<bool>,
+    /// Numbers this process's proposals.
+    pub(crate) sequence: Arc<AtomicU64>,
 }
 
 /// What became of one try.
@@ -44,23 +56,24 @@ enum Tried {
     Lost,
 }
 
-impl SigningLog {
+impl Writer {
     /// Proposes under the term in which this replica acts, and returns the answer once this process has applied the entry.
-    pub(super) async fn propose(&self, command: Command, deadline: Instant) -> Result<Reply, ProposeError> {
+    pub(crate) async fn submit<T, R>(&self, submission: Submission<T>, deadline: Instant) -> Result<T, LogError<R>> {
+        let Submission { command, read } = submission;
         let started = runtime::now();
-        let me = self.inner.shared.me;
-        let sequence = self.inner.sequence.fetch_add(1, Ordering::Relaxed);
+        let me = self.shared.me;
+        let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
         let origin = Origin { process: me.incarnation(), sequence };
         let bytes = Bytes::from(Envelope { origin, command }.encode());
         if bytes.len() > MAX_COMMAND_BYTES {
-            return Err(ProposeError::TooLarge { bytes: bytes.len() });
+            return Err(LogError::Halted { reason: format!("a command of {} bytes", bytes.len()) });
         }
         loop {
             let term = self.acting_term(deadline).await?;
             match self.try_once(&bytes, origin, term, deadline).await? {
-                Tried::Applied(reply) => return Ok(reply),
+                Tried::Applied(reply) => return read(reply).ok_or_else(|| LogError::unknown(started)),
                 Tried::Lost => {
-                    return Err(ProposeError::Unknown { waited_ms: elapsed_ms(started) });
+                    return Err(LogError::unknown(started));
                 }
                 Tried::NotTaken if runtime::now() + RETRY >= deadline => return Err(self.not_leader()),
                 Tried::NotTaken => runtime::sleep(RETRY).await,
@@ -69,11 +82,11 @@ impl SigningLog {
     }
 
     /// The term in which this replica acts. One that is catching up is waited for; one that does not lead is not.
-    async fn acting_term(&self, deadline: Instant) -> Result<Term, ProposeError> {
-        let mut role = self.inner.role.clone();
+    async fn acting_term<R>(&self, deadline: Instant) -> Result<Term, LogError<R>> {
+        let mut role = self.role.clone();
         loop {
-            if let Some(reason) = self.inner.shared.halt.reason() {
-                return Err(ProposeError::Halted { reason });
+            if let Some(reason) = self.shared.halt.reason() {
+                return Err(LogError::Halted { reason });
             }
             let current = *role.borrow_and_update();
             match current {
@@ -89,15 +102,14 @@ impl SigningLog {
         }
     }
 
-    async fn try_once(&self, bytes: &Bytes, origin: Origin, term: Term, deadline: Instant) -> Result<Tried, ProposeError> {
-        let inner = &self.inner;
+    async fn try_once<R>(&self, bytes: &Bytes, origin: Origin, term: Term, deadline: Instant) -> Result<Tried, LogError<R>> {
         let (responder, answer) = ProgressResponder::<Raft, ClientWriteResult<Raft>>::complete_only();
-        let mut installed = inner.progress.installed.subscribe();
+        let mut installed = self.progress.installed.subscribe();
         installed.mark_unchanged();
-        let mut current = inner.term.clone();
-        let mut halted = inner.shared.halt.subscribe();
-        let mut stalled = inner.shared.leadership.stalled();
-        let write = inner.raft.write(CommandBytes(bytes.clone())).with_leader(term.get()).responder(responder);
+        let mut current = self.term.clone();
+        let mut halted = self.shared.halt.subscribe();
+        let mut stalled = self.stalled.clone();
+        let write = self.raft.write(CommandBytes(bytes.clone())).with_leader(term.get()).responder(responder);
         // Raft's queue may stand still with its disk.
         let Ok(written) = runtime::timeout_at(deadline, write.into_future()).await else { return Ok(Tried::Lost) };
         if let Err(error) = written {
@@ -119,16 +131,14 @@ impl SigningLog {
         match answer {
             Err(_) | Ok(Err(ClientWriteError::LogEntryDiscarded(_))) => Ok(Tried::Lost),
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => match forward.leader_id {
-                Some(leader) if leader != origin.process.raft_id => {
-                    Err(ProposeError::NotLeader { leader: self.inner.shared.name(leader) })
-                }
+                Some(leader) if leader != origin.process.raft_id => Err(LogError::NotLeader { leader: self.shared.name(leader) }),
                 Some(_) | None => Ok(Tried::NotTaken),
             },
             Ok(Err(ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_))) => Ok(Tried::NotTaken),
             Ok(Ok(response)) => {
                 // The waiter is keyed by index alone: the answer counts only if it names this very proposal, and only once our own
                 // state has come that far.
-                let mut applied = inner.progress.applied.subscribe();
+                let mut applied = self.progress.applied.subscribe();
                 let reached = applied.wait_for(|index| *index >= response.log_id.index);
                 let applied = matches!(runtime::timeout_at(deadline, reached).await, Ok(Ok(_)));
                 Ok(tried(response.data.0.as_deref().filter(|_| applied), origin))
@@ -136,22 +146,19 @@ impl SigningLog {
         }
     }
 
-    pub(super) async fn command(&self, command: Command, deadline: Instant) -> Result<(), CommandError> {
-        let started = runtime::now();
-        match self.propose(command, deadline).await? {
-            Reply::Guard(GuardReply::Done) | Reply::Outcome(Ok(())) => Ok(()),
-            Reply::Guard(GuardReply::Rejected(rejection)) => Err(rejection.into()),
-            Reply::Outcome(Err(refusal)) => Err(refusal.into()),
-            Reply::Guard(GuardReply::Verdicts(_))
-            | Reply::Attempt(_)
-            | Reply::Reserved(_)
-            | Reply::Enlisted(_)
-            | Reply::Upgraded(_) => Err(CommandError::Unknown { waited_ms: elapsed_ms(started) }),
-        }
+    /// From this process's own state, and only while the duty is bound to that very root.
+    pub(crate) fn recorded(&self, duty: &Duty, root: &SigningRoot) -> Option<Signature> {
+        let state = self.state.read();
+        state.guard().bound(duty).filter(|bound| bound.root == *root)?;
+        state.signatures().of(duty).copied()
     }
 
-    pub(super) fn not_leader(&self) -> ProposeError {
-        ProposeError::NotLeader { leader: self.view().leader }
+    pub(crate) fn leader(&self) -> Option<RaftId> {
+        self.raft.metrics().borrow_watched().current_leader
+    }
+
+    pub(crate) fn not_leader<R>(&self) -> LogError<R> {
+        LogError::NotLeader { leader: self.leader().and_then(|id| self.shared.name(id)) }
     }
 }
 
@@ -163,56 +170,10 @@ fn tried(applied: Option<&Applied>, origin: Origin) -> Tried {
     }
 }
 
-pub(super) fn elapsed_ms(started: Instant) -> u64 {
-    u64::try_from(runtime::elapsed(started).as_millis()).unwrap_or(u64::MAX)
-}
-
-impl From<ProposeError> for ClaimError {
-    fn from(error: ProposeError) -> Self {
-        match error {
-            ProposeError::NotLeader { leader } => Self::NotLeader { leader },
-            ProposeError::Unknown { waited_ms } => Self::Unknown { waited_ms },
-            ProposeError::Halted { reason } => Self::Halted { reason },
-            ProposeError::TooLarge { bytes } => InvalidClaim::TooLarge { bytes, limit: MAX_COMMAND_BYTES }.into(),
-        }
-    }
-}
-
-impl From<ProposeError> for AttemptError {
-    fn from(error: ProposeError) -> Self {
-        match error {
-            ProposeError::NotLeader { leader } => Self::NotLeader { leader },
-            ProposeError::Unknown { waited_ms } => Self::Unknown { waited_ms },
-            ProposeError::Halted { reason } => Self::Halted { reason },
-            ProposeError::TooLarge { bytes } => Self::Halted { reason: format!("an attempt of {bytes} bytes") },
-        }
-    }
-}
-
-impl From<ProposeError> for UpgradeError {
-    fn from(error: ProposeError) -> Self {
-        match error {
-            ProposeError::NotLeader { leader } => Self::NotLeader { leader },
-            ProposeError::Unknown { waited_ms } => Self::Unknown { waited_ms },
-            ProposeError::Halted { reason } => Self::Halted { reason },
-            ProposeError::TooLarge { bytes } => Self::Halted { reason: format!("a command of {bytes} bytes") },
-        }
-    }
-}
-
-impl From<ProposeError> for CommandError {
-    fn from(error: ProposeError) -> Self {
-        match error {
-            ProposeError::NotLeader { leader } => Self::NotLeader { leader },
-            ProposeError::Unknown { waited_ms } => Self::Unknown { waited_ms },
-            ProposeError::Halted { reason } => Self::Halted { reason },
-            ProposeError::TooLarge { bytes } => Self::Halted { reason: format!("a command of {bytes} bytes") },
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use ollin_guard::GuardReply;
+
     use super::*;
     use crate::incarnation::tests::incarnation;
 

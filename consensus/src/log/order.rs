@@ -1,0 +1,40 @@
+//! Orders that any replica takes and only the leader carries out.
+
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+use super::SigningLog;
+use crate::outcome::LogError;
+use crate::runtime;
+use crate::transport::{CallError, Lane, Order, OrderAnswer, Refused, Request, Response};
+
+impl SigningLog {
+    /// Queues an order behind those of other replicas. `busy` is the refusal where too many wait.
+    pub(super) async fn queue<T, R>(&self, order: impl FnOnce(OrderAnswer<T, R>) -> Order, busy: R) -> Result<T, LogError<R>> {
+        let (started, (answer, answered)) = (runtime::now(), oneshot::channel());
+        self.inner.orders.try_send(order(answer)).map_err(|_| busy)?;
+        answered.await.unwrap_or_else(|_| Err(LogError::unknown(started)))
+    }
+
+    /// Passes an order on to the leader. `as_witness` is the refusal where this replica may not give it.
+    pub(super) async fn pass_on<T, R>(
+        &self,
+        request: Request,
+        wait: Duration,
+        read: fn(Response) -> Option<Result<T, R>>,
+        as_witness: Option<R>,
+    ) -> Result<T, LogError<R>> {
+        let (started, writer) = (runtime::now(), &self.inner.writer);
+        let leader = writer.leader().filter(|leader| *leader != self.inner.shared.me.raft_id);
+        let Some(leader) = leader else { return Err(writer.not_leader()) };
+        match self.inner.client.call(leader, Lane::Heartbeat, request, wait).await.map(read) {
+            Ok(Some(answer)) => Ok(answer?),
+            Err(CallError::Refused { refused: Refused::NotPermitted { .. }, .. }) => {
+                Err(as_witness.map_or_else(|| writer.not_leader(), LogError::Refused))
+            }
+            Err(CallError::Unreachable { .. } | CallError::Refused { .. }) => Err(writer.not_leader()),
+            Ok(None) | Err(CallError::Timeout { .. } | CallError::Broken { .. }) => Err(LogError::unknown(started)),
+        }
+    }
+}

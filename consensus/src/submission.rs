@@ -1,0 +1,71 @@
+//! A command with the type of its answer: whoever submits one reads no reply of another kind.
+
+use ollin_guard::{Claim, CommandRejection, Duty, GuardCommand, GuardReply, Verdict};
+use ollin_protocol::signature::Signature;
+use ollin_protocol::units::{ReplicaId, SigningRoot};
+
+use crate::attempt::{AttemptRefusal, AttemptRequest, Outcome};
+use crate::command::{Command, Reply};
+use crate::incarnation::RaftId;
+use crate::membership::{EnlistRefusal, EnlistToken};
+use crate::rules::RulesVersion;
+
+/// A command that is answered by a `T`.
+pub(crate) struct Submission<T> {
+    pub(crate) command: Command,
+    /// `None` for the reply to another kind of command.
+    pub(crate) read: fn(Reply) -> Option<T>,
+}
+
+pub(crate) fn claims(claims: Vec<Claim>) -> Submission<Result<Vec<Verdict>, CommandRejection>> {
+    let read = |reply| match of_guard(reply)? {
+        GuardReply::Verdicts(verdicts) => Some(Ok(verdicts)),
+        GuardReply::Rejected(rejection) => Some(Err(rejection)),
+        GuardReply::Done => None,
+    };
+    Submission { command: Command::Guard(GuardCommand::Claim(claims)), read }
+}
+
+/// Any command of the guard but a claim.
+pub(crate) fn guard(command: GuardCommand) -> Submission<Result<(), CommandRejection>> {
+    let read = |reply| match of_guard(reply)? {
+        GuardReply::Done => Some(Ok(())),
+        GuardReply::Rejected(rejection) => Some(Err(rejection)),
+        GuardReply::Verdicts(_) => None,
+    };
+    Submission { command: Command::Guard(command), read }
+}
+
+pub(crate) fn signature(duty: Duty, root: SigningRoot, signature: Signature) -> Submission<()> {
+    Submission { command: Command::RecordSignature { duty, root, signature }, read: |reply| of_guard(reply).map(drop) }
+}
+
+pub(crate) fn attempt(request: AttemptRequest) -> Submission<Result<u32, AttemptRefusal>> {
+    let read = |reply| if let Reply::Attempt(number) = reply { Some(number) } else { None };
+    Submission { command: Command::Attempt(request), read }
+}
+
+pub(crate) fn outcome(outcome: Outcome) -> Submission<Result<(), AttemptRefusal>> {
+    let read = |reply| if let Reply::Outcome(recorded) = reply { Some(recorded) } else { None };
+    Submission { command: Command::Outcome(outcome), read }
+}
+
+pub(crate) fn reservation(replica: ReplicaId) -> Submission<RaftId> {
+    let read = |reply| if let Reply::Reserved(id) = reply { Some(id) } else { None };
+    Submission { command: Command::ReserveId { replica }, read }
+}
+
+pub(crate) fn enlistment(id: RaftId, token: EnlistToken) -> Submission<Result<(), EnlistRefusal>> {
+    let read = |reply| if let Reply::Enlisted(taken) = reply { Some(taken) } else { None };
+    Submission { command: Command::Enlist { id, token }, read }
+}
+
+/// Answered by the version that is in force afterwards.
+pub(crate) fn upgrade(version: RulesVersion) -> Submission<RulesVersion> {
+    let read = |reply| if let Reply::Upgraded(version) = reply { Some(version) } else { None };
+    Submission { command: Command::Upgrade { version }, read }
+}
+
+fn of_guard(reply: Reply) -> Option<GuardReply> {
+    if let Reply::Guard(reply) = reply { Some(reply) } else { None }
+}
