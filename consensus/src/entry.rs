@@ -1,14 +1,11 @@
 //! A log entry in our own form: what is hashed, stored and sent. No type of openraft takes part in it.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use bytes::Bytes;
 use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
 use crate::chain::{Chain, Place};
-use crate::incarnation::RaftId;
-use crate::membership::Member;
+use crate::membership::MembershipRecord;
 use crate::sealed::{self, SealError};
 
 /// Version of [`Body`]'s encoding and of a stored record.
@@ -34,15 +31,6 @@ pub(crate) enum Body {
     Command(Bytes),
     /// A change of members.
     Membership(MembershipRecord),
-}
-
-/// Who the members are.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MembershipRecord {
-    /// Voters; two sets while one configuration gives way to another.
-    pub(crate) configurations: Vec<BTreeSet<RaftId>>,
-    /// Everyone, voter or not.
-    pub(crate) members: BTreeMap<RaftId, Member>,
 }
 
 /// A membership and the entry that set it.
@@ -133,8 +121,12 @@ impl Entry {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
+    use crate::incarnation::RaftId;
     use crate::incarnation::tests::raft_ids;
+    use crate::membership::Member;
 
     fn entries() -> Vec<Entry> {
         let member = Member { address: "127.0.0.1:1".to_owned(), fingerprint: [3; 32], ..Member::default() };

@@ -20,12 +20,11 @@ use crate::attempt::{AttemptContent, AttemptRequest, Fees, Outcome};
 use crate::audit::AuditRecord;
 use crate::audit::file::{AuditCheck, Header, record_line};
 use crate::chain::{Base, Chain, Position};
-use crate::cluster_file::{ClusterFile, ReplicaAddress};
 use crate::command::{Command, Envelope, Origin};
-use crate::entry::{Body, Entry, EntryError, MembershipRecord, StoredMembership};
+use crate::entry::{Body, Entry, EntryError, StoredMembership};
 use crate::incarnation::RaftId;
 use crate::incarnation::tests::incarnation;
-use crate::membership::{EnlistToken, Member, MemberKind};
+use crate::membership::{EnlistToken, Member, MemberKind, MembershipRecord};
 use crate::raft::VoteRecord;
 use crate::recovery::{Promise, Seen};
 use crate::rules::RulesVersion;
@@ -261,24 +260,6 @@ fn no_log_leads_to_a_state_that_is_refused() {
             }
         }
         assert_eq!(State::decode(&state.encode()).unwrap(), state, "after {steps:?}");
-    });
-}
-
-#[test]
-fn a_cluster_file_that_is_accepted_has_distinct_members() {
-    let replica = |id: u64| ReplicaAddress {
-        id: ReplicaId::new(id),
-        address: format!("127.0.0.1:{id}"),
-        fingerprint: format!("{id:064x}"),
-        kind: if id == 3 { MemberKind::Witness } else { MemberKind::Full },
-    };
-    let file =
-        ClusterFile { cluster_id: "00112233445566778899aabbccddeeff".to_owned(), replicas: (1..=3).map(replica).collect() };
-    let seeds = [serde_json::to_vec(&file).unwrap(), serde_json::to_vec_pretty(&file).unwrap()];
-    Fuzz::new("cluster-file").seeds(seeds).words(&["\"kind\":\"witness\"", "\"id\":", "\"replicas\":["]).run(|bytes| {
-        let Ok(file) = ClusterFile::parse(bytes, String::new()) else { return };
-        assert_eq!(ClusterFile::parse(&serde_json::to_vec(&file).unwrap(), String::new()).unwrap(), file);
-        assert_eq!(file.members().unwrap().len(), file.replicas.len());
     });
 }
 

@@ -20,9 +20,7 @@ mod admission;
 pub mod attempt;
 pub mod audit;
 mod causes;
-pub mod certificates;
 mod chain;
-mod cluster_file;
 pub mod command;
 mod config;
 mod directory;
@@ -67,7 +65,6 @@ pub use attempt::{
     AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, Outcome, PublisherState, RecordedAttempt,
 };
 pub use causes::in_full;
-pub use cluster_file::{ClusterFile, ClusterFileError, ReplicaAddress};
 pub use config::{ConfigError, ConsensusConfig};
 pub use directory::{DirectoryError, require_unused};
 pub use discard::{DiscardError, discard_store};
@@ -77,7 +74,7 @@ pub use incarnation::{Incarnation, RaftId};
 pub use leadership::{
     Answer, Ask, AskError, Asked, HandOverError, HandedOver, Measured, Misfit, Peer, TimerProfile, Timers, Timings,
 };
-pub use link::{Link, Question, Service};
+pub use link::Link;
 pub use log::{
     AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, InvalidClaim, OpenError, Parts, ProceedError,
     SendRefusal, SigningLog,
@@ -85,6 +82,7 @@ pub use log::{
 pub use membership::{MemberChanged, MemberKind, MemberOrder, MemberRefusal};
 pub use offline::{OfflineError, OfflineLog};
 pub use ollin_guard::{Binding, Duty, DutyKind, Evidence, Phase, Refusal, Sighting};
+pub use ollin_link::{ClusterFile, ClusterFileError, ReplicaAddress, certificates};
 pub use outcome::{CommandError, LogError, MemberError, UpgradeError};
 pub use readiness::{Draft, DraftAsked, NotReady, Protection, Ready};
 pub use recovery::{Anchor, LastWord, Memory, Promise, StartRefusal, Succession, Successions, default_anchor_directory};
@@ -95,5 +93,5 @@ pub use seen_signature::SeenSignature;
 pub use signature::{SignerError, UnrecordedSignature};
 pub use store::{Batch, Change, Disk, DiskError, Fatal, Record, StoreError, Table};
 pub use survivor::{Confirmed, RecoverError, Recovered, recover_from_survivor};
-pub use transport::{Fingerprint, Freight, Lane, Parcel, Server, Serving, TlsError, Wire, WireError};
+pub use transport::FRAME_VERSION;
 pub use view::{ClusterView, MemberView};

@@ -23,6 +23,7 @@ use std::time::{Duration, Instant};
 use alloy_primitives::Address;
 use ollin_guard::interchange::{ExportRefusal, Interchange};
 use ollin_guard::{AttesterState, Bound, Duty, GuardCommand, Usage};
+use ollin_link::{ClusterFile, Question, Service};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use openraft::async_runtime::WatchReceiver;
@@ -32,9 +33,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admission::Enlistment;
 use crate::audit::{AuditHead, AuditPage};
-use crate::cluster_file::ClusterFile;
 use crate::config::ConsensusConfig;
 use crate::incarnation::RaftId;
+use crate::link::Link;
 use crate::membership::MemberKind;
 use crate::outcome::CommandError;
 use crate::raft::Raft;
@@ -244,6 +245,12 @@ impl SigningLog {
         };
         recovery.excuse(*id);
         Ok(())
+    }
+
+    /// The link of a service, and from now on the questions that come over it.
+    pub fn link(&self, service: Service) -> (Link, mpsc::Receiver<Question>) {
+        let Inner { shared, client, .. } = &*self.inner;
+        (Link { service, shared: shared.clone(), client: client.clone() }, shared.services.open(service))
     }
 
     /// This replica's stable name.

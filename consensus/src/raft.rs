@@ -8,9 +8,9 @@ use openraft::entry::RaftEntry;
 use serde::{Deserialize, Serialize};
 
 use crate::chain::Place;
-use crate::entry::{Body, Entry, MembershipRecord, StoredMembership};
+use crate::entry::{Body, Entry, StoredMembership};
 use crate::incarnation::RaftId;
-use crate::membership::Member;
+use crate::membership::{Member, MembershipRecord};
 use crate::state::Applied;
 
 openraft::declare_raft_types!(

@@ -13,6 +13,7 @@ use alloy_primitives::{Address, B256};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use ollin_guard::{Duty, DutyKind};
+use ollin_link::Lane;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::field::Fr;
 use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
@@ -26,7 +27,7 @@ use crate::incarnation::RaftId;
 use crate::log::SigningLog;
 use crate::membership::MemberKind;
 use crate::runtime;
-use crate::transport::{CallError, Lane, Refused, Request, Response};
+use crate::transport::{CallError, Refused, Request, Response};
 
 /// Drafts that may wait. A leader sends one a slot.
 const QUEUE: usize = 4;

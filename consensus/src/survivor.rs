@@ -22,23 +22,22 @@ use std::time::Duration;
 use alloy_primitives::Address;
 use futures::future::join_all;
 use ollin_guard::{AttesterState, Phase};
+use ollin_link::{ClusterFile, ReplicaAddress, Wire};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{ReplicaId, Slot};
 
 use crate::admission::Standing;
 use crate::audit::AuditHead;
 use crate::audit::file::{AuditCheck, AuditFault};
-use crate::cluster_file::{ClusterFile, ReplicaAddress};
 use crate::config::ConsensusConfig;
-use crate::entry::MembershipRecord;
 use crate::incarnation::RaftId;
 use crate::log::Parts;
-use crate::membership::{Member, MemberKind};
+use crate::membership::{Member, MemberKind, MembershipRecord};
 use crate::recovery::{Promise, StartRefusal, continuity};
 use crate::role::LogIndex;
 use crate::runtime;
 use crate::store::{Database, Identity};
-use crate::transport::{NoTestimony, Wire, testimony};
+use crate::transport::{NoTestimony, testimony};
 
 pub use error::RecoverError;
 use log::Held;

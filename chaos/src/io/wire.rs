@@ -9,7 +9,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use ollin_consensus::simulation::{ProcessId, Word, World};
 use ollin_consensus::state::State;
-use ollin_consensus::{ClusterFile, Fingerprint, Freight, MemberKind, Parcel, ReplicaAddress, Server, Serving, Wire, WireError};
+use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress};
+use ollin_link::{Fingerprint, Handler, Outgoing, Route, Serving, Wire, WireError};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -40,7 +41,7 @@ struct Inner {
 struct Listener {
     replica: ReplicaId,
     process: ProcessId,
-    server: Server,
+    server: Arc<dyn Handler>,
 }
 
 /// One process's access to the network.
@@ -121,24 +122,24 @@ impl Wire for Plug {
         fingerprint(self.replica)
     }
 
-    fn carry(&self, parcel: Parcel) -> BoxFuture<'_, Result<Bytes, WireError>> {
-        let listener = self.network.inner.lock().listening.get(&parcel.address).cloned();
-        let Some(listener) = listener.filter(|listener| fingerprint(listener.replica) == parcel.fingerprint) else {
+    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+        let listener = self.network.inner.lock().listening.get(&outgoing.address).cloned();
+        let Some(listener) = listener.filter(|listener| fingerprint(listener.replica) == outgoing.fingerprint) else {
             return Box::pin(async {
                 pause().await;
                 Err(WireError::Unreachable { reason: "nobody listens there".to_owned() })
             });
         };
         if self.replica == SUBJECT
-            && let Some(word) = Word::asked(&parcel.frame)
+            && let Some(word) = Word::asked(&outgoing.frame)
         {
             self.network.leaves(word);
         }
         let (answer, answered) = oneshot::channel();
-        let is_sent = parcel.freight == Freight::Snapshot
+        let is_sent = outgoing.route == Route::Snapshot
             && listener.replica == SUBJECT
             && self.network.connects(self.replica, listener.replica);
-        let frame = if is_sent { self.network.pass_snapshot(&parcel.frame) } else { parcel.frame };
+        let frame = if is_sent { self.network.pass_snapshot(&outgoing.frame) } else { outgoing.frame };
         let delivery = self.network.clone().deliver(self.replica, listener, frame);
         // In the network: a frame that has left does not die with its sender.
         drop(world().spawn_in(ProcessId::default(), async move {
@@ -155,7 +156,7 @@ impl Wire for Plug {
         })
     }
 
-    fn listen(&self, server: Server, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
+    fn listen(&self, server: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
         let listener = Listener { replica: self.replica, process: self.process, server };
         self.network.inner.lock().listening.insert(address(self.replica), listener);
         let serving: Serving = Box::pin(async move { stop.cancelled().await });

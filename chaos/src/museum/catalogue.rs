@@ -344,7 +344,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::WitnessOrders), rule: "R24", place: "consensus/src/transport/right.rs", catchers: &[
         Test(Consensus, "transport::right::tests::a_witness_votes_stores_and_reports_and_gives_no_orders", "a witness asks"),
     ] },
-    Exhibit { fault: Switch(Fault::CertificateNotPinned), rule: "R24", place: "consensus/src/transport/tls.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::CertificateNotPinned), rule: "R24", place: "consensus/link/src/tls.rs", catchers: &[
         Test(Consensus, "log::tests::intruder::only_the_members_own_certificate_speaks_for_it", "a server with another certificate"),
     ] },
     Exhibit { fault: Switch(Fault::HoleServed), rule: "S7", place: "consensus/src/transport/plausible.rs", catchers: &[

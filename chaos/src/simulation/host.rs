@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use ollin_consensus::simulation::{Image, MemoryAnchor, MemoryDisk, ProcessId, SyncTimes, World};
-use ollin_consensus::{ClusterFile, ConsensusConfig, Fingerprint, MemberKind, Promise, ReplicaAddress, SigningLog, Timers};
+use ollin_consensus::{ClusterFile, ConsensusConfig, MemberKind, Promise, ReplicaAddress, SigningLog, Timers};
+use ollin_link::Fingerprint;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::Mutex;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use ollin_consensus::simulation::{ProcessId, Sleep, World};
-use ollin_consensus::{Fingerprint, Freight, Parcel, Server, Serving, Wire, WireError};
+use ollin_link::{Fingerprint, Handler, Outgoing, Route, Serving, Wire, WireError};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -44,7 +44,7 @@ struct Listener {
     host: HostId,
     process: ProcessId,
     fingerprint: Fingerprint,
-    server: Server,
+    server: Arc<dyn Handler>,
 }
 
 /// One process's access to the network.
@@ -153,7 +153,7 @@ impl Network {
         self,
         from: (HostId, Fingerprint),
         to: Listener,
-        parcel: (Freight, Bytes),
+        outgoing: (Route, Bytes),
     ) -> Option<Result<Bytes, WireError>> {
         let travel = self.travel(&world());
         travel.await;
@@ -162,8 +162,8 @@ impl Network {
             if !self.arrives(&world, from.0, to.host) {
                 return None;
             }
-            self.recorder.frame(world.elapsed(), from.0, to.host, &parcel.1);
-            world.spawn_in(to.process, answer(to.server, from.1, parcel))
+            self.recorder.frame(world.elapsed(), from.0, to.host, &outgoing.1);
+            world.spawn_in(to.process, answer(to.server, from.1, outgoing))
         };
         let answer = answering.await?;
         let travel = self.travel(&world());
@@ -179,12 +179,12 @@ impl Network {
 }
 
 /// What a process answers to whoever has connected: as the real listener does.
-async fn answer(server: Server, sender: Fingerprint, (freight, frame): (Freight, Bytes)) -> Option<Bytes> {
-    match freight {
-        Freight::Admission => Some(server.testify(&sender)),
-        Freight::Envelope => server.deliver(&sender, frame).await,
-        Freight::Frame | Freight::Snapshot if server.admits(&sender) => server.answer(sender, &frame).await,
-        Freight::Frame | Freight::Snapshot => server.turn_away(&sender),
+async fn answer(server: Arc<dyn Handler>, sender: Fingerprint, (route, frame): (Route, Bytes)) -> Option<Bytes> {
+    match route {
+        Route::Admission => Some(server.testify(&sender)),
+        Route::Envelope => server.deliver(&sender, frame).await,
+        Route::Frame | Route::Snapshot if server.admits(&sender) => server.answer(sender, &frame).await,
+        Route::Frame | Route::Snapshot => server.turn_away(&sender),
     }
 }
 
@@ -193,18 +193,18 @@ impl Wire for Plug {
         self.fingerprint
     }
 
-    fn carry(&self, parcel: Parcel) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
         let (world, network) = (world(), self.socket.network());
         let (listener, is_dark) = {
             let inner = network.inner.lock();
-            let listener = inner.listening.get(&parcel.address).and_then(|held| held.last().cloned());
-            (listener, inner.dark.contains(&parcel.address))
+            let listener = inner.listening.get(&outgoing.address).and_then(|held| held.last().cloned());
+            (listener, inner.dark.contains(&outgoing.address))
         };
         // A copy of the machine may answer in its place.
         if is_dark && listener.is_none() {
             return Box::pin(std::future::pending());
         }
-        let Some(listener) = listener.filter(|listener| listener.fingerprint == parcel.fingerprint) else {
+        let Some(listener) = listener.filter(|listener| listener.fingerprint == outgoing.fingerprint) else {
             let refused = network.travel(&world);
             return Box::pin(async move {
                 refused.await;
@@ -215,7 +215,7 @@ impl Wire for Plug {
         let copies = if world.below(100) < DOUBLED_PERCENT { 2 } else { 1 };
         let mut answer = Some(answer);
         for _ in 0..copies {
-            let content = (parcel.freight, parcel.frame.clone());
+            let content = (outgoing.route, outgoing.frame.clone());
             let delivery = network.clone().deliver((self.host, self.fingerprint), listener.clone(), content);
             let answer = answer.take();
             // In the network: a frame that has left does not die with its sender.
@@ -234,7 +234,7 @@ impl Wire for Plug {
         })
     }
 
-    fn listen(&self, server: Server, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
+    fn listen(&self, server: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
         let Self { host, process, fingerprint, .. } = *self;
         let listener = Listener { host, process, fingerprint, server };
         self.socket.network().inner.lock().listening.entry(self.address.clone()).or_default().push(listener);

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use ollin_link::Lane;
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Leadership;
 use crate::log::SigningLog;
-use crate::transport::{CallError, Lane, Refused, Request, Response};
+use crate::transport::{CallError, Refused, Request, Response};
 
 /// What is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

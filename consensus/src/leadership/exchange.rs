@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use ollin_link::Lane;
 use tokio_util::sync::CancellationToken;
 
 use crate::incarnation::RaftId;
 use crate::runtime;
-use crate::transport::{Client, Lane, Request, Response, Shared};
+use crate::transport::{Client, Request, Response, Shared};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const WAIT: Duration = Duration::from_secs(1);

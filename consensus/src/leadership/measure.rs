@@ -6,11 +6,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::future::join_all;
+use ollin_link::Lane;
 use ollin_protocol::units::ReplicaId;
 
 use crate::incarnation::RaftId;
 use crate::log::SigningLog;
-use crate::transport::{Lane, Request};
+use crate::transport::Request;
 use crate::{failpoint, runtime};
 
 /// Tries of each measurement. The best counts, for it shows what disk and network can do; how they do on the whole is the status'

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use ollin_link::{Lane, Wire};
 use ollin_protocol::units::ReplicaId;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -18,7 +19,7 @@ use crate::membership::{EnlistRefusal, Member};
 use crate::rules::Supported;
 use crate::runtime;
 use crate::store::{Database, Identity};
-use crate::transport::{Client, Lane, Request, Response, Wire, testimony};
+use crate::transport::{Client, Request, Response, testimony};
 
 /// How long a replica has to say what it knows of our certificate.
 const WAIT: Duration = Duration::from_secs(2);

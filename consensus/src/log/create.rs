@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use ollin_guard::interchange::{Doubt, Interchange};
 use ollin_guard::{Binding, Guard, GuardCommand, Phase};
+use ollin_link::Lane;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 
@@ -16,7 +17,7 @@ use crate::outcome::CommandError;
 use crate::recovery::Memory;
 use crate::role::Role;
 use crate::runtime;
-use crate::transport::{Lane, Request, Response};
+use crate::transport::{Request, Response};
 
 /// How long creation may take.
 const DEADLINE: Duration = Duration::from_secs(30);

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use ollin_guard::interchange::ImportRefusal;
 use ollin_guard::{CommandRejection, Duty, DutyKind};
+use ollin_link::{ClusterFileError, TlsError};
 use ollin_protocol::payload::PayloadError;
 use ollin_protocol::units::{ReplicaId, Slot};
 
 use crate::attempt::AttemptRefusal;
-use crate::cluster_file::ClusterFileError;
 use crate::config::ConfigError;
 use crate::directory::DirectoryError;
 use crate::incarnation::RaftId;
@@ -18,7 +18,6 @@ use crate::outcome::{CommandError, LogError};
 use crate::recovery::StartRefusal;
 use crate::rules::{RulesVersion, Supported};
 use crate::store::StoreError;
-use crate::transport::TlsError;
 
 /// Why a replica could not be opened.
 #[derive(Debug, thiserror::Error)]

@@ -13,10 +13,9 @@ use openraft::raft::{ChangeMembershipRequest, Precondition};
 use tokio::sync::mpsc;
 
 use super::SigningLog;
-use crate::entry::MembershipRecord;
 use crate::incarnation::RaftId;
 use crate::membership::rule::{self, Answering, Health, Plan, Situation};
-use crate::membership::{EnlistRefusal, EnlistToken, Member, MemberChanged, MemberOrder, MemberRefusal};
+use crate::membership::{EnlistRefusal, EnlistToken, Member, MemberChanged, MemberOrder, MemberRefusal, MembershipRecord};
 use crate::outcome::{LogError, MemberError};
 use crate::raft::{LogId, Raft, from_log_id};
 use crate::recovery::Memory;

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use futures::future::join_all;
+use ollin_link::{ClusterFile, Fingerprint, TlsIdentity, TlsWire, Wire};
 use ollin_planted::{Fault, planted};
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::{Mutex, RwLock};
@@ -19,17 +20,16 @@ use super::watch::RoleLoop;
 use super::{Inner, OpenError, SigningLog, wait_until_closed};
 use crate::admission::Enlistment;
 use crate::chain::ChainIndex;
-use crate::cluster_file::ClusterFile;
 use crate::config::ConsensusConfig;
 use crate::directory::{DirectoryError, DirectoryLock};
-use crate::entry::{MembershipRecord, StoredMembership};
+use crate::entry::StoredMembership;
 use crate::fitness::Report;
 use crate::halt::Halt;
 use crate::incarnation::RaftId;
 use crate::leadership::{
     Measured, PAUSE, ROUNDS, Suspicion, Watchdog, exchange, hand_over_as_witness, hand_over_when_stalled, measure_sync,
 };
-use crate::membership::{Member, MemberKind};
+use crate::membership::{Member, MemberKind, MembershipRecord, founders};
 use crate::recovery::{
     Anchor, AnchorFile, Continuity, Descent, LastWord, Marker, Recovering, Recovery, StartRefusal, continuity, memory_backed,
     replace,
@@ -43,9 +43,7 @@ use crate::store::{
     Database, Disk, Durable, Fatal, LogStore, Progress, RocksDisk, SharedState, StateMachine, StoreError, SyncQueue,
     abort_process,
 };
-use crate::transport::{
-    CallError, Client, Fingerprint, LocalProcess, Network, Refused, Server, Shared, Sources, TlsIdentity, TlsWire, Wire, greet,
-};
+use crate::transport::{CallError, Client, LocalProcess, Network, Refused, Server, Shared, Sources, greet};
 use crate::writer::Writer;
 
 /// How long another process under our id has to answer.
@@ -79,7 +77,7 @@ impl Parts {
         let cluster = ClusterFile::load(&config.cluster_directory.join("cluster.json"))?;
         let tls = TlsIdentity::load(&config.cluster_directory)?;
         let wire = Arc::new(TlsWire::new(config.listen, tls)?);
-        check_certificate(config, &cluster.members()?, wire.fingerprint())?;
+        check_certificate(config, &founders(&cluster)?, wire.fingerprint())?;
         Self::in_directories(config, cluster, wire)
     }
 
@@ -164,7 +162,7 @@ impl SigningLog {
             return Err(OpenError::Config { faults });
         }
         let Parts { cluster, disk, wire, anchor, fatal } = parts;
-        check_certificate(&config, &cluster.members()?, wire.fingerprint())?;
+        check_certificate(&config, &founders(&cluster)?, wire.fingerprint())?;
         let (database, index) = Database::open(disk)?;
         let closed = database.closed();
         let opened = Self::start(config, Verified { cluster, database, index, wire, anchor, fatal }).await;
@@ -178,7 +176,7 @@ impl SigningLog {
     async fn start(config: ConsensusConfig, verified: Verified) -> Result<Self, OpenError> {
         let Verified { cluster, database, index, wire, anchor, fatal } = verified;
         let raft_config = raft_config(&config)?;
-        let (id, name, listed) = (cluster.cluster_id_bytes()?, config.replica, cluster.members()?);
+        let (id, name, listed) = (cluster.cluster_id_bytes()?, config.replica, founders(&cluster)?);
         let kind = listed.get(&RaftId::of_founder(name)).map_or(MemberKind::Full, |member| member.kind);
         require_rules(&database, config.rules)?;
         let recovery = Recovery::new(database.promise(&index).await?);
@@ -230,7 +228,7 @@ impl SigningLog {
         });
         let stop = CancellationToken::new();
         let listen = |source| OpenError::Listen { address: config.listen, source };
-        let serving = wire.listen(server.clone(), stop.clone()).await.map_err(listen)?;
+        let serving = wire.listen(Arc::new(server.clone()), stop.clone()).await.map_err(listen)?;
 
         let progress = Progress::new();
         let in_task = database.flush_in_task().is_some();

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use ollin_link::Lane;
 use tokio::sync::oneshot;
 
 use super::SigningLog;
 use crate::outcome::LogError;
 use crate::runtime;
-use crate::transport::{CallError, Lane, Order, OrderAnswer, Refused, Request, Response};
+use crate::transport::{CallError, Order, OrderAnswer, Refused, Request, Response};
 
 impl SigningLog {
     /// Queues an order behind those of other replicas. `busy` is the refusal where too many wait.

@@ -11,9 +11,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::close::Closer;
-use crate::entry::MembershipRecord;
 use crate::incarnation::Incarnation;
-use crate::membership::MemberKind;
+use crate::membership::{MemberKind, MembershipRecord};
 use crate::raft::{Raft, from_log_id};
 use crate::role::{Action, Event, LogIndex, Role, Term};
 use crate::runtime::{self, JoinHandle};

@@ -6,8 +6,8 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-use crate::entry::MembershipRecord;
 use crate::incarnation::RaftId;
+use crate::membership::MembershipRecord;
 use crate::rules::{RulesVersion, Supported};
 
 /// Reservations that are kept. An older one can no longer be enlisted: its replica is added again.

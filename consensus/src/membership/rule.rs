@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ollin_link::is_address;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
@@ -356,12 +357,6 @@ impl Situation {
 
 const fn majority(voters: usize) -> usize {
     voters / 2 + 1
-}
-
-/// `host:port`, with a port that can be dialled.
-fn is_address(text: &str) -> bool {
-    let Some((host, port)) = text.rsplit_once(':') else { return false };
-    !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port != 0)
 }
 
 #[cfg(test)]

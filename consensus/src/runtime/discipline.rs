@@ -19,15 +19,13 @@ const BANNED: [(&str, &str); 11] = [
 ];
 
 /// Where the real world is let in, and why it may be.
-const EXEMPT: [(&str, &str); 9] = [
+const EXEMPT: [(&str, &str); 7] = [
     ("runtime.rs", "is the runtime"),
     ("runtime/", "is the runtime"),
     ("simulation/", "is the other runtime"),
-    ("transport/tls_wire/", "sockets: a simulated replica has another wire"),
     ("failpoint.rs", "holds a real process where a scenario wants it"),
     ("leadership/watchdog.rs", "watches real disks from a thread that no executor can hold up"),
     ("leadership/measure.rs", "times a real disk, once, before anything runs"),
-    ("certificates.rs", "makes keys, on an operator's machine"),
     ("discard.rs", "names a directory, for an operator"),
 ];
 

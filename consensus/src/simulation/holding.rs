@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use ollin_guard::Duty;
+use ollin_link::ClusterFile;
 use ollin_protocol::units::SigningRoot;
 
-use crate::cluster_file::ClusterFile;
 use crate::config::ConsensusConfig;
 use crate::incarnation::RaftId;
 use crate::log::{OpenError, Opened};

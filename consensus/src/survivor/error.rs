@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
+use ollin_link::ClusterFileError;
 use ollin_protocol::units::ReplicaId;
 
 use crate::audit::AuditHead;
 use crate::audit::file::AuditFault;
-use crate::cluster_file::ClusterFileError;
 use crate::directory::DirectoryError;
 use crate::incarnation::RaftId;
 use crate::log::OpenError;

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use ollin_link::{Lane, Outgoing, Route, Wire, WireError};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
 use super::frame::{Frame, Refused, Request, Response};
 use super::peers::Shared;
 use super::plausible;
-use super::wire::{Freight, Lane, Parcel, Wire, WireError};
 use crate::admission::Testimony;
 use crate::incarnation::{Label, RaftId};
 use crate::membership::Member;
@@ -61,9 +61,9 @@ impl Client {
         let member = self.shared.id(name).and_then(|id| self.shared.member(id));
         let Member { address, fingerprint, .. } =
             member.ok_or_else(|| WireError::Unreachable { reason: "not a member".to_owned() })?;
-        let parcel = Parcel { name, address, fingerprint, lane: Some(Lane::Link), freight: Freight::Envelope, frame };
+        let outgoing = Outgoing { name, address, fingerprint, lane: Some(Lane::Link), route: Route::Envelope, frame };
         let late = |_| WireError::Broken { reason: format!("none within {} ms", wait.as_millis()) };
-        timeout(wait, self.wire.carry(parcel)).await.map_err(late)?
+        timeout(wait, self.wire.carry(outgoing)).await.map_err(late)?
     }
 
     /// Greets whoever answers at a member's address, over a connection of its own.
@@ -99,12 +99,12 @@ impl Client {
             return Err(unreachable(String::new(), format!("halted here: {reason}")));
         }
         let member = self.shared.member(to).ok_or_else(|| unreachable(String::new(), "not a member".to_owned()))?;
-        let freight = if matches!(request, Request::Snapshot { .. }) { Freight::Snapshot } else { Freight::Frame };
+        let route = if matches!(request, Request::Snapshot { .. }) { Route::Snapshot } else { Route::Frame };
         let frame = self.shared.frame(to, request).encode();
         let address = member.address.clone();
         let name = member.name;
-        let parcel = Parcel { name, address: member.address, fingerprint: member.fingerprint, lane, freight, frame };
-        let answer = self.wire.carry(parcel).await.map_err(|error| match error {
+        let outgoing = Outgoing { name, address: member.address, fingerprint: member.fingerprint, lane, route, frame };
+        let answer = self.wire.carry(outgoing).await.map_err(|error| match error {
             WireError::Unreachable { reason } => unreachable(address, reason),
             WireError::Broken { reason } => CallError::Broken { callee, reason },
         })?;
@@ -181,10 +181,10 @@ pub(crate) enum NoTestimony {
 /// Asks a replica what this process's certificate is to it. Needs no Raft id and no membership.
 pub(crate) async fn testimony(wire: &dyn Wire, member: &Member, wait: Duration) -> Result<Testimony, NoTestimony> {
     let Member { name, address, fingerprint, .. } = member.clone();
-    let (lane, freight, frame) = (None, Freight::Admission, Bytes::new());
-    let parcel = Parcel { name, address, fingerprint, lane, freight, frame };
+    let (lane, route, frame) = (None, Route::Admission, Bytes::new());
+    let outgoing = Outgoing { name, address, fingerprint, lane, route, frame };
     let late = |_| NoTestimony::Silent { reason: format!("no answer within {} ms", wait.as_millis()) };
-    let answer = timeout(wait, wire.carry(parcel)).await.map_err(late)?.map_err(|error| match error {
+    let answer = timeout(wait, wire.carry(outgoing)).await.map_err(late)?.map_err(|error| match error {
         WireError::Unreachable { reason } => NoTestimony::Silent { reason },
         WireError::Broken { reason } => NoTestimony::Unreadable { reason },
     })?;

@@ -21,12 +21,8 @@ use crate::rules::{Supported, UpgradeRefusal, Upgraded};
 use crate::sealed::{self, SealError};
 use crate::seen_signature::SeenSignature;
 
-const VERSION: u8 = 10;
-
-/// Bytes of a frame that is no snapshot. The largest command is a little over 4 MiB; an append takes no further entry after as much.
-pub(super) const MAX_FRAME_BYTES: usize = 16 << 20;
-/// Bytes of a frame with a snapshot.
-pub(super) const MAX_SNAPSHOT_BYTES: usize = 256 << 20;
+/// The version of the log's frames. A request that is appended does not raise it: an earlier release refuses that one and no other.
+pub const FRAME_VERSION: u8 = 10;
 
 /// One message and who sends it. A frame for another cluster or replica is not served.
 #[derive(Debug, Serialize, Deserialize)]
@@ -49,7 +45,19 @@ pub(crate) struct Frame<B> {
     pub(crate) body: B,
 }
 
-/// What a replica asks.
+/// Why bytes are no frame.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FrameError {
+    #[error(
+        "it speaks version {found} of the frames and this program version {FRAME_VERSION} (`ollin --version`): stop all replicas, and start \
+         them with one program"
+    )]
+    Version { found: u8 },
+    #[error(transparent)]
+    Body(#[from] SealError),
+}
+
+/// What a replica asks. The position of a variant is part of the format: append, never reorder.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Who is there?
@@ -296,6 +304,7 @@ impl Response {
 }
 
 /// What the sender of an encoded request has made durable, and its vote for itself if it asks for others.
+#[cfg(any(test, feature = "simulation"))]
 pub(crate) fn asked(frame: &[u8]) -> Option<(Promise, Option<VoteRecord>)> {
     let Frame { promise, body, .. } = Frame::<Request>::decode(frame).ok()?;
     let vote = if let Request::Vote(VoteAsked { vote, .. }) = body { Some(vote) } else { None };
@@ -303,6 +312,7 @@ pub(crate) fn asked(frame: &[u8]) -> Option<(Promise, Option<VoteRecord>)> {
 }
 
 /// What the sender of an encoded answer has made durable, and the vote that it gives.
+#[cfg(any(test, feature = "simulation"))]
 pub(crate) fn answered(frame: &[u8]) -> Option<(Promise, Option<VoteRecord>)> {
     let Frame { promise, body, .. } = Frame::<Response>::decode(frame).ok()?;
     let vote = if let Response::Vote { vote, granted: true, .. } = body { Some(vote) } else { None };
@@ -311,20 +321,20 @@ pub(crate) fn answered(frame: &[u8]) -> Option<(Promise, Option<VoteRecord>)> {
 
 impl<B: Serialize> Frame<B> {
     pub(super) fn encode(&self) -> Bytes {
-        let mut bytes = vec![VERSION];
+        let mut bytes = vec![FRAME_VERSION];
         bytes.extend_from_slice(&sealed::to_bytes(self));
         bytes.into()
     }
 }
 
 impl<B: DeserializeOwned> Frame<B> {
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, SealError> {
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
         let Some((&version, body)) = bytes.split_first() else {
-            return Err(SealError::Truncated { bytes: 0 });
+            return Err(SealError::Truncated { bytes: 0 }.into());
         };
-        if version != VERSION {
-            return Err(SealError::Version { found: version });
+        if version != FRAME_VERSION {
+            return Err(FrameError::Version { found: version });
         }
-        sealed::from_bytes(body)
+        Ok(sealed::from_bytes(body)?)
     }
 }

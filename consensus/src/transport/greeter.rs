@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use ollin_link::Lane;
 use tokio_util::sync::CancellationToken;
 
 use super::client::Client;
 use super::frame::Request;
 use super::peers::Shared;
-use super::wire::Lane;
 use crate::runtime;
 
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, Stream, StreamExt};
+use ollin_link::{Lane, way_time};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{Backoff, RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
@@ -22,7 +23,6 @@ use tokio::sync::watch;
 use super::client::{CallError, Client};
 use super::frame::{AppendAsked, Appended, Refused, Request, Response, TransferRefused, VoteAsked};
 use super::peers::Shared;
-use super::wire::{Lane, way_time};
 use crate::chain::Place;
 use crate::entry::Entry;
 use crate::incarnation::RaftId;

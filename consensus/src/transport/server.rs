@@ -6,8 +6,10 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::poll;
 use ollin_guard::CommandRejection;
+use ollin_link::{Envelope, Fingerprint, Handler};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 use openraft::async_runtime::WatchReceiver;
@@ -18,10 +20,11 @@ use openraft::storage::Snapshot;
 use tokio::sync::{OnceCell, mpsc, oneshot};
 
 use super::client::Client;
-use super::frame::{AppendAsked, Appended, Frame, Refused, Request, Response, TransferRefused, VoteAsked};
+use super::frame::{
+    AppendAsked, Appended, FRAME_VERSION, Frame, FrameError, Refused, Request, Response, TransferRefused, VoteAsked,
+};
 use super::network::{id, place};
 use super::peers::{Process, Shared};
-use super::tls::Fingerprint;
 use super::turns::Turns;
 use super::{plausible, right};
 use crate::admission::{Enlistment, Testimony};
@@ -45,7 +48,7 @@ type RaftHandle = openraft::Raft<Raft, StateMachine>;
 
 /// Answers the frames of other replicas. Clones are the same one.
 #[derive(Clone)]
-pub struct Server {
+pub(crate) struct Server {
     inner: Arc<Inner>,
 }
 
@@ -109,60 +112,6 @@ impl Server {
     pub(crate) fn attach(&self, raft: RaftHandle) {
         // Set once, by `open`; a second call would keep the first handle, which is the same one.
         drop(self.inner.raft.set(raft));
-    }
-
-    /// Whether `sender` is a member's certificate.
-    pub fn is_member(&self, sender: &Fingerprint) -> bool {
-        self.inner.shared.is_member_certificate(sender)
-    }
-
-    /// Whether anything that `sender` sends need be read: only a member's.
-    pub fn admits(&self, sender: &Fingerprint) -> bool {
-        let is_member = self.is_member(sender);
-        if !is_member {
-            self.inner.shared.note_stranger();
-        }
-        is_member
-    }
-
-    /// A connection from the owner of a certificate has ended, by whatever side. A leader keeps its connections: when one ends, its
-    /// process may have.
-    pub fn connection_ended(&self, sender: &Fingerprint) {
-        if let Some(member) = self.inner.shared.member_with(sender) {
-            self.inner.shared.leadership.connection_broke(member);
-        }
-    }
-
-    /// The answer to a sender that is not admitted because it is no member any more; `None` for any other stranger.
-    pub fn turn_away(&self, sender: &Fingerprint) -> Option<Bytes> {
-        let retired = self.inner.state.read().roster().retired_certificate(sender).map(|(id, retired)| (id, retired.index));
-        let (id, index) = retired?;
-        let of_earlier_cluster = self.inner.state.read().lineage().ended_by(index);
-        let refused = if of_earlier_cluster { self.retired_cluster() } else { Refused::Retired { id, index, later: None } };
-        Some(self.inner.shared.frame(id, Response::Refused(refused)).encode())
-    }
-
-    /// What a certificate is to this replica, encoded.
-    pub fn testify(&self, sender: &Fingerprint) -> Bytes {
-        let has_log = self.inner.shared.chain.read().last_position().is_some();
-        let testimony = Testimony::of(self.inner.shared.me.cluster, &self.inner.state.read(), has_log, sender);
-        sealed::seal(&testimony).into()
-    }
-
-    /// Answers an encoded frame of the owner of a certificate. `None` if it is no frame.
-    pub async fn answer(&self, sender: Fingerprint, frame: &[u8]) -> Option<Bytes> {
-        let frame = Frame::<Request>::decode(frame).ok()?;
-        let from = frame.from;
-        let response = self.receive(sender, frame).await.unwrap_or_else(Response::Refused);
-        if let Response::Refused(refused) = &response {
-            tracing::debug!(%from, %refused, "frame refused");
-        }
-        Some(self.inner.shared.frame(from, response).encode())
-    }
-
-    /// Answers an envelope of the owner of a certificate. `None` if it is refused.
-    pub async fn deliver(&self, sender: &Fingerprint, envelope: Bytes) -> Option<Bytes> {
-        crate::link::deliver(&self.inner.shared, sender, envelope).await
     }
 
     async fn receive(&self, sender: Fingerprint, frame: Frame<Request>) -> Result<Response, Refused> {
@@ -455,6 +404,66 @@ impl Server {
                 self.order(|answer| Order::Members { order, answer }, Response::Members, Some(MemberRefusal::UnderWay)).await
             }
         }
+    }
+}
+
+impl Handler for Server {
+    fn is_member(&self, sender: &Fingerprint) -> bool {
+        self.inner.shared.is_member_certificate(sender)
+    }
+
+    fn admits(&self, sender: &Fingerprint) -> bool {
+        let is_member = self.is_member(sender);
+        if !is_member {
+            self.inner.shared.note_stranger();
+        }
+        is_member
+    }
+
+    fn connection_ended(&self, sender: &Fingerprint) {
+        if let Some(member) = self.inner.shared.member_with(sender) {
+            self.inner.shared.leadership.connection_broke(member);
+        }
+    }
+
+    fn turn_away(&self, sender: &Fingerprint) -> Option<Bytes> {
+        let retired = self.inner.state.read().roster().retired_certificate(sender).map(|(id, retired)| (id, retired.index));
+        let (id, index) = retired?;
+        let of_earlier_cluster = self.inner.state.read().lineage().ended_by(index);
+        let refused = if of_earlier_cluster { self.retired_cluster() } else { Refused::Retired { id, index, later: None } };
+        Some(self.inner.shared.frame(id, Response::Refused(refused)).encode())
+    }
+
+    fn testify(&self, sender: &Fingerprint) -> Bytes {
+        let has_log = self.inner.shared.chain.read().last_position().is_some();
+        let testimony = Testimony::of(self.inner.shared.me.cluster, &self.inner.state.read(), has_log, sender);
+        sealed::seal(&testimony).into()
+    }
+
+    fn answer<'a>(&'a self, sender: Fingerprint, frame: &'a [u8]) -> BoxFuture<'a, Option<Bytes>> {
+        Box::pin(async move {
+            let frame = match Frame::<Request>::decode(frame) {
+                Ok(frame) => frame,
+                // So that the sender can name the version that is spoken here.
+                Err(FrameError::Version { .. }) => return Some(Bytes::from_static(&[FRAME_VERSION])),
+                Err(FrameError::Body(_)) => return None,
+            };
+            let from = frame.from;
+            let response = self.receive(sender, frame).await.unwrap_or_else(Response::Refused);
+            if let Response::Refused(refused) = &response {
+                tracing::debug!(%from, %refused, "frame refused");
+            }
+            Some(self.inner.shared.frame(from, response).encode())
+        })
+    }
+
+    fn deliver<'a>(&'a self, sender: &'a Fingerprint, envelope: Bytes) -> BoxFuture<'a, Option<Bytes>> {
+        Box::pin(async move {
+            let shared = &self.inner.shared;
+            let member = shared.member(shared.member_with(sender)?)?;
+            let envelope = Envelope::decode(&envelope).filter(|envelope| envelope.cluster == shared.me.cluster)?;
+            shared.services.deliver(&member, envelope.service, envelope.message).await
+        })
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
-use ollin_consensus::Question;
+use ollin_link::Question;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::ReplicaId;
 use tokio::sync::mpsc;
@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use crate::error::PoolError;
 use crate::index::{MAX_PENDING, Source};
 use crate::mempool::{Mempool, read_body};
-use crate::message::{self, Bodies, Request};
+use crate::message::{Bodies, POOL, Request};
 use crate::pool::Pool;
 
 /// Pause between two comparisons with the other pools.
@@ -51,7 +51,7 @@ impl Exchange {
 
 async fn serve(mempool: &Mempool, mut questions: mpsc::Receiver<Question>) {
     let serve_one = |Question { from, bytes, reply }| async move {
-        let Some(request) = message::decode(&bytes) else { return tracing::debug!(%from, "another pool is not understood") };
+        let Some(request) = POOL.decode(&bytes) else { return tracing::debug!(%from, "another pool is not understood") };
         match answer(mempool, from, request).await {
             Ok(answer) => drop(reply.send(answer)),
             Err(error) => tracing::debug!(%from, %error, "another pool gets no answer"),
@@ -64,22 +64,22 @@ async fn answer(mempool: &Mempool, from: ReplicaId, request: Request) -> Result<
     match request {
         Request::Offer(bytes) => {
             let Some(tx) = mempool.blocking(move |pool| Ok(read_body(pool, from, &bytes))).await? else {
-                return Ok(message::encode(&false));
+                return Ok(POOL.encode(&false));
             };
             mempool.await_anchor(&tx).await;
-            Ok(message::encode(&take(mempool, tx).await?))
+            Ok(POOL.encode(&take(mempool, tx).await?))
         }
-        Request::Pending => mempool.blocking(|pool| Ok(message::encode(&pool.pending()))).await,
+        Request::Pending => mempool.blocking(|pool| Ok(POOL.encode(&pool.pending()))).await,
         Request::Bodies(hashes) => {
             let read = move |pool: &Pool| {
                 let bodies: Bodies = std::array::from_fn(|index| Some(pool.bytes(*hashes.get(index)?)?.into()));
-                Ok(message::encode(&bodies))
+                Ok(POOL.encode(&bodies))
             };
             mempool.blocking(read).await
         }
         Request::Failed(failed) => {
             let failed = failed.into_iter().map(|(hash, reason)| (hash, reason.chars().take(REASON_CHARS).collect())).collect();
-            mempool.blocking(|pool| pool.fail(failed)).await.map(|()| message::encode(&()))
+            mempool.blocking(|pool| pool.fail(failed)).await.map(|()| POOL.encode(&()))
         }
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use alloy_primitives::B256;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt, stream};
-use ollin_consensus::{Link, Role, Service, SigningLog};
+use ollin_consensus::{Link, Role, SigningLog};
 use ollin_execution::{MAX_TRANSACTIONS, Reasons};
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use crate::error::{PoolError, Refusal};
 use crate::exchange::Exchange;
-use crate::message::{self, BODIES_AT_ONCE, Bodies, Request};
+use crate::message::{BODIES_AT_ONCE, Bodies, POOL, Request};
 use crate::pool::Pool;
 
 /// How long a wallet's answer waits for further replicas once one has the transaction. Who takes longer fetches it by itself.
@@ -45,7 +45,7 @@ pub struct Mempool {
 impl Mempool {
     /// Connects a pool to those of the other replicas. Nothing moves between them unless the [`Exchange`] runs.
     pub fn new(pool: Pool, log: &SigningLog) -> (Self, Exchange) {
-        let ((link, questions), (failed, failures)) = (log.link(Service::Pool), mpsc::channel(4));
+        let ((link, questions), (failed, failures)) = (log.link(POOL), mpsc::channel(4));
         let mempool = Self {
             pool: Arc::new(pool),
             link,
@@ -70,7 +70,7 @@ impl Mempool {
     pub async fn send(&self, tx: Tx) -> Result<Result<(), Refusal>, PoolError> {
         let submit = |pool: &Pool, tx: &Tx, fees| {
             let is_mined = pool.archiver.block_of(tx.hash)?.is_some();
-            Ok(pool.submit(tx, fees)?.map(|()| (!is_mined).then(|| message::encode(&Request::Offer(tx.to_bytes().into())))))
+            Ok(pool.submit(tx, fees)?.map(|()| (!is_mined).then(|| POOL.encode(&Request::Offer(tx.to_bytes().into())))))
         };
         let taken = self.judge(tx, submit).await?;
         metrics::counter!("ollin_pool_sent_total", "result" => if taken.is_ok() { "accepted" } else { "refused" }).increment(1);
@@ -166,8 +166,8 @@ impl Mempool {
     }
 
     pub(crate) async fn ask<T: DeserializeOwned>(&self, replica: ReplicaId, request: &Request) -> Option<T> {
-        let answer = self.link.ask(replica, &message::encode(request), ANSWER).await;
-        message::decode(&answer.inspect_err(|error| tracing::debug!(%replica, %error, "another pool does not answer")).ok()?)
+        let answer = self.link.ask(replica, &POOL.encode(request), ANSWER).await;
+        POOL.decode(&answer.inspect_err(|error| tracing::debug!(%replica, %error, "another pool does not answer")).ok()?)
     }
 
     /// Whether another replica has taken it.
@@ -175,7 +175,7 @@ impl Mempool {
         let mut answers: FuturesUnordered<_> =
             self.link.replicas().into_iter().map(|replica| self.link.ask(replica, offer, ANSWER)).collect();
         while let Some(answer) = answers.next().await {
-            if answer.is_ok_and(|bytes| message::decode(&bytes) == Some(true)) {
+            if answer.is_ok_and(|bytes| POOL.decode(&bytes) == Some(true)) {
                 drop(timeout(STRAGGLERS, answers.count()).await);
                 return true;
             }

@@ -1,11 +1,11 @@
-//! What the pools of two replicas say to each other: `version ‖ postcard`.
+//! What the pools of two replicas say to each other.
 
 use bytes::Bytes;
+use ollin_link::{Audience, Service};
 use ollin_protocol::tx::TxHash;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-const VERSION: u8 = 1;
+pub(crate) const POOL: Service = Service { number: 1, version: 1, audience: Audience::FullMembers, queue: 64 };
 
 /// Bodies in one answer: 4 MiB at most.
 pub(crate) const BODIES_AT_ONCE: usize = 8;
@@ -27,18 +27,6 @@ pub(crate) enum Request {
 /// each one on the wire.
 pub(crate) type Bodies = [Option<Bytes>; BODIES_AT_ONCE];
 
-pub(crate) fn encode(message: &impl Serialize) -> Bytes {
-    postcard::to_extend(message, vec![VERSION]).expect("messages can be written").into()
-}
-
-/// `None` for another version, and for all that [`encode`] does not write.
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    match postcard::take_from_bytes(bytes.strip_prefix(&[VERSION])?) {
-        Ok((message, [])) => Some(message),
-        Ok(_) | Err(_) => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use ollin_fuzz::Fuzz;
@@ -50,13 +38,16 @@ mod tests {
         let (hash, body) = (TxHash::default(), Bytes::from_static(b"body"));
         let requests =
             [Request::Offer(body), Request::Pending, Request::Bodies(vec![hash]), Request::Failed(vec![(hash, "why".into())])];
-        let seeds = requests.iter().map(encode).chain([encode(&Bodies::default()), encode(&vec![hash])]);
+        let seeds = requests
+            .iter()
+            .map(|request| POOL.encode(request))
+            .chain([POOL.encode(&Bodies::default()), POOL.encode(&vec![hash])]);
         Fuzz::new("pool-message").seeds(seeds.map(Vec::from)).run(|bytes| {
-            if let Some(request) = decode::<Request>(bytes) {
-                assert_eq!(decode(&encode(&request)), Some(request));
+            if let Some(request) = POOL.decode::<Request>(bytes) {
+                assert_eq!(POOL.decode(&POOL.encode(&request)), Some(request));
             }
-            let _ = (decode::<Bodies>(bytes), decode::<Vec<TxHash>>(bytes));
+            let _ = (POOL.decode::<Bodies>(bytes), POOL.decode::<Vec<TxHash>>(bytes));
         });
-        assert_eq!(decode::<Request>(&[VERSION + 1, 1]), None);
+        assert_eq!(POOL.decode::<Request>(&[POOL.version + 1, 1]), None);
     }
 }

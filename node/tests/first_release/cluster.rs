@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use ollin_consensus::{
-    ClaimRequest, ClusterFile, ConsensusConfig, Duty, Fingerprint, Grant, OpenError, Parcel, Parts, Refusal, Server, Serving,
-    SigningLog, TimerProfile, Wire, WireError,
+    ClaimRequest, ClusterFile, ConsensusConfig, Duty, Grant, OpenError, Parts, Refusal, SigningLog, TimerProfile,
 };
+use ollin_link::{Fingerprint, Handler, Outgoing, Serving, Wire, WireError};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::units::{ReplicaId, Slot};
 use tokio::net::TcpSocket;
@@ -114,12 +114,12 @@ impl Wire for Redirected {
         self.wire.fingerprint()
     }
 
-    fn carry(&self, parcel: Parcel) -> BoxFuture<'_, Result<Bytes, WireError>> {
-        let address = self.moved[&parcel.address].clone();
-        self.wire.carry(Parcel { address, ..parcel })
+    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+        let address = self.moved[&outgoing.address].clone();
+        self.wire.carry(Outgoing { address, ..outgoing })
     }
 
-    fn listen(&self, server: Server, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
+    fn listen(&self, server: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
         self.wire.listen(server, stop)
     }
 }

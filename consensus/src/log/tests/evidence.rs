@@ -81,7 +81,7 @@ async fn what_the_cluster_has_bound_is_no_evidence_even_to_a_leader_that_is_told
     // As a follower would report it that has not applied the claim yet.
     let told = follower.inner.client.call(
         leader.inner.shared.me.raft_id,
-        crate::transport::Lane::Heartbeat,
+        ollin_link::Lane::Heartbeat,
         crate::transport::Request::Evidence(seen),
         SECOND * 5,
     );

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use ollin_link::{Lane, TlsIdentity, TlsWire, server_name};
 use rustls::pki_types::ServerName;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -22,7 +23,7 @@ use crate::membership::{Member, MemberKind, MemberOrder};
 use crate::raft::VoteRecord;
 use crate::recovery::{Promise, Recovery};
 use crate::retired::RetiredMark;
-use crate::transport::{AppendAsked, CallError, Lane, LocalProcess, Refused, Request, TlsIdentity, TlsWire, server_name};
+use crate::transport::{AppendAsked, CallError, LocalProcess, Refused, Request};
 
 /// A client that says it is `replica` of `cluster` and shows the certificate in `files`.
 pub(super) fn intruder(cluster: [u8; 16], replica: u64, files: PathBuf, members: BTreeMap<RaftId, Member>) -> (Client, Shared) {

@@ -3,9 +3,11 @@
 use std::io::Write;
 use std::time::{Duration, Instant};
 
+use ollin_link::Lane;
+
 use super::cluster::{self, Cluster, SECOND, attestation};
 use crate::incarnation::RaftId;
-use crate::transport::{Lane, Request};
+use crate::transport::Request;
 
 const ROUNDS: u64 = 200;
 

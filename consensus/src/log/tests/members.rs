@@ -2,14 +2,15 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use ollin_link::{Lane, MAX_ENVELOPE_BYTES, Service};
+
 use super::cluster::new_attestations;
 use super::*;
 use crate::admission::Testimony;
 use crate::incarnation::RaftId;
-use crate::link::{MAX_ENVELOPE_BYTES, Service};
 use crate::membership::{MemberKind, MemberOrder, MemberRefusal};
 use crate::outcome::MemberError;
-use crate::transport::{CallError, Lane, Refused, Request};
+use crate::transport::{CallError, Refused, Request};
 
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
 
@@ -263,10 +264,10 @@ async fn a_link_carries_the_bytes_of_full_members_and_of_no_witness() {
     let witness = cluster.add(4, MemberKind::Witness).await;
     let leader = cluster.leader().await;
     let full = cluster.logs().into_iter().find(|log| ![leader.replica(), name(4)].contains(&log.replica())).unwrap();
-    let ask =
-        async |from: &SigningLog, bytes: &[u8]| from.link(Service::Pool).0.ask(leader.replica(), bytes, SECOND * 30).await.ok();
+    let service = Service { number: 99, version: 1, audience: ollin_link::Audience::FullMembers, queue: 1 };
+    let ask = async |from: &SigningLog, bytes: &[u8]| from.link(service).0.ask(leader.replica(), bytes, SECOND * 30).await.ok();
     assert_eq!(ask(&full, b"body").await, None, "nobody serves it yet");
-    let (link, mut questions) = leader.link(Service::Pool);
+    let (link, mut questions) = leader.link(service);
     tokio::spawn(async move {
         while let Some(question) = questions.recv().await {
             drop(question.reply.send(question.bytes));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ollin_link::Lane;
 use openraft::ChangeMembers;
 
 use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
@@ -13,7 +14,7 @@ use crate::membership::{MemberOrder, MemberRefusal};
 use crate::outcome::MemberError;
 use crate::raft::VoteRecord;
 use crate::recovery::{Memory, Promise, StartRefusal};
-use crate::transport::{AppendAsked, CallError, Lane, Refused, Request, Response, VoteAsked};
+use crate::transport::{AppendAsked, CallError, Refused, Request, Response, VoteAsked};
 
 const NEXT: u64 = 1001;
 

@@ -1,7 +1,10 @@
 //! Going on from one replica when the others are lost (safety rule R12).
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use ollin_link::{Fingerprint, Handler, Outgoing, Serving, Wire, WireError};
 
 use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::*;
@@ -9,7 +12,7 @@ use crate::incarnation::RaftId;
 use crate::membership::{Member, MemberKind, MemberOrder};
 use crate::recovery::Memory;
 use crate::survivor::{Confirmed, RecoverError, Recovered, recover_from_survivor, recover_with};
-use crate::transport::{CallError, Fingerprint, Parcel, Refused, Request, Server, Serving, Wire, WireError};
+use crate::transport::{CallError, Refused, Request};
 
 fn name(number: u64) -> ReplicaId {
     ReplicaId::new(number)
@@ -110,7 +113,7 @@ async fn only_who_shows_the_recorded_certificate_can_stop_a_replica() {
     let survivor = cluster.start(name(3)).await.unwrap();
     until(|| survivor.view().leader.is_some()).await;
     let files = || cluster.config(2).cluster_directory;
-    let (id, members) = (old_cluster.cluster_id_bytes().unwrap(), old_cluster.members().unwrap());
+    let (id, members) = (old_cluster.cluster_id_bytes().unwrap(), crate::membership::founders(&old_cluster).unwrap());
     let mut elsewhere = members.clone();
     elsewhere.entry(RaftId::new(3)).and_modify(|member: &mut Member| member.fingerprint = [0; 32]);
     let (client, shared) = intruder::intruder(id, 2, files(), elsewhere);
@@ -252,13 +255,13 @@ impl Wire for Garbled {
         [0; 32]
     }
 
-    fn carry(&self, parcel: Parcel) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
         let silent = || Err(WireError::Unreachable { reason: "no route".to_owned() });
-        let answer = if parcel.name == name(1) { (self.0)() } else { silent() };
+        let answer = if outgoing.name == name(1) { (self.0)() } else { silent() };
         Box::pin(async move { answer })
     }
 
-    fn listen(&self, _server: Server, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
         Box::pin(async { Err(std::io::Error::other("nobody is served")) })
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use ollin_link::Lane;
 use ollin_planted::{Fault, planted};
 use tokio_util::sync::CancellationToken;
 
@@ -17,7 +18,7 @@ use crate::recovery::roll_call::{RollCall, Terms};
 use crate::recovery::{Descent, Memory, Seen, Standing, StartRefusal};
 use crate::runtime;
 use crate::store::{Database, Progress, SharedState, SyncQueue};
-use crate::transport::{Client, Lane, Request, Response, Shared};
+use crate::transport::{Client, Request, Response, Shared};
 
 /// How long one replica has to answer.
 const WAIT: Duration = Duration::from_millis(500);

@@ -1,14 +1,15 @@
 use super::*;
-use crate::entry::MembershipRecord;
 use crate::incarnation::RaftId;
 use crate::incarnation::tests::raft_ids;
+use crate::membership::{Member, MembershipRecord};
 use crate::raft::VoteRecord;
 use crate::recovery::Succession;
 use crate::recovery::promise::tests::promise;
 
 fn membership(voters: &[u64], index: u64) -> StoredMembership {
     let configurations = vec![voters.iter().copied().map(RaftId::new).collect()];
-    StoredMembership { set_by: Some((1, index)), membership: MembershipRecord { configurations, members: BTreeMap::new() } }
+    let members = voters.iter().map(|id| (RaftId::new(*id), Member { name: ReplicaId::new(*id), ..Member::default() })).collect();
+    StoredMembership { set_by: Some((1, index)), membership: MembershipRecord { configurations, members } }
 }
 
 fn seen(memory: Memory, promise: Promise, membership: StoredMembership) -> Seen {

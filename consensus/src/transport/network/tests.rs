@@ -2,6 +2,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::BoxFuture;
+use ollin_link::{Fingerprint, Handler, Outgoing, Serving, Wire, WireError};
 use ollin_protocol::units::ReplicaId;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -17,9 +18,6 @@ use crate::simulation::MemoryDisk;
 use crate::store::Database;
 use crate::transport::frame::Frame;
 use crate::transport::peers::LocalProcess;
-use crate::transport::server::Server;
-use crate::transport::tls::Fingerprint;
-use crate::transport::wire::{Parcel, Serving, Wire, WireError};
 
 const LEADS: VoteRecord = VoteRecord { term: 1, voted_for: RaftId::new(1), committed: true };
 
@@ -40,9 +38,9 @@ impl Wire for Late {
         Fingerprint::default()
     }
 
-    fn carry(&self, parcel: Parcel) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
         Box::pin(async move {
-            let Request::Append(AppendAsked { follows, .. }) = Frame::<Request>::decode(&parcel.frame).unwrap().body else {
+            let Request::Append(AppendAsked { follows, .. }) = Frame::<Request>::decode(&outgoing.frame).unwrap().body else {
                 panic!()
             };
             let appended = if follows {
@@ -56,7 +54,7 @@ impl Wire for Late {
         })
     }
 
-    fn listen(&self, _server: Server, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
         Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
     }
 }
@@ -71,13 +69,13 @@ impl Wire for Passed {
         Fingerprint::default()
     }
 
-    fn carry(&self, _parcel: Parcel) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, _parcel: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
         self.shared.recovery.distrust().unwrap();
         let answer = self.shared.frame(RaftId::new(1), Response::Append(Appended::Success)).encode();
         Box::pin(async { Ok(answer) })
     }
 
-    fn listen(&self, _server: Server, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
         Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
     }
 }
@@ -93,13 +91,13 @@ impl Wire for Flatterer {
         Fingerprint::default()
     }
 
-    fn carry(&self, _parcel: Parcel) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, _parcel: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
         let later = VoteRecord { term: self.term, ..LEADS };
         let answer = self.shared.frame(RaftId::new(1), Response::Append(Appended::HigherVote(later))).encode();
         Box::pin(async { Ok(answer) })
     }
 
-    fn listen(&self, _server: Server, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
         Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
     }
 }
@@ -116,8 +114,8 @@ impl Wire for Stopped {
         Fingerprint::default()
     }
 
-    fn carry(&self, parcel: Parcel) -> BoxFuture<'_, Result<Bytes, WireError>> {
-        let asked = Frame::<Request>::decode(&parcel.frame).unwrap().body;
+    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+        let asked = Frame::<Request>::decode(&outgoing.frame).unwrap().body;
         let answer = match (self.started.load(Ordering::Relaxed), &asked) {
             (false, _) => Response::Refused(Refused::Halted { reason: "its disk failed".to_owned(), has_id: true }),
             (true, Request::Hello) => Response::Hello,
@@ -129,7 +127,7 @@ impl Wire for Stopped {
         Box::pin(async { Ok(answer) })
     }
 
-    fn listen(&self, _server: Server, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
         Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
     }
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ollin_planted::{Fault, planted};
+use ollin_protocol::units::ReplicaId;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
@@ -45,13 +46,13 @@ pub(crate) fn fingerprint(certificate: &CertificateDer<'_>) -> Fingerprint {
     Sha256::digest(certificate).into()
 }
 
-/// The name in a replica's certificate. It binds the id; the address may change.
-pub(crate) fn server_name(replica: u64) -> String {
+/// The name in a replica's certificate. It binds the replica's name; the address may change.
+pub fn server_name(replica: ReplicaId) -> String {
     format!("replica-{replica}.ollin.internal")
 }
 
 /// This replica's certificate and key, and the CA.
-pub(crate) struct TlsIdentity {
+pub struct TlsIdentity {
     roots: Arc<RootCertStore>,
     certificate: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,
@@ -60,7 +61,7 @@ pub(crate) struct TlsIdentity {
 
 impl TlsIdentity {
     /// Reads `ca.pem`, `cert.pem` and `key.pem`.
-    pub(crate) fn load(directory: &Path) -> Result<Self, TlsError> {
+    pub fn load(directory: &Path) -> Result<Self, TlsError> {
         let certificate = |file| {
             let read = CertificateDer::from_pem_file(directory.join(file));
             read.map_err(|source| TlsError::Pem { file, what: "certificate", source })
@@ -73,7 +74,8 @@ impl TlsIdentity {
         Ok(Self { roots: Arc::new(roots), certificate: certificate("cert.pem")?, key, provider })
     }
 
-    pub(crate) fn fingerprint(&self) -> Fingerprint {
+    /// Of its own certificate.
+    pub fn fingerprint(&self) -> Fingerprint {
         fingerprint(&self.certificate)
     }
 
@@ -88,7 +90,7 @@ impl TlsIdentity {
     }
 
     /// Accepts exactly one certificate: the CA's signature, the replica's name, and the fingerprint.
-    pub(crate) fn client(&self, pin: Fingerprint) -> Result<ClientConfig, TlsError> {
+    pub fn client(&self, pin: Fingerprint) -> Result<ClientConfig, TlsError> {
         let roots = Arc::clone(&self.roots);
         let webpki = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&self.provider)).build()?;
         let builder = ClientConfig::builder_with_provider(Arc::clone(&self.provider));

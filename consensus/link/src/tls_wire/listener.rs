@@ -25,11 +25,8 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use super::WINDOW_BYTES;
-use crate::link::MAX_ENVELOPE_BYTES;
-use crate::transport::frame::{MAX_FRAME_BYTES, MAX_SNAPSHOT_BYTES};
-use crate::transport::server::Server;
-use crate::transport::tls::{Fingerprint, fingerprint};
-use crate::transport::wire::{Freight, way_time};
+use crate::tls::{Fingerprint, fingerprint};
+use crate::wire::{Handler, MAX_ENVELOPE_BYTES, MAX_FRAME_BYTES, MAX_SNAPSHOT_BYTES, Route, way_time};
 
 const HANDSHAKE: Duration = Duration::from_secs(5);
 /// The least time for reading a frame; a long one may take as long as its way does.
@@ -44,7 +41,7 @@ const GUESTS: usize = 512;
 const VISIT: Duration = Duration::from_secs(5);
 
 /// Accepts connections until `stop`, then ends them all.
-pub(super) async fn serve(listener: TcpListener, acceptor: TlsAcceptor, server: Server, stop: CancellationToken) {
+pub(super) async fn serve(listener: TcpListener, acceptor: TlsAcceptor, handler: Arc<dyn Handler>, stop: CancellationToken) {
     let (permits, lobby) = (Arc::new(Semaphore::new(CONNECTIONS)), Arc::new(Lobby::default()));
     let mut connections = JoinSet::new();
     loop {
@@ -54,11 +51,11 @@ pub(super) async fn serve(listener: TcpListener, acceptor: TlsAcceptor, server: 
             accepted = listener.accept() => match accepted {
                 Ok((stream, address)) => {
                     let guest = lobby.enter(address.ip());
-                    let (acceptor, server, permits) = (acceptor.clone(), server.clone(), Arc::clone(&permits));
+                    let (acceptor, handler, permits) = (acceptor.clone(), handler.clone(), Arc::clone(&permits));
                     connections.spawn(async move {
                         let Some(tls) = shake_hands(stream, acceptor, guest).await else { return };
                         match permits.try_acquire() {
-                            Ok(_place) => serve_connection(tls, server).await,
+                            Ok(_place) => serve_connection(tls, handler).await,
                             Err(_) => tracing::warn!("too many connections of replicas: one is dropped"),
                         }
                     });
@@ -128,15 +125,15 @@ async fn shake_hands(stream: TcpStream, acceptor: TlsAcceptor, guest: Guest) -> 
     shaken
 }
 
-async fn serve_connection(tls: TlsStream<TcpStream>, server: Server) {
+async fn serve_connection(tls: TlsStream<TcpStream>, handler: Arc<dyn Handler>) {
     let Some(certificate) = tls.get_ref().1.peer_certificates().and_then(|chain| chain.first()) else {
         return;
     };
     let sender = fingerprint(certificate);
-    let answering = server.clone();
+    let answering = handler.clone();
     let service = service_fn(move |request| {
-        let server = answering.clone();
-        async move { Ok::<_, Infallible>(answer(&server, sender, request).await) }
+        let handler = answering.clone();
+        async move { Ok::<_, Infallible>(answer(handler.as_ref(), sender, request).await) }
     });
     let mut builder = Builder::new(TokioExecutor::new());
     builder
@@ -149,30 +146,30 @@ async fn serve_connection(tls: TlsStream<TcpStream>, server: Server) {
     let ended = loop {
         match timeout(VISIT, serving.as_mut()).await {
             Ok(ended) => break ended,
-            Err(_) if server.is_member(&sender) => {}
+            Err(_) if handler.is_member(&sender) => {}
             Err(_) => break Ok(()),
         }
     };
     if let Err(error) = ended {
         tracing::debug!(%error, "connection of a replica ended");
     }
-    server.connection_ended(&sender);
+    handler.connection_ended(&sender);
 }
 
-async fn answer(server: &Server, sender: Fingerprint, request: hyper::Request<Incoming>) -> hyper::Response<Full<Bytes>> {
-    let (freight, limit) = match (request.method(), request.uri().path()) {
-        (&Method::POST, "/frame") => (Freight::Frame, MAX_FRAME_BYTES),
-        (&Method::POST, "/snapshot") => (Freight::Snapshot, MAX_SNAPSHOT_BYTES),
-        (&Method::POST, "/link") => (Freight::Envelope, MAX_ENVELOPE_BYTES),
+async fn answer(handler: &dyn Handler, sender: Fingerprint, request: hyper::Request<Incoming>) -> hyper::Response<Full<Bytes>> {
+    let (route, limit) = match (request.method(), request.uri().path()) {
+        (&Method::POST, "/frame") => (Route::Frame, MAX_FRAME_BYTES),
+        (&Method::POST, "/snapshot") => (Route::Snapshot, MAX_SNAPSHOT_BYTES),
+        (&Method::POST, "/link") => (Route::Envelope, MAX_ENVELOPE_BYTES),
         // Its body is not read.
-        (&Method::POST, "/admission") => return hyper::Response::new(Full::new(server.testify(&sender))),
+        (&Method::POST, "/admission") => return hyper::Response::new(Full::new(handler.testify(&sender))),
         _ => return status(StatusCode::NOT_FOUND),
     };
     // Before the body is read: the CA's signature alone buys no memory.
-    if !server.admits(&sender) {
-        return server
+    if !handler.admits(&sender) {
+        return handler
             .turn_away(&sender)
-            .filter(|_| freight != Freight::Envelope)
+            .filter(|_| route != Route::Envelope)
             .map_or_else(|| status(StatusCode::FORBIDDEN), |frame| hyper::Response::new(Full::new(frame)));
     }
     let announced = request.body().size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());
@@ -182,7 +179,7 @@ async fn answer(server: &Server, sender: Fingerprint, request: hyper::Request<In
     };
     let body = body.to_bytes();
     let answer =
-        if freight == Freight::Envelope { server.deliver(&sender, body).await } else { server.answer(sender, &body).await };
+        if route == Route::Envelope { handler.deliver(&sender, body).await } else { handler.answer(sender, &body).await };
     match answer {
         Some(frame) => hyper::Response::new(Full::new(frame)),
         None => status(StatusCode::BAD_REQUEST),

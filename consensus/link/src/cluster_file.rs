@@ -6,8 +6,7 @@ use std::path::Path;
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-use crate::incarnation::RaftId;
-use crate::membership::{Member, MemberKind};
+use crate::member::{Member, MemberKind};
 
 /// The cluster as its certificates were made for it. Once the cluster exists, the membership in the log takes its place.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +22,7 @@ pub struct ClusterFile {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicaAddress {
-    /// Its name: a number that stays with it. The Raft id of a first member equals it; see [`crate::membership`].
+    /// Its name: a number that stays with it. The Raft id of a first member equals it.
     pub id: ReplicaId,
     /// `host:port`.
     pub address: String,
@@ -108,22 +107,29 @@ impl ClusterFile {
         self.replicas.iter().find(|replica| replica.id == id)
     }
 
-    pub(crate) fn cluster_id_bytes(&self) -> Result<[u8; 16], ClusterFileError> {
+    /// The cluster's id.
+    ///
+    /// # Errors
+    /// [`ClusterFileError::ClusterId`].
+    pub fn cluster_id_bytes(&self) -> Result<[u8; 16], ClusterFileError> {
         let mut id = [0; 16];
         let refused = |_| ClusterFileError::ClusterId { found: self.cluster_id.clone() };
         hex::decode_to_slice(&self.cluster_id, &mut id).map_err(refused)?;
         Ok(id)
     }
 
-    /// The first members by Raft id, which is their name.
-    pub(crate) fn members(&self) -> Result<BTreeMap<RaftId, Member>, ClusterFileError> {
+    /// The replicas by name.
+    ///
+    /// # Errors
+    /// [`ClusterFileError`]: they cannot form a cluster.
+    pub fn members(&self) -> Result<BTreeMap<ReplicaId, Member>, ClusterFileError> {
         let mut members = BTreeMap::new();
         for replica in &self.replicas {
             let mut fingerprint = [0; 32];
             hex::decode_to_slice(&replica.fingerprint, &mut fingerprint)
                 .map_err(|_| ClusterFileError::Fingerprint { replica: replica.id, found: replica.fingerprint.clone() })?;
             let member = Member { name: replica.id, address: replica.address.clone(), fingerprint, kind: replica.kind };
-            members.insert(RaftId::of_founder(replica.id), member);
+            members.insert(replica.id, member);
         }
         for (position, one) in self.replicas.iter().enumerate() {
             for earlier in &self.replicas[..position] {

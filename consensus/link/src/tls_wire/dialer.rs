@@ -17,9 +17,8 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::WINDOW_BYTES;
-use crate::transport::frame::MAX_FRAME_BYTES;
-use crate::transport::tls::{Fingerprint, TlsIdentity, server_name};
-use crate::transport::wire::{Freight, Lane, Parcel, WireError};
+use crate::tls::{Fingerprint, TlsIdentity, server_name};
+use crate::wire::{Lane, MAX_FRAME_BYTES, Outgoing, Route, WireError};
 
 /// How long a handshake may take. It goes on when the call that began it gives up: heartbeats wait only some ten milliseconds,
 /// and over a long way none of them would ever see a connection.
@@ -61,21 +60,21 @@ impl Dialer {
         Self { inner: Arc::new(Inner { tls, connections: SyncMutex::default() }) }
     }
 
-    pub(super) async fn carry(&self, parcel: Parcel) -> Result<Bytes, WireError> {
-        let Parcel { name, address, fingerprint, lane, freight, frame } = parcel;
+    pub(super) async fn carry(&self, outgoing: Outgoing) -> Result<Bytes, WireError> {
+        let Outgoing { name, address, fingerprint, lane, route, frame } = outgoing;
         let slot = match lane {
             Some(lane) => Arc::clone(self.inner.connections.lock().entry((name, lane)).or_default()),
             None => Slot::default(),
         };
-        let path = match freight {
-            Freight::Frame => "/frame",
-            Freight::Snapshot => "/snapshot",
-            Freight::Admission => "/admission",
-            Freight::Envelope => "/link",
+        let path = match route {
+            Route::Frame => "/frame",
+            Route::Snapshot => "/snapshot",
+            Route::Admission => "/admission",
+            Route::Envelope => "/link",
         };
         let mut send = self.connection(&slot, Target { name, address, fingerprint }).await?;
         let broken = |reason: String| WireError::Broken { reason };
-        let uri = format!("https://{}{path}", server_name(name.get()));
+        let uri = format!("https://{}{path}", server_name(name));
         let request = hyper::Request::post(uri).body(Full::new(frame)).map_err(|error| broken(error.to_string()))?;
         let response = send.send_request(request).await.map_err(|error| broken(error.to_string()))?;
         if !response.status().is_success() {
@@ -109,7 +108,7 @@ impl Dialer {
         let text = |error: &dyn std::error::Error| error.to_string();
         let replica = target.name;
         let config = self.inner.tls.client(target.fingerprint).map_err(|error| text(&error))?;
-        let name = ServerName::try_from(server_name(replica.get())).map_err(|error| text(&error))?;
+        let name = ServerName::try_from(server_name(replica)).map_err(|error| text(&error))?;
         let stream = TcpStream::connect(&target.address).await.map_err(|error| text(&error))?;
         stream.set_nodelay(true).map_err(|error| text(&error))?;
         let tls = TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(|error| text(&error))?;

@@ -12,8 +12,8 @@ use rcgen::{
 };
 
 use crate::cluster_file::{ClusterFile, ClusterFileError, ReplicaAddress};
-use crate::membership::MemberKind;
-use crate::transport::{fingerprint, server_name};
+use crate::member::{MemberKind, is_address};
+use crate::tls::{fingerprint, server_name};
 
 const SECRET: u32 = 0o600;
 const PUBLIC: u32 = 0o644;
@@ -81,8 +81,7 @@ impl NewReplica {
     }
 
     fn check(&self) -> Result<(), CertificatesError> {
-        let port = self.address.rsplit_once(':').filter(|(host, _)| !host.is_empty()).map(|(_, port)| port.parse::<u16>());
-        if matches!(port, Some(Ok(1..))) {
+        if is_address(&self.address) {
             return Ok(());
         }
         Err(CertificatesError::Address { replica: self.replica, found: self.address.clone() })
@@ -180,7 +179,7 @@ fn authority() -> Result<CertificateParams, rcgen::Error> {
 }
 
 fn leaf(replica: ReplicaId) -> Result<CertificateParams, rcgen::Error> {
-    let name_in_certificate = server_name(replica.get());
+    let name_in_certificate = server_name(replica);
     let mut params = CertificateParams::new(vec![name_in_certificate.clone()])?;
     params.distinguished_name = name(&name_in_certificate);
     params.use_authority_key_identifier_extension = true;
@@ -237,7 +236,7 @@ mod tests {
             assert_eq!(cluster.replica(replica).unwrap().address, address);
             assert_eq!(fs::metadata(files.join("key.pem")).unwrap().permissions().mode() & 0o777, SECRET);
             assert!(!files.join("ca-key.pem").exists());
-            let identity = crate::transport::TlsIdentity::load(&files).unwrap();
+            let identity = crate::TlsIdentity::load(&files).unwrap();
             assert_eq!(hex::encode(identity.fingerprint()), cluster.replica(replica).unwrap().fingerprint);
         }
         assert_eq!(fs::metadata(out.join("ca-key.pem")).unwrap().permissions().mode() & 0o777, SECRET);

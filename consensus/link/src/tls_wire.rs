@@ -1,4 +1,4 @@
-//! Frames over HTTP/2 and mutual TLS.
+//! HTTP/2 over mutual TLS. Pings, calls that are given up, and small requests that pass large ones come with HTTP/2.
 
 mod dialer;
 mod listener;
@@ -13,15 +13,14 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use super::server::Server;
-use super::tls::{Fingerprint, TlsError, TlsIdentity};
-use super::wire::{Parcel, Serving, Wire, WireError};
+use crate::tls::{Fingerprint, TlsError, TlsIdentity};
+use crate::wire::{Handler, Outgoing, Serving, Wire, WireError};
 use dialer::Dialer;
 
 const WINDOW_BYTES: u32 = 4 << 20;
 
 /// The wire between real replicas.
-pub(crate) struct TlsWire {
+pub struct TlsWire {
     listen: SocketAddr,
     fingerprint: Fingerprint,
     acceptor: TlsAcceptor,
@@ -30,7 +29,10 @@ pub(crate) struct TlsWire {
 
 impl TlsWire {
     /// A wire that will listen at `listen` and shows the certificate in `tls`.
-    pub(crate) fn new(listen: SocketAddr, tls: TlsIdentity) -> Result<Self, TlsError> {
+    ///
+    /// # Errors
+    /// [`TlsError`] if certificate and key do not fit.
+    pub fn new(listen: SocketAddr, tls: TlsIdentity) -> Result<Self, TlsError> {
         let acceptor = TlsAcceptor::from(Arc::new(tls.server()?));
         Ok(Self { listen, fingerprint: tls.fingerprint(), acceptor, dialer: Dialer::new(tls) })
     }
@@ -41,14 +43,14 @@ impl Wire for TlsWire {
         self.fingerprint
     }
 
-    fn carry(&self, parcel: Parcel) -> BoxFuture<'_, Result<Bytes, WireError>> {
-        Box::pin(self.dialer.carry(parcel))
+    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+        Box::pin(self.dialer.carry(outgoing))
     }
 
-    fn listen(&self, server: Server, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
+    fn listen(&self, handler: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
         Box::pin(async move {
             let listener = TcpListener::bind(self.listen).await?;
-            let serving: Serving = Box::pin(listener::serve(listener, self.acceptor.clone(), server, stop));
+            let serving: Serving = Box::pin(listener::serve(listener, self.acceptor.clone(), handler, stop));
             Ok(serving)
         })
     }

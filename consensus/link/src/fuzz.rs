@@ -1,0 +1,33 @@
+//! Hostile cluster files and envelopes.
+
+use bytes::Bytes;
+use ollin_fuzz::Fuzz;
+use ollin_protocol::units::ReplicaId;
+
+use crate::{ClusterFile, Envelope, MemberKind, ReplicaAddress};
+
+#[test]
+fn a_cluster_file_that_is_accepted_has_distinct_members() {
+    let replica = |id: u64| ReplicaAddress {
+        id: ReplicaId::new(id),
+        address: format!("127.0.0.1:{id}"),
+        fingerprint: format!("{id:064x}"),
+        kind: if id == 3 { MemberKind::Witness } else { MemberKind::Full },
+    };
+    let file =
+        ClusterFile { cluster_id: "00112233445566778899aabbccddeeff".to_owned(), replicas: (1..=3).map(replica).collect() };
+    let seeds = [serde_json::to_vec(&file).unwrap(), serde_json::to_vec_pretty(&file).unwrap()];
+    Fuzz::new("cluster-file").seeds(seeds).words(&["\"kind\":\"witness\"", "\"id\":", "\"replicas\":["]).run(|bytes| {
+        let Ok(file) = ClusterFile::parse(bytes, String::new()) else { return };
+        assert_eq!(ClusterFile::parse(&serde_json::to_vec(&file).unwrap(), String::new()).unwrap(), file);
+        assert_eq!(file.members().unwrap().len(), file.replicas.len());
+    });
+}
+
+#[test]
+fn an_envelope_is_read_as_it_is_written() {
+    Fuzz::new("envelope").seeds([vec![7; 17], vec![1; 40]]).run(|bytes| {
+        let read = Envelope::decode(&Bytes::copy_from_slice(bytes));
+        assert_eq!(read.map(|envelope| envelope.encode()).as_deref(), Some(bytes).filter(|bytes| bytes.len() > 16));
+    });
+}
