@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use ollin_consensus::TimerProfile;
+use ollin_consensus::Timers;
 use serde::{Deserialize, Serialize};
 
 /// How a replica is started.
@@ -21,8 +21,8 @@ pub(crate) struct Spec {
 }
 
 impl Spec {
-    pub(crate) fn profile(&self) -> TimerProfile {
-        if self.multi_region { TimerProfile::MultiRegion } else { TimerProfile::OneRegion }
+    pub(crate) fn timers(&self) -> Timers {
+        if self.multi_region { Timers::MULTI_REGION } else { Timers::ONE_REGION }
     }
 }
 

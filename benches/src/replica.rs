@@ -90,7 +90,7 @@ impl Replica {
         let id = ReplicaId::new(spec.id);
         let listen = ([127, 0, 0, 1], spec.port).into();
         let mut config = ConsensusConfig::new(spec.directory.join("data"), spec.certificates.clone(), id, listen);
-        config.set_timers(spec.profile().timers());
+        config.set_timers(spec.timers());
         config.anchor_directory = ollin_consensus::default_anchor_directory();
         let mut parts = Parts::of(&config)?;
         if spec.sync_delay_us > 0 {

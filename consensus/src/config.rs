@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use ollin_protocol::units::ReplicaId;
 
-use crate::leadership::{TimerProfile, Timers};
 use crate::rules::Supported;
 
 /// Settings of one replica of the signing log.
@@ -23,9 +22,9 @@ pub struct ConsensusConfig {
     /// Where the local anchor is kept (safety rule R6): a directory in a memory-backed file system that outlives the process and not
     /// the machine. `None`: no anchor, and all other voters must answer after every start.
     pub anchor_directory: Option<PathBuf>,
-    /// Whether it campaigns before it is told to ([`crate::SigningLog::set_campaigns`]). Default `true`.
+    /// Whether it campaigns before it is told to ([`crate::Leadership::set_campaigns`]). Default `true`.
     pub campaigns: bool,
-    /// How often a leader shows that it lives. Default as in [`TimerProfile::OneRegion`].
+    /// How often a leader shows that it lives. Default as in [`Timers::ONE_REGION`].
     pub heartbeat: Duration,
     /// Least silence after which a follower campaigns, counted from the end of the leader's lease.
     pub election_timeout_min: Duration,
@@ -35,6 +34,32 @@ pub struct ConsensusConfig {
     pub rules: Supported,
     /// A snapshot is taken after that many entries. Default 5000.
     pub snapshot_every: u64,
+}
+
+/// Raft's timers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timers {
+    /// How often a leader shows that it lives.
+    pub heartbeat: Duration,
+    /// Least silence after which a follower campaigns, counted from the end of the leader's lease.
+    pub election_timeout_min: Duration,
+    /// Most silence; also the leader's lease.
+    pub election_timeout_max: Duration,
+}
+
+impl Timers {
+    /// For replicas up to 20 ms apart. Lease, timeout and what is left of a heartbeat: some 310 ms from a leader's silence to an election.
+    pub const ONE_REGION: Self = Self::from_millis(30, 100, 160);
+    /// For replicas up to 160 ms apart.
+    pub const MULTI_REGION: Self = Self::from_millis(240, 800, 1_300);
+
+    const fn from_millis(heartbeat: u64, min: u64, max: u64) -> Self {
+        Self {
+            heartbeat: Duration::from_millis(heartbeat),
+            election_timeout_min: Duration::from_millis(min),
+            election_timeout_max: Duration::from_millis(max),
+        }
+    }
 }
 
 /// A setting that breaks a rule.
@@ -55,7 +80,7 @@ pub enum ConfigError {
 impl ConsensusConfig {
     /// Defaults for everything but the places and the id.
     pub fn new(data_directory: PathBuf, cluster_directory: PathBuf, replica: ReplicaId, listen: SocketAddr) -> Self {
-        let timers = TimerProfile::default().timers();
+        let timers = Timers::ONE_REGION;
         Self {
             data_directory,
             cluster_directory,
@@ -100,15 +125,6 @@ impl ConsensusConfig {
             fault("snapshot_every", self.snapshot_every.to_string(), "10 to 1000000".to_owned());
         }
         faults
-    }
-
-    /// Raft's timers.
-    pub(crate) fn timers(&self) -> Timers {
-        Timers {
-            heartbeat: self.heartbeat,
-            election_timeout_min: self.election_timeout_min,
-            election_timeout_max: self.election_timeout_max,
-        }
     }
 
     /// How long a quorum's answer counts: openraft's leader lease is its greatest election timeout.

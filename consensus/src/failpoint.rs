@@ -22,11 +22,11 @@ pub async fn reach(point: &'static str, slot: Slot) {
 
 /// The same on a thread of its own, apart from any slot.
 #[cfg(not(feature = "failpoints"))]
-pub(crate) fn hold(_point: &'static str) {}
+pub fn hold(_point: &'static str) {}
 
 /// The same on a thread of its own, apart from any slot.
 #[cfg(feature = "failpoints")]
-pub(crate) fn hold(point: &'static str) {
+pub fn hold(point: &'static str) {
     if let Some(each) = armed::slow(point) {
         std::thread::sleep(each);
     }

@@ -27,7 +27,6 @@ mod directory;
 mod discard;
 mod entry;
 pub mod failpoint;
-pub mod fitness;
 #[cfg(test)]
 mod fuzz;
 mod grant;
@@ -35,18 +34,18 @@ mod halt;
 mod incarnation;
 mod leadership;
 mod lineage;
-mod link;
 mod log;
 pub mod membership;
 mod offline;
 mod outcome;
+mod program;
 mod raft;
-mod readiness;
 mod recovery;
 mod retired;
 mod role;
 mod rules;
-mod runtime;
+pub mod runtime;
+mod sample;
 mod sealed;
 mod seen_signature;
 mod signature;
@@ -65,16 +64,13 @@ pub use attempt::{
     AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, Outcome, PublisherState, RecordedAttempt,
 };
 pub use causes::in_full;
-pub use config::{ConfigError, ConsensusConfig};
+pub use config::{ConfigError, ConsensusConfig, Timers};
 pub use directory::{DirectoryError, require_unused};
 pub use discard::{DiscardError, discard_store};
 pub use entry::EntryError;
 pub use grant::{AttemptGrant, Grant};
 pub use incarnation::{Incarnation, RaftId};
-pub use leadership::{
-    Answer, Ask, AskError, Asked, HandOverError, HandedOver, Measured, Misfit, Peer, TimerProfile, Timers, Timings,
-};
-pub use link::Link;
+pub use leadership::{Condition, HandOverError, HandedOver, Leadership};
 pub use log::{
     AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, InvalidClaim, OpenError, Parts, ProceedError,
     SendRefusal, SigningLog,
@@ -84,7 +80,7 @@ pub use offline::{OfflineError, OfflineLog};
 pub use ollin_guard::{Binding, Duty, DutyKind, Evidence, Phase, Refusal, Sighting};
 pub use ollin_link::{ClusterFile, ClusterFileError, ReplicaAddress, certificates};
 pub use outcome::{CommandError, LogError, MemberError, UpgradeError};
-pub use readiness::{Draft, DraftAsked, NotReady, Protection, Ready};
+pub use program::Program;
 pub use recovery::{Anchor, LastWord, Memory, Promise, StartRefusal, Succession, Successions, default_anchor_directory};
 pub use role::{LogIndex, Role, Term};
 pub use rules::{RulesVersion, Supported, UpgradeRefusal, Upgraded};
@@ -93,5 +89,5 @@ pub use seen_signature::SeenSignature;
 pub use signature::{SignerError, UnrecordedSignature};
 pub use store::{Batch, Change, Disk, DiskError, Fatal, Record, StoreError, Table};
 pub use survivor::{Confirmed, RecoverError, Recovered, recover_from_survivor};
-pub use transport::FRAME_VERSION;
+pub use transport::{FRAME_VERSION, Link, LinkError};
 pub use view::{ClusterView, MemberView};

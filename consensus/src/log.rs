@@ -11,8 +11,9 @@ mod horizon;
 mod members;
 mod open;
 mod order;
+mod rejoin;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod upgrade;
 mod watch;
 
@@ -35,16 +36,15 @@ use crate::admission::Enlistment;
 use crate::audit::{AuditHead, AuditPage};
 use crate::config::ConsensusConfig;
 use crate::incarnation::RaftId;
-use crate::link::Link;
-use crate::membership::MemberKind;
+use crate::leadership::Leadership;
 use crate::outcome::CommandError;
 use crate::raft::Raft;
 use crate::recovery::Memory;
 use crate::role::{LogIndex, Role, Term};
 use crate::runtime::{self, JoinHandle};
-use crate::store::{Progress, SharedState, StateMachine, SyncClock};
+use crate::store::{Progress, SharedState, StateMachine};
 use crate::submission;
-use crate::transport::{Client, Order, Shared};
+use crate::transport::{Client, Link, Order, Shared};
 use crate::view::{ClusterView, MemberView};
 use crate::writer::Writer;
 
@@ -65,16 +65,16 @@ pub struct SigningLog {
     inner: Arc<Inner>,
 }
 
-/// Everything that the clones share. Leadership's part of the handle (`leadership.rs`) reads it too.
-pub(crate) struct Inner {
-    pub(crate) config: ConsensusConfig,
+/// Everything that the clones share.
+struct Inner {
+    config: ConsensusConfig,
     cluster: ClusterFile,
-    pub(crate) raft: openraft::Raft<Raft, StateMachine>,
+    raft: openraft::Raft<Raft, StateMachine>,
     state: SharedState,
     progress: Progress,
-    pub(crate) shared: Shared,
-    pub(crate) client: Client,
-    pub(crate) sync_clock: SyncClock,
+    shared: Shared,
+    client: Client,
+    leadership: Arc<Leadership>,
     role: channel::Receiver<Role>,
     writer: Arc<Writer>,
     horizon: Arc<Horizon>,
@@ -97,8 +97,9 @@ pub struct BoundDuty {
 }
 
 impl SigningLog {
-    pub(crate) fn inner(&self) -> &Inner {
-        &self.inner
+    /// The levers of this replica's leadership.
+    pub fn leadership(&self) -> &Leadership {
+        &self.inner.leadership
     }
 
     /// Sets the latest slot for which claims are admitted: the slot of now + one L1 slot (safety rule R7). Until it is set for the
@@ -219,11 +220,6 @@ impl SigningLog {
         self.inner.admitted.clone()
     }
 
-    /// Whether its cluster file says that this process is a witness.
-    pub(crate) fn is_witness(&self) -> bool {
-        self.inner.cluster.replica(self.inner.config.replica).is_some_and(|own| own.kind == MemberKind::Witness)
-    }
-
     /// How far this process's memory can be relied on: until it is [`Memory::Whole`] or [`Memory::Doubtful`] it takes no part.
     pub fn memory(&self) -> channel::Receiver<Memory> {
         self.inner.shared.recovery.watch_memory()
@@ -263,25 +259,6 @@ impl SigningLog {
         let inner = &self.inner;
         let metrics = inner.raft.metrics().borrow_watched().clone();
         let state = inner.state.read();
-        let voters: BTreeSet<RaftId> = metrics.membership_config.voter_ids().collect();
-        let member = |(id, member): (RaftId, crate::membership::Member)| {
-            let matched = metrics.replication.as_ref().and_then(|replication| replication.get(&id));
-            let lag = matched.map(|matched| {
-                let next = |index: Option<u64>| index.map_or(0, |index| index + 1);
-                next(metrics.last_log_index).saturating_sub(next(matched.as_ref().map(|id| id.index)))
-            });
-            let heard = inner.shared.last_heard(id).filter(|_| id != inner.shared.me.raft_id);
-            MemberView {
-                id: member.name,
-                raft_id: id,
-                kind: member.kind,
-                address: member.address,
-                voter: voters.contains(&id),
-                lag,
-                rules: self.supported_by(id),
-                last_heard_ms: heard.map(|heard| u64::try_from(heard.as_millis()).unwrap_or(u64::MAX)),
-            }
-        };
         ClusterView {
             cluster_id: inner.cluster.cluster_id.clone(),
             replica: inner.config.replica,
@@ -300,7 +277,7 @@ impl SigningLog {
             waits_for: self.inner.shared.recovery.missing().into_values().collect(),
             diverged: self.inner.shared.dissenters(),
             watermark: state.guard().watermark(),
-            members: inner.shared.members().into_iter().map(member).collect(),
+            members: MemberView::all(&metrics, &inner.shared),
             frozen: state.guard().attesters().filter_map(|(_, standing)| standing.frozen).collect(),
             halted: inner.shared.halt.reason(),
             binding: state.guard().binding(),
@@ -330,11 +307,11 @@ impl SigningLog {
     }
 
     async fn hand_over_at_shutdown(&self) {
-        if self.inner.shared.halt.is_halted() || self.leaderless().is_some() {
+        if self.inner.shared.halt.is_halted() || self.leadership().leaderless().is_some() {
             return;
         }
-        let Some(to) = self.best_successor() else { return };
-        if let Err(error) = self.hand_over(to).await {
+        let Some(to) = self.leadership().best_successor() else { return };
+        if let Err(error) = self.leadership().hand_over(to).await {
             tracing::warn!(%error, "leadership was not handed over");
         }
     }

@@ -23,8 +23,8 @@ pub(crate) use marker::Marker;
 pub(crate) use memory::Demands;
 pub use memory::Memory;
 pub use promise::Promise;
-pub(crate) use recover::{Recovering, Recovery, Said, seen};
-pub(crate) use roll_call::{Seen, Standing};
+pub(crate) use recover::{LINGER, Recovery, Said, seen};
+pub(crate) use roll_call::{RollCall, Seen, Standing, Terms};
 pub(crate) use succession::Noted;
 pub use succession::{Succession, Successions};
 

@@ -58,8 +58,10 @@ pub struct Supported {
 }
 
 impl Supported {
+    /// What the first release supports.
+    pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
     /// What a release of this code supports.
-    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
+    pub const RELEASED: Self = Self::FIRST;
     /// What this build could support: a test build knows the next version, too. Only replicas that are told so support it.
     #[cfg(any(test, feature = "next-rules"))]
     pub const BUILD: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::NEXT };

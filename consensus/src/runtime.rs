@@ -21,13 +21,13 @@ use crate::simulation::World;
 
 /// Ends at its deadline.
 #[cfg(any(test, feature = "simulation"))]
-pub(crate) type Sleep = futures::future::Either<tokio::time::Sleep, crate::simulation::Sleep>;
+pub type Sleep = futures::future::Either<tokio::time::Sleep, crate::simulation::Sleep>;
 /// Ends at its deadline.
 #[cfg(not(any(test, feature = "simulation")))]
-pub(crate) type Sleep = tokio::time::Sleep;
+pub type Sleep = tokio::time::Sleep;
 
 /// The time of this process's monotonic clock.
-pub(crate) fn now() -> Instant {
+pub fn now() -> Instant {
     #[cfg(any(test, feature = "simulation"))]
     if let Some(now) = World::time() {
         return now;
@@ -36,7 +36,7 @@ pub(crate) fn now() -> Instant {
 }
 
 /// How long ago that was; zero if it is still to come.
-pub(crate) fn elapsed(since: Instant) -> Duration {
+pub fn elapsed(since: Instant) -> Duration {
     now().saturating_duration_since(since)
 }
 
@@ -71,7 +71,7 @@ pub(crate) fn sleep_until(deadline: Instant) -> Sleep {
 }
 
 /// Waits for `duration`.
-pub(crate) fn sleep(duration: Duration) -> Sleep {
+pub fn sleep(duration: Duration) -> Sleep {
     /// Longer than any process runs; what cannot be added to the clock is as long.
     const NEVER: Duration = Duration::from_secs(30 * 365 * 86_400);
     sleep_until(now() + duration.min(NEVER))

@@ -78,10 +78,7 @@ impl UnrecordedSignature {
             return Ok(signature);
         }
         outcome?;
-        // From this process's own state, and only while the duty is bound to that very root.
-        let state = writer.state.read();
-        let bound = state.guard().bound(&duty).filter(|bound| bound.root == root);
-        bound.and_then(|_| state.signatures().of(&duty).copied()).ok_or_else(|| LogError::unknown(started))
+        writer.recorded(&duty, &root).ok_or_else(|| LogError::unknown(started))
     }
 }
 
@@ -91,12 +88,11 @@ pub(crate) mod tests {
 
     use alloy_primitives::{B256, address};
     use ollin_guard::DutyKind;
-    use ollin_protocol::payload::DutyPayload;
     use ollin_protocol::units::Slot;
     use secp256k1::{Message, SECP256K1, SecretKey};
 
     use super::*;
-    use crate::readiness::tests::draft;
+    use crate::log::tests::cluster::attestation;
 
     /// The second account of anvil's well-known phrase.
     pub(crate) const ATTESTER: Address = address!("70997970C51812dc3A010C7d01b50e0d17dc79C8");
@@ -112,10 +108,10 @@ pub(crate) mod tests {
 
     #[test]
     fn only_the_attesters_own_signature_of_the_granted_root_is_taken() {
-        let payload = Arc::new(DutyPayload::Checkpoint(draft(ATTESTER, 7).0.checkpoint));
+        let payload = Arc::new(attestation(7, 1));
         let root = payload.signing_root();
         let taken = |attester, signature| {
-            let duty = Duty { attester, slot: Slot::new(7), kind: DutyKind::CheckpointProposal };
+            let duty = Duty { attester, slot: Slot::new(7), kind: DutyKind::Attestation };
             let grant = Grant::new(duty, root, Arc::clone(&payload), None);
             UnrecordedSignature::verified(&grant, signature).map(|unrecorded| unrecorded.signature)
         };

@@ -6,11 +6,14 @@
 
 mod book;
 mod client;
+mod contact;
 mod dissent;
 mod frame;
 #[cfg(test)]
 mod fuzz;
 mod greeter;
+mod inline;
+mod link;
 mod network;
 mod peers;
 mod plausible;
@@ -27,6 +30,7 @@ pub(crate) use frame::{Refused, Request, Response};
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) use frame::{answered, asked};
 pub(crate) use greeter::greet;
+pub use link::{Link, LinkError};
 pub(crate) use network::Network;
 pub(crate) use peers::{LocalProcess, Shared};
 pub(crate) use server::{Order, OrderAnswer, Server, Sources};

@@ -1,13 +1,20 @@
 //! What this replica knows of the cluster, for status pages.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use ollin_guard::{Binding, Evidence, Phase};
 use ollin_protocol::units::{ReplicaId, Slot};
+use openraft::RaftMetrics;
 
 use crate::incarnation::RaftId;
-use crate::membership::MemberKind;
+use crate::membership::{Member, MemberKind};
+use crate::program::Program;
+use crate::raft::Raft;
 use crate::recovery::Memory;
 use crate::role::{LogIndex, Term};
 use crate::rules::{RulesVersion, Supported};
+use crate::transport::Shared;
 
 /// One replica's knowledge of the cluster at one moment. Nothing in it is secret, and no root of ours is in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,8 +78,46 @@ pub struct MemberView {
     pub voter: bool,
     /// How many entries it lags behind; known by the leader only.
     pub lag: Option<u64>,
-    /// The versions of the rules that its program supports, if it has said so lately.
-    pub rules: Option<Supported>,
+    /// What it runs, if it was heard lately and has said so.
+    pub program: Option<Program>,
     /// How long ago an authenticated frame of it arrived; `None` for this replica and before the first.
-    pub last_heard_ms: Option<u64>,
+    pub last_heard: Option<Duration>,
+    /// How long ago it answered at its address; `None` for this replica and before the first time.
+    pub last_answer: Option<Duration>,
+    /// The median round trip of a small frame to it.
+    pub round_trip: Option<Duration>,
+    /// The last entry on its disk, as it has said.
+    pub stored: Option<LogIndex>,
+}
+
+impl MemberView {
+    /// A member that was silent for this long is not counted on.
+    pub const SILENT: Duration = Duration::from_secs(3);
+
+    pub(crate) fn all(metrics: &RaftMetrics<Raft>, shared: &Shared) -> Vec<Self> {
+        let voters: BTreeSet<RaftId> = metrics.membership_config.voter_ids().collect();
+        let next = |index: Option<u64>| index.map_or(0, |index| index + 1);
+        let view = |(id, member): (RaftId, Member)| {
+            let matched = metrics.replication.as_ref().and_then(|replication| replication.get(&id));
+            Self {
+                id: member.name,
+                raft_id: id,
+                kind: member.kind,
+                address: member.address,
+                voter: voters.contains(&id),
+                lag: matched.map(|matched| next(metrics.last_log_index).saturating_sub(next(matched.map(|id| id.index)))),
+                program: shared.program(id),
+                last_heard: shared.last_heard(id).filter(|_| id != shared.me.raft_id),
+                last_answer: shared.contacts.last_answer(id),
+                round_trip: shared.contacts.round_trip(id),
+                stored: shared.recovery.heard_of(id).and_then(|promise| promise.last).map(|last| LogIndex::new(last.index)),
+            }
+        };
+        shared.members().into_iter().map(view).collect()
+    }
+
+    /// Whether it is another replica, and has answered at its address lately.
+    pub fn answers(&self) -> bool {
+        self.last_answer.is_some_and(|ago| ago < Self::SILENT)
+    }
 }

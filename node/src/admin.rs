@@ -5,18 +5,17 @@ mod members;
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{Answer, Ask, Binding, CommandError, CreateError, LogError, SigningLog, UpgradeRefusal, Upgraded};
+use ollin_consensus::{Binding, CommandError, CreateError, LogError, SigningLog, UpgradeRefusal, Upgraded};
 use ollin_keystore::Keystore;
 use ollin_l1::L1;
+use ollin_lead::{Answer, Ask, Chain, LeadHandle};
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_rpc::{AdminCommand, ClusterCreated, CommandRefused, CreateOrder, LeadershipOrder, OrderDone, RulesUpgraded};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::Chain;
 use crate::duties::missed::MissedFeed;
 use crate::duties::serve;
-use crate::lead::LeadershipHandle;
 
 /// Code of a creation that found a replica missing.
 const UNREACHABLE: &str = "unreachable";
@@ -29,7 +28,7 @@ const ANSWER_EVERY: Duration = Duration::from_millis(500);
 pub(crate) async fn serve(
     log: SigningLog,
     chain: Option<Chain>,
-    leadership: LeadershipHandle,
+    leadership: LeadHandle,
     missed: MissedFeed,
     mut commands: mpsc::Receiver<AdminCommand>,
     shutdown: CancellationToken,
@@ -109,7 +108,7 @@ fn proceed_without(log: &SigningLog, replica: ReplicaId) -> Answer {
     }
 }
 
-async fn carry_out(log: &SigningLog, leadership: &LeadershipHandle, order: LeadershipOrder) -> Result<OrderDone, CommandRefused> {
+async fn carry_out(log: &SigningLog, leadership: &LeadHandle, order: LeadershipOrder) -> Result<OrderDone, CommandRefused> {
     let answer = match order {
         LeadershipOrder::Transfer { to } => leadership.order(None, Ask::Transfer { to }).await,
         LeadershipOrder::Drain { replica, undo } => leadership.order(replica, Ask::Drain { undo }).await,

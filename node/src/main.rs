@@ -3,7 +3,6 @@
 //! Wiring only. Each part is its own crate; [`start`] builds them, connects them by channels and supervises their tasks.
 
 mod admin;
-mod chain;
 mod cli;
 mod cluster;
 mod config;
@@ -12,14 +11,11 @@ mod duties;
 mod evidence;
 mod health;
 mod http;
-mod lead;
-mod leadership;
 mod members;
 mod order;
 mod recover;
 mod refusal;
 mod secret;
-mod signers;
 mod start;
 mod status;
 mod status_text;

@@ -12,12 +12,13 @@ use ollin_clock::Horizon;
 use ollin_consensus::{ClusterFile, ConsensusConfig, MemberKind, Role, SigningLog, require_unused};
 use ollin_keystore::{Keystore, OutletRecord, UnboundKeystore};
 use ollin_l1::{L1, L1Error, Surroundings};
+use ollin_lead::{Chain, Lead, LeadHandle, LeadParts, Reports, check_timers, signers};
 use ollin_protocol::blob;
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
 use ollin_publisher::{Publisher, PublisherConfig};
 use ollin_rpc::view::{AdminConfig, L1ContractAddresses, LeadershipSection, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 use ollin_rpc::{AdminKey, AdminViews, NodeDescription, Views, serve_admin, serve_public};
-use ollin_sequencer::{Executor, Rehearsal, Sequencer, SequencerConfig};
+use ollin_sequencer::{Executor, Readiness, Rehearsal, Sequencer, SequencerConfig};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -25,15 +26,13 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::Chain;
 use crate::config::{NodeConfig, RpcConfig};
 use crate::duties::audit_file::AuditFiles;
 use crate::duties::missed::{self, MissedFeed};
 use crate::evidence::EvidenceScan;
-use crate::lead::{Leadership, LeadershipHandle, LeadershipParts};
 use crate::status::{Sources, StatusFeed};
 use crate::transactions::{PROOFS_CHECKED, Transactions};
-use crate::{admin, config, signers};
+use crate::{admin, config};
 
 /// The official version that this node stands in for.
 const AZTEC_VERSION: &str = "4.1.2";
@@ -112,6 +111,15 @@ pub(crate) async fn run(config: NodeConfig, http: Handle) -> anyhow::Result<Ende
     let engines = reached.map(|reached| Engines::open(reached, &config, keystore, outlets)).transpose()?;
     let chain = engines.as_ref().map(|engines| engines.chain.clone());
     let log = SigningLog::open(consensus_config(&config)?).await.context("the signing log")?;
+    let shutdown = CancellationToken::new();
+    let mut tasks = Tasks::new();
+    // At once: the others must not go by what the process before this one has reported.
+    let reports = Reports::new(log.clone());
+    spawn(&mut tasks, "exchange of reports", ok(shutdown.clone().run_until_cancelled_owned(reports.clone().exchange())));
+    if let Err(misfit) = check_timers(&log, &config.cluster.timers, &config.data_directory.join("consensus")).await {
+        log.shutdown().await;
+        return Err(misfit).context("the signing log");
+    }
     if let Some(blob_setup) = blob_setup {
         // Loading takes seconds. This replica counts in the quorum meanwhile.
         blob_setup.await.context("the trusted setup for blobs")?;
@@ -119,9 +127,8 @@ pub(crate) async fn run(config: NodeConfig, http: Handle) -> anyhow::Result<Ende
 
     let audit = AuditFiles::open(config.data_directory.join("audit"), log.view().cluster_id, config.cluster.replica.get())?;
 
-    let shutdown = CancellationToken::new();
-    let mut tasks = Tasks::new();
-    let parts = LeadershipParts {
+    let parts = LeadParts {
+        reports,
         log: log.clone(),
         chain: chain.clone(),
         is_witness: config.cluster.witness,
@@ -130,28 +137,29 @@ pub(crate) async fn run(config: NodeConfig, http: Handle) -> anyhow::Result<Ende
         timers: config.cluster.timers,
         patience: config.cluster.hand_over_patience,
     };
-    let (leadership, leading) = Leadership::new(parts).context("leadership is wired once")?;
+    let (leadership, leading) = Lead::new(parts);
     spawn(&mut tasks, "leadership", ok(leadership.run(shutdown.clone())));
     let (transactions, exchange) = chain.as_ref().map(|chain| Transactions::open(chain, &log, &config)).transpose()?.unzip();
     if let Some(exchange) = exchange {
         spawn(&mut tasks, "exchange of transactions", ok(exchange.run(shutdown.clone())));
     }
+    let node = engines.as_ref().map(|engines| engines.describe());
+    let (missed, readiness) = match engines.zip(transactions.as_ref()) {
+        Some((engines, Transactions { executor, .. })) => {
+            engines.spawn(&mut tasks, &log, executor, &config, leading.view(), &shutdown)?
+        }
+        None => (missed::nothing(config.cluster.replica), None),
+    };
     let status = StatusFeed::start(Sources {
         log: log.clone(),
         chain: chain.clone(),
         transactions: transactions.clone(),
+        readiness,
         misses_l1: missing_l1.is_some(),
         keystore_warnings,
         p2p: config.p2p.clone(),
         leadership: leading.view(),
     });
-    let node = engines.as_ref().map(|engines| engines.describe());
-    let missed = match engines.zip(transactions.as_ref()) {
-        Some((engines, Transactions { executor, .. })) => {
-            engines.spawn(&mut tasks, &log, executor, &config, leading.view(), &shutdown)?
-        }
-        None => missed::nothing(config.cluster.replica),
-    };
     spawn(&mut tasks, "audit", audit.run(log.clone(), shutdown.clone()));
     spawn(&mut tasks, "status", ok(status.feed.run(shutdown.clone())));
     let (send, receive) = mpsc::channel(4);
@@ -218,18 +226,26 @@ impl Engines {
         config: &NodeConfig,
         leadership: watch::Receiver<LeadershipSection>,
         shutdown: &CancellationToken,
-    ) -> anyhow::Result<MissedFeed> {
+    ) -> anyhow::Result<(MissedFeed, Option<Readiness>)> {
         let Chain { l1, archiver, keystore } = self.chain.clone();
         let sources = missed::Sources { log: log.clone(), chain: self.chain, leadership };
         let (recorder, reports, missed) = missed::Recorder::open(sources, &config.data_directory)?;
         let engine = SequencerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, claim_timeout: CLAIM_TIMEOUT };
-        let sequencer =
-            Sequencer::new(log.clone(), Arc::clone(&keystore), l1.clone(), executor.clone(), engine, reports.sequencer);
+        let (readiness, drafts) = Readiness::open(log.clone());
+        let sequencer = Sequencer::new(
+            log.clone(),
+            Arc::clone(&keystore),
+            l1.clone(),
+            executor.clone(),
+            readiness.clone(),
+            engine,
+            reports.sequencer,
+        );
         let horizon = Horizon::new(log.clone(), archiver.clone(), l1.schedule());
         spawn(tasks, "slot's clock", ok(horizon.clone().run(shutdown.clone())));
         spawn(tasks, "sequencer", ok(sequencer.run(horizon, shutdown.clone())));
         spawn(tasks, "watch of remote signers", ok(signers::watch(Arc::clone(&keystore), shutdown.clone())));
-        let rehearsal = Rehearsal::new(log, l1.clone(), executor.clone()).context("drafts are executed in one place")?;
+        let rehearsal = Rehearsal::new(drafts, log.clone(), l1.clone(), executor.clone());
         spawn(tasks, "rehearsal", ok(rehearsal.run(shutdown.clone())));
         let engine = PublisherConfig {
             caps: config.publishing.caps,
@@ -243,7 +259,7 @@ impl Engines {
         spawn(tasks, "archiver", ok(self.archiver.run(shutdown.clone())));
         let scan = EvidenceScan::new(log.clone(), l1, archiver);
         spawn(tasks, "scan of L1 for foreign signatures", ok(scan.run(shutdown.clone())));
-        Ok(missed)
+        Ok((missed, Some(readiness)))
     }
 }
 
@@ -505,7 +521,7 @@ async fn until_it_ends(mut role: watch::Receiver<Role>, shutdown: CancellationTo
     }
 }
 
-async fn ok(part: impl Future<Output = ()>) -> anyhow::Result<()> {
+async fn ok(part: impl Future) -> anyhow::Result<()> {
     part.await;
     Ok(())
 }
@@ -558,7 +574,7 @@ async fn supervise(tasks: &mut Tasks, signals: &mut Signals, mut anew: watch::Re
 }
 
 /// The engines go on meanwhile: what they have begun is finished. A signal ends the wait; whether one came.
-async fn give_up_leadership(leading: &LeadershipHandle, tasks: &mut Tasks, signals: &mut Signals) -> bool {
+async fn give_up_leadership(leading: &LeadHandle, tasks: &mut Tasks, signals: &mut Signals) -> bool {
     let (_ends_anyway, anew) = watch::channel(false);
     tokio::select! {
         () = leading.stop() => false,

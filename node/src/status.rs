@@ -5,23 +5,22 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_archiver::{ArchiverView, InSlot, Tip};
-use ollin_consensus::{ClusterView, Evidence, MemberKind, Memory, Phase, Protection, Role, SigningLog, Supported};
+use ollin_consensus::{ClusterView, Evidence, MemberKind, Memory, Phase, Role, SigningLog, Supported};
 use ollin_guard::{Duty, DutyKind};
+use ollin_lead::signers::Faults;
+use ollin_lead::{Chain, LeaderHistory};
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_rpc::view::{
     BlockRef, CheckpointRef, CheckpointTip, ClusterStatus, DutyState, DutyWord, FrozenAttester, L1Endpoint, L1Section, L2Tips,
     LeadershipSection, LogPosition, Member, P2pSection, ProtectionWord, PublisherBalance, RECENT_SLOTS, ReleasedSlot,
     ReplicaSection, RoleWord, RulesSection, Warning,
 };
+use ollin_sequencer::{Protection, Readiness};
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::Chain;
 use crate::config::P2pConfig;
-use crate::health::SILENT_MS;
-use crate::leadership::Leadership;
-use crate::signers::Faults;
 use crate::transactions::Transactions;
 
 /// How often the status is gathered.
@@ -40,6 +39,8 @@ pub(crate) struct Sources {
     pub(crate) chain: Option<Chain>,
     /// There where `chain` is.
     pub(crate) transactions: Option<Transactions>,
+    /// There where `chain` is.
+    pub(crate) readiness: Option<Readiness>,
     /// L1 has not answered.
     pub(crate) misses_l1: bool,
     /// Codes only: the messages name files, and warnings are public.
@@ -71,7 +72,7 @@ pub(crate) struct StatusFeed {
     balances: watch::Sender<BTreeMap<Address, u128>>,
     landed: BTreeMap<Slot, L1BlockNumber>,
     released: BTreeMap<Slot, Vec<DutyWord>>,
-    leadership: Leadership,
+    leadership: LeaderHistory,
 }
 
 impl StatusFeed {
@@ -89,7 +90,7 @@ impl StatusFeed {
             balances: watch::Sender::default(),
             landed: BTreeMap::new(),
             released: BTreeMap::new(),
-            leadership: Leadership::default(),
+            leadership: LeaderHistory::default(),
         };
         feed.gather();
         Started { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view } }
@@ -239,7 +240,7 @@ impl StatusFeed {
             kinds: kinds.clone(),
             landed_l1_block: self.landed.get(slot).copied(),
             led_by: self.leadership.of_slot(*slot),
-            protection: self.sources.log.protection(*slot).map(protection_word),
+            protection: self.sources.readiness.as_ref().and_then(|readiness| readiness.protection(*slot)).map(protection_word),
         };
         self.released.iter().map(row).collect()
     }
@@ -395,17 +396,15 @@ fn frozen(evidence: &Evidence) -> FrozenAttester {
 }
 
 fn members(view: &ClusterView, leads: bool) -> Vec<Member> {
-    let reachable = |id, heard: Option<u64>| {
-        if id == view.raft_id { Some(true) } else { leads.then(|| heard.is_some_and(|ago| ago < SILENT_MS)) }
-    };
     let member = |member: &ollin_consensus::MemberView| Member {
         id: member.id,
         raft_id: member.raft_id.get(),
         address: Some(member.address.clone()),
         voter: member.voter,
         witness: member.kind == MemberKind::Witness,
-        reachable: reachable(member.raft_id, member.last_heard_ms),
-        rules: member.rules.map(versions),
+        reachable: if member.raft_id == view.raft_id { Some(true) } else { leads.then(|| member.answers()) },
+        rules: member.program.as_ref().map(|program| versions(program.rules)),
+        version: member.program.as_ref().and_then(|program| program.version.clone()),
         lag: member.lag,
     };
     view.members.iter().map(member).collect()

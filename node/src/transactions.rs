@@ -5,12 +5,12 @@ use std::time::Duration;
 use anyhow::Context;
 use ollin_archiver::ArchiverHandle;
 use ollin_consensus::SigningLog;
+use ollin_lead::Chain;
 use ollin_mempool::{Exchange, Mempool, Pool};
 use ollin_rpc::ChainApi;
 use ollin_rpc::view::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
 use ollin_sequencer::{BlockPolicy, Executor};
 
-use crate::chain::Chain;
 use crate::config::NodeConfig;
 
 /// No verifier is wired. Wallets read this, and then do not prove.

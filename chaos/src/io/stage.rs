@@ -393,7 +393,7 @@ impl Stage {
         if let Some(leader) = self.logs().into_iter().find(acts)
             && leader.replica() != SUBJECT
         {
-            drop(leader.hand_over(SUBJECT).await);
+            drop(leader.leadership().hand_over(SUBJECT).await);
         }
         self.look()
     }

@@ -193,7 +193,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::ShortLogVotedFor), rule: "R6", place: "consensus/src/recovery/recover.rs", catchers: &[
         Test(Consensus, "recovery::recover::tests::a_candidate_with_less_than_the_awaited_entry_is_not_admitted", "!recovery.admits"),
     ] },
-    Exhibit { fault: Switch(Fault::CampaignWhileBehind), rule: "R6", place: "consensus/src/recovery/recover/way.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::CampaignWhileBehind), rule: "R6", place: "consensus/src/log/rejoin.rs", catchers: &[
         Test(Consensus, "log::tests::recovery::who_is_behind_what_it_heard_of_campaigns_only_once_its_log_has_come_as_far", "it campaigns with a shorter log"),
     ] },
     Exhibit { fault: Switch(Fault::AnswersWhileRecovering), rule: "R6", place: "consensus/src/transport/server.rs", catchers: &[
@@ -303,7 +303,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "log::tests::intruder::a_process_that_stood_still_while_another_one_took_its_place_stops", "unwrap_err"),
         Test(Chaos, "simulation::tests::a_machine_that_stood_still_is_not_heard_by_one_that_was_restarted_since_it_heard_the_copy", "TwoRoots"),
     ] },
-    Exhibit { fault: Switch(Fault::PartNotAnnounced), rule: "R8", place: "consensus/src/recovery/recover/way.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::PartNotAnnounced), rule: "R8", place: "consensus/src/log/rejoin.rs", catchers: &[
         Test(Chaos, "simulation::tests::a_machine_that_stood_still_is_not_heard_by_one_that_was_cut_off_when_the_copy_began_to_take_part", "TwoRoots"),
     ] },
     Exhibit { fault: Switch(Fault::SuccessionForgotten), rule: "R8", place: "consensus/src/recovery/recover.rs", catchers: &[
@@ -435,11 +435,11 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Sequencer, "proposal::tests::a_changed_parent_gives_the_slot_up", "AbandonReason::ParentChanged"),
         Test(Sequencer, "rehearsal::tests::a_replica_is_ready_for_what_it_would_finish_and_for_nothing_else", "it would give the slot up"),
     ] },
-    Exhibit { fault: Switch(Fault::ReadyNotAwaited), rule: "R17", place: "consensus/src/readiness.rs", catchers: &[
-        Test(Consensus, "log::tests::ready::a_checkpoint_is_not_claimed_before_another_replica_has_executed_it", "before anybody was ready"),
+    Exhibit { fault: Switch(Fault::ReadyNotAwaited), rule: "R17", place: "node/sequencer/src/readiness.rs", catchers: &[
+        Test(Sequencer, "readiness::tests::a_checkpoint_is_not_claimed_before_another_replica_has_executed_it", "before anybody was ready"),
     ] },
-    Exhibit { fault: Switch(Fault::AnyReadyCounts), rule: "R17", place: "consensus/src/readiness.rs", catchers: &[
-        Test(Consensus, "log::tests::ready::a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprotected", "another outcome protects nothing"),
+    Exhibit { fault: Switch(Fault::AnyReadyCounts), rule: "R17", place: "node/sequencer/src/readiness.rs", catchers: &[
+        Test(Sequencer, "readiness::tests::a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprotected", "another outcome protects nothing"),
     ] },
     Exhibit { fault: Switch(Fault::ConflictWithoutAdoption), rule: "R14", place: "node/sequencer/src/proposal.rs", catchers: &[
         Test(Sequencer, "proposal::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "it is adopted"),

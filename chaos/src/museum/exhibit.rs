@@ -106,7 +106,8 @@ impl Catcher {
     pub(crate) fn is_quick(&self) -> bool {
         match self {
             Self::Test(suite, test, _) => {
-                !matches!(suite, Suite::KeystoreTests | Suite::Chaos) && !test.starts_with("log::tests::")
+                !matches!(suite, Suite::KeystoreTests | Suite::Chaos)
+                    && !["log::tests::", "readiness::"].iter().any(|cluster| test.starts_with(cluster))
             }
             Self::Seeds(..) => false,
         }

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ollin_consensus::fitness::{
+use ollin_consensus::{Role, SigningLog};
+use ollin_lead::fitness::{
     Assessment, Candidate, Class, Decision, History, Patience, Reference, Report, Rules, Situation, Steady, decide, stands_back,
 };
-use ollin_consensus::{Peer, Role, SigningLog};
+use ollin_lead::{Peer, Reports};
 use ollin_protocol::units::ReplicaId;
 
 use super::duties::{Site, pause};
@@ -28,6 +29,7 @@ const SYNC_LIMIT_MS: u32 = 100;
 pub(super) struct Lead {
     site: Arc<Site>,
     log: SigningLog,
+    reports: Reports,
     steady: BTreeMap<ReplicaId, Steady>,
     seen: Option<Class>,
 }
@@ -40,10 +42,11 @@ struct Classes {
 
 impl Lead {
     pub(super) fn new(site: Arc<Site>, log: SigningLog) -> Self {
-        Self { site, log, steady: BTreeMap::new(), seen: None }
+        Self { site, reports: Reports::new(log.clone()), log, steady: BTreeMap::new(), seen: None }
     }
 
     pub(super) async fn run(mut self) {
+        drop(world().spawn(self.reports.clone().exchange()));
         loop {
             pause(TICK).await;
             self.look().await;
@@ -52,7 +55,7 @@ impl Lead {
 
     async fn look(&mut self) {
         let head = self.site.l1.head(self.site.host);
-        self.log.set_report(Report {
+        self.reports.set_readings(Report {
             can_grant: true,
             l1_endpoints: 1,
             l1_endpoints_up: u16::from(head.is_some()),
@@ -66,20 +69,20 @@ impl Lead {
             self.site.tell(Event::Class { host: self.site.host, replica: self.site.replica, class: own });
         }
         if !matches!(*self.log.role().borrow(), Role::Active { .. } | Role::CatchingUp { .. }) {
-            let leaderless_ms = self.log.leaderless().map_or(0, millis);
-            self.log.set_campaigns(!stands_back(own, &others, leaderless_ms, &rules));
+            let leaderless_ms = self.log.leadership().leaderless().map_or(0, millis);
+            self.log.leadership().set_campaigns(!stands_back(own, &others, leaderless_ms, &rules));
             return;
         }
         let history = self.history(now_ms);
         if let Decision::HandOver { to, class } = decide(&Situation { now_ms, own, others: &others, history: &history }, &rules) {
             self.site.tell(Event::HandsOver { host: self.site.host, own, to, class });
-            drop(self.log.hand_over_by_fitness(to).await);
+            drop(self.log.leadership().hand_over_by_fitness(to).await);
         }
     }
 
     fn history(&self, now_ms: u64) -> History {
-        let own = self.log.report().hand_overs_ms;
-        let peers = self.log.peers();
+        let own = self.reports.own().hand_overs_ms;
+        let peers = self.reports.peers();
         let theirs = peers.iter().filter_map(|peer| peer.report.as_ref()).flat_map(|(report, age)| {
             let age_ms = millis(*age);
             report.hand_overs_ms.iter().map(move |ago| ago.saturating_add(age_ms))
@@ -89,8 +92,8 @@ impl Lead {
 
     fn classes(&mut self) -> Classes {
         let now_ms = millis(world().elapsed());
-        let own = self.log.report();
-        let peers = self.log.peers();
+        let own = self.reports.own();
+        let peers = self.reports.peers();
         let fresh = |peer: &&Peer| peer.report.as_ref().is_some_and(|(_, age)| millis(*age) <= rules().fresh_ms);
         let reports = peers.iter().filter(fresh).filter_map(|peer| peer.report.as_ref().map(|(report, _)| report));
         let reference = Reference::of(reports.chain([&own]), L1_SLOT_MS, SYNC_LIMIT_MS);

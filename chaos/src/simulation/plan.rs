@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ollin_consensus::{TimerProfile, Timers};
+use ollin_consensus::Timers;
 use ollin_protocol::units::ReplicaId;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -69,7 +69,7 @@ impl Plan {
         faults.sort_by_key(|(at, _)| *at);
         let sync = draw.ms(1, 12);
         let way = draw.ms(1, 12);
-        let mut timers = TimerProfile::OneRegion.timers();
+        let mut timers = Timers::ONE_REGION;
         // Slots are short here. As seen from them, longer timers are those of several regions.
         // The shortest ones are the dearest: they make most of the frames.
         let slowness = [1, 2, 2, 3, 3, 4, 4, 4][draw.random.random_range(0..8)];
@@ -90,7 +90,7 @@ impl Plan {
     /// The same machines, quick ones, and nothing that happens to them.
     pub(crate) fn calm(self) -> Self {
         let (sync, way) = (Duration::from_millis(1), Duration::from_millis(1));
-        Self { faults: Vec::new(), sync, way, timers: TimerProfile::OneRegion.timers(), slowness: 1, ..self }
+        Self { faults: Vec::new(), sync, way, timers: Timers::ONE_REGION, slowness: 1, ..self }
     }
 }
 

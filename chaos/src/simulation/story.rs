@@ -4,10 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ollin_consensus::fitness::Class;
 use ollin_consensus::simulation::StateDigest;
 use ollin_consensus::{MemberOrder, Memory, RecordedAttempt, Role};
 use ollin_guard::{Duty, Phase};
+use ollin_lead::fitness::Class;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use parking_lot::Mutex;
 

@@ -150,7 +150,7 @@ impl Cluster {
             if let (Some(log), Some(process)) = (host.log(), host.process)
                 && log.role().borrow().active_term().is_some()
             {
-                drop(self.world.spawn_in(process, async move { drop(log.hand_over(to).await) }));
+                drop(self.world.spawn_in(process, async move { drop(log.leadership().hand_over(to).await) }));
             }
         }
     }

@@ -15,8 +15,8 @@ mod resume;
 use std::time::Duration;
 
 use ollin_consensus::Term;
-use ollin_consensus::fitness::Class;
 use ollin_guard::Duty;
+use ollin_lead::fitness::Class;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 
 use super::story::{HostId, Story};

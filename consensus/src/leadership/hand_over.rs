@@ -7,9 +7,8 @@ use openraft::RaftMetrics;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;
 
-use crate::fitness::{Assessment, Class, Reference};
+use super::Leadership;
 use crate::incarnation::RaftId;
-use crate::log::SigningLog;
 use crate::membership::MemberKind;
 use crate::raft::{Raft, Vote, log_id};
 use crate::runtime;
@@ -67,14 +66,14 @@ pub enum HandOverError {
     },
 }
 
-impl SigningLog {
+impl Leadership {
     /// Hands over because of fitness: counted, so that the pause before the next such hand-over doubles. What an operator orders is
     /// not counted, or it would keep leadership with a replica that fails a moment later.
     ///
     /// # Errors
-    /// As for [`SigningLog::hand_over`].
+    /// As for [`Self::hand_over`].
     pub async fn hand_over_by_fitness(&self, to: ReplicaId) -> Result<HandedOver, HandOverError> {
-        self.inner().shared.leadership.note_hand_over();
+        self.note_hand_over();
         self.hand_over(to).await
     }
 
@@ -87,15 +86,14 @@ impl SigningLog {
     /// # Errors
     /// [`HandOverError`].
     pub async fn hand_over(&self, to: ReplicaId) -> Result<HandedOver, HandOverError> {
-        let leadership = self.inner().shared.leadership.clone();
-        let _turn = leadership.inner.turn.lock().await;
+        let _turn = self.turn.lock().await;
         let started = runtime::now();
         let metrics = self.metrics();
-        let own = self.inner().shared.me.raft_id;
+        let own = self.inner.shared.me.raft_id;
         if metrics.current_leader != Some(own) {
             return Err(HandOverError::NotLeader { leader: metrics.current_leader.and_then(|id| self.name(id)) });
         }
-        let members = self.inner().shared.members();
+        let members = self.inner.shared.members();
         let mut voters = metrics.membership_config.voter_ids().filter(|id| *id != own);
         let Some(id) = voters.find(|id| members.get(id).is_some_and(|member| member.name == to)) else {
             return Err(HandOverError::NotAVoter { to });
@@ -104,11 +102,11 @@ impl SigningLog {
             return Err(HandOverError::Witness { to });
         }
         let halted = |error: &dyn std::error::Error| HandOverError::Halted { reason: error.to_string() };
-        self.inner().raft.trigger().transfer_leader(id).await.map_err(|error| halted(&error))?;
-        let wait = TRY.max(self.inner().config.lease() * 2);
+        self.inner.raft.trigger().transfer_leader(id).await.map_err(|error| halted(&error))?;
+        let wait = TRY.max(self.inner.lease * 2);
         if let Some(leader) = self.another_leader(wait).await {
             // Its own role follows a moment later: whoever asks for it after this is not to be told that it still acts.
-            let mut role = self.role();
+            let mut role = self.inner.role.clone();
             let stood_down = role.wait_for(|role| role.active_term().is_none());
             drop(runtime::timeout(TRY, stood_down).await);
             let took = runtime::elapsed(started);
@@ -120,29 +118,17 @@ impl SigningLog {
         tracing::warn!(%to, "leadership was not taken over in time: an election is held");
         self.step_down(id, metrics.current_term).await;
         let leader = self.any_leader(REPAIR, metrics.current_term).await.and_then(|id| self.name(id));
-        Err(HandOverError::NotTaken { to, waited_ms: millis(runtime::elapsed(started)), leader })
+        Err(HandOverError::NotTaken { to, waited_ms: runtime::elapsed_ms(started), leader })
     }
 
-    /// The voter to hand over to: the best by class, then by place in the log. `None` if no other voter answers.
+    /// The full voter to hand over to: one that answers, then the preferred one, then by place in the log. `None` if there is no other.
     pub fn best_successor(&self) -> Option<ReplicaId> {
-        let peers = self.peers();
-        let reports = peers.iter().filter_map(|peer| peer.report.as_ref().map(|(report, _)| report));
-        let reference = Reference::of(reports, u64::MAX, u32::MAX);
-        let fresh = |age: &Duration| age.as_secs() < 3;
-        let voters = peers.iter().filter(|peer| peer.voter && !peer.witness);
-        let candidates = voters.map(|peer| {
-            // One that is silent comes last, and one that has not reported yet before one that says it is unable.
-            let rank = match &peer.report {
-                Some((_, age)) if !fresh(age) => 0_u8,
-                Some((report, _)) => match Assessment::of(report, &reference).class {
-                    Class::Unable => 1,
-                    class @ (Class::Draining | Class::Degraded | Class::Fit) => 3 + class as u8,
-                },
-                None => 2,
-            };
-            (rank, std::cmp::Reverse(peer.lag.unwrap_or(u64::MAX)), std::cmp::Reverse(peer.id))
-        });
-        candidates.max().map(|(_, _, std::cmp::Reverse(id))| id)
+        let own = self.inner.shared.me.raft_id;
+        let others =
+            self.members().into_iter().filter(|member| member.voter && member.kind == MemberKind::Full && member.raft_id != own);
+        others
+            .min_by_key(|member| (!member.answers(), self.rank(member.id), member.lag.unwrap_or(u64::MAX), member.id))
+            .map(|member| member.id)
     }
 
     /// Ends this replica's leadership of that term without a successor: it casts its vote of the next term for `other`, as it could if that one
@@ -151,13 +137,13 @@ impl SigningLog {
     async fn step_down(&self, other: RaftId, term: u64) {
         let metrics = self.metrics();
         // In another term it was elected again, and may propose.
-        if metrics.current_leader != Some(self.inner().shared.me.raft_id) || metrics.current_term != term {
+        if metrics.current_leader != Some(self.inner.shared.me.raft_id) || metrics.current_term != term {
             return;
         }
-        let last = self.inner().shared.chain.read().last_position().map(|last| log_id(last.term, last.index));
+        let last = self.inner.shared.chain.read().last_position().map(|last| log_id(last.term, last.index));
         let mut request = VoteRequest::new(Vote::new(metrics.current_term.saturating_add(1), other), last);
         request.leadership_transfer = true;
-        match runtime::timeout(TRY, self.inner().raft.vote(request)).await {
+        match runtime::timeout(TRY, self.inner.raft.vote(request)).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => tracing::error!(%error, "raft has stopped"),
             Err(_) => tracing::warn!("stepping down waits for the disk"),
@@ -165,11 +151,11 @@ impl SigningLog {
     }
 
     fn name(&self, id: RaftId) -> Option<ReplicaId> {
-        self.inner().shared.name(id)
+        self.inner.shared.name(id)
     }
 
     async fn another_leader(&self, wait: Duration) -> Option<RaftId> {
-        let own = self.inner().shared.me.raft_id;
+        let own = self.inner.shared.me.raft_id;
         self.leader_that(wait, |metrics| metrics.current_leader.filter(|leader| *leader != own)).await
     }
 
@@ -179,7 +165,7 @@ impl SigningLog {
 
     async fn leader_that(&self, wait: Duration, found: impl Fn(&RaftMetrics<Raft>) -> Option<RaftId>) -> Option<RaftId> {
         let deadline = runtime::now() + wait;
-        let mut metrics = self.inner().raft.metrics();
+        let mut metrics = self.inner.raft.metrics();
         loop {
             if let Some(leader) = found(&metrics.borrow_watched()) {
                 return Some(leader);
@@ -190,36 +176,7 @@ impl SigningLog {
         }
     }
 
-    fn metrics(&self) -> RaftMetrics<Raft> {
-        self.inner().raft.metrics().borrow_watched().clone()
+    pub(super) fn metrics(&self) -> RaftMetrics<Raft> {
+        self.inner.raft.metrics().borrow_watched().clone()
     }
-
-    /// Whether a slot may be begun here. Not while a hand-over is being prepared; what was begun is finished.
-    pub fn starts(&self) -> tokio::sync::watch::Receiver<bool> {
-        self.inner().shared.leadership.inner.starts.subscribe()
-    }
-
-    /// Permits or forbids beginning slots here.
-    pub fn set_starts(&self, permitted: bool) {
-        self.inner().shared.leadership.inner.starts.send_replace(permitted);
-    }
-
-    /// Whether this replica campaigns when it hears no leader. An unfit one leaves that to better ones for a while.
-    pub fn set_campaigns(&self, campaigns: bool) {
-        self.inner().shared.recovery.set_campaigns(&self.inner().raft, campaigns);
-    }
-
-    /// How long ago a frame of the leader arrived, or one of anybody if none is known. `None` while this replica leads.
-    pub fn leaderless(&self) -> Option<Duration> {
-        let metrics = self.metrics();
-        match metrics.current_leader {
-            Some(leader) if leader == self.inner().shared.me.raft_id => None,
-            Some(leader) => Some(self.inner().shared.last_heard(leader).unwrap_or(Duration::MAX)),
-            None => Some(Duration::MAX),
-        }
-    }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -9,20 +9,19 @@
 //! claim names, so a leader deposed by a wrong hint can grant nothing more (`SigningLog::claim`), and what it was granted before
 //! is in the log of its successor. A wrong hint costs an election.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::RaftMetrics;
-use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
-use tokio::sync::watch;
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::fitness::{Assessment, Class, Reference};
+use super::{Leadership, Levers};
 use crate::incarnation::RaftId;
 use crate::raft::{Raft, log_id};
 use crate::runtime;
-use crate::store::StateMachine;
-use crate::transport::{CallError, Client, Shared};
+use crate::transport::CallError;
 
 /// How long the leader's address has to show that somebody is there.
 const DIAL_BACK: Duration = Duration::from_millis(300);
@@ -33,17 +32,13 @@ const ROUND: Duration = Duration::from_millis(25);
 
 /// Campaigns early when the leader's process is seen to have ended.
 pub(crate) struct Suspicion {
-    pub(crate) raft: openraft::Raft<Raft, StateMachine>,
-    pub(crate) client: Client,
-    pub(crate) shared: Shared,
-    pub(crate) stalled: watch::Receiver<bool>,
+    pub(crate) leadership: Arc<Leadership>,
     pub(crate) stop: CancellationToken,
 }
 
 impl Suspicion {
-    /// Runs until `stop`.
-    pub(crate) async fn run(self) {
-        let Some(mut broken) = self.shared.leadership.inner.broken_taken.lock().take() else { return };
+    /// Looks at each member whose connection is `broken`, until `stop`.
+    pub(crate) async fn run(self, mut broken: mpsc::Receiver<RaftId>) {
         loop {
             tokio::select! {
                 biased;
@@ -56,20 +51,21 @@ impl Suspicion {
         }
     }
 
-    async fn look(&self, member: RaftId) {
-        let metrics = self.metrics();
-        let own = self.shared.me.raft_id;
+    pub(crate) async fn look(&self, member: RaftId) {
+        let Levers { shared, client, .. } = &self.leadership.inner;
+        let metrics = self.leadership.metrics();
+        let own = shared.me.raft_id;
         let voters: Vec<RaftId> = metrics.membership_config.voter_ids().collect();
-        if !self.shared.recovery.could_lead() {
+        if !shared.recovery.could_lead() {
             return;
         }
         if metrics.current_leader != Some(member) || member == own || !metrics.vote.committed || !voters.contains(&own) {
             return;
         }
         // A refusal is its kernel's word that nobody listens; silence may be the way there, and an answer is the leader's own.
-        let Err(CallError::Unreachable { reason, .. }) = self.client.hello(member, DIAL_BACK).await else { return };
+        let Err(CallError::Unreachable { reason, .. }) = client.hello(member, DIAL_BACK).await else { return };
         tracing::warn!(
-            leader = self.shared.name(member).map(|name| name.get()),
+            leader = shared.name(member).map(|name| name.get()),
             reason,
             "the leader's process has ended: campaigning without waiting for its lease"
         );
@@ -78,12 +74,13 @@ impl Suspicion {
     }
 
     async fn campaign(&self, seen: &RaftMetrics<Raft>, leader: RaftId, voters: Vec<RaftId>) {
-        let round_trip = voters.iter().filter_map(|id| self.shared.leadership.round_trip(*id)).max().unwrap_or_default();
+        let Levers { shared, raft, stalled, .. } = &self.leadership.inner;
+        let round_trip = voters.iter().filter_map(|id| shared.contacts.round_trip(*id)).max().unwrap_or_default();
         let round = ROUND.max(round_trip * 2);
-        let last = self.shared.chain.read().last_position().map(|last| log_id(last.term, last.index));
+        let last = shared.chain.read().last_position().map(|last| log_id(last.term, last.index));
         // Addressed to the one that is gone: here it only ends the lease, and nobody campaigns by it.
         let lease_over = TransferLeaderRequest::new(seen.vote, leader, last);
-        if let Err(error) = self.raft.handle_transfer_leader(lease_over).await {
+        if let Err(error) = raft.handle_transfer_leader(lease_over).await {
             tracing::error!(%error, "raft has stopped");
             return;
         }
@@ -91,10 +88,10 @@ impl Suspicion {
         let before = self.place(&voters);
         runtime::sleep(round * before * 2).await;
         for _ in 0..ROUNDS {
-            if self.metrics().vote != seen.vote || *self.stalled.borrow() || self.stop.is_cancelled() {
+            if self.leadership.metrics().vote != seen.vote || *stalled.borrow() || self.stop.is_cancelled() {
                 return;
             }
-            if let Err(error) = self.raft.trigger().elect(true).await {
+            if let Err(error) = raft.trigger().elect(true).await {
                 tracing::error!(%error, "raft has stopped");
                 return;
             }
@@ -102,27 +99,11 @@ impl Suspicion {
         }
     }
 
-    /// How many voters should campaign before this replica: fitter ones, and of equals those with smaller ids.
+    /// How many voters should campaign before this replica: preferred ones, and of equals those with smaller ids.
     fn place(&self, voters: &[RaftId]) -> u32 {
-        let own = self.shared.me.raft_id;
-        let own_report = self.shared.leadership.own_report();
-        let reports: Vec<_> = voters
-            .iter()
-            .filter(|id| **id != own)
-            .filter_map(|id| self.shared.leadership.report_of(*id).map(|(report, _)| (*id, report)))
-            .chain([(own, own_report)])
-            .collect();
-        let reference = Reference::of(reports.iter().map(|(_, report)| report), u64::MAX, u32::MAX);
-        let rank = |id: RaftId| {
-            let report = reports.iter().find(|(of, _)| *of == id).map(|(_, report)| report);
-            let class = report.map_or(Class::Unable, |report| Assessment::of(report, &reference).class);
-            (std::cmp::Reverse(class), id)
-        };
-        let before = voters.iter().filter(|id| **id != own && rank(**id) < rank(own)).count();
+        let shared = &self.leadership.inner.shared;
+        let rank = |id| (shared.name(id).map_or(usize::MAX, |name| self.leadership.rank(name)), id);
+        let before = voters.iter().filter(|id| rank(**id) < rank(shared.me.raft_id)).count();
         u32::try_from(before).unwrap_or(u32::MAX)
-    }
-
-    fn metrics(&self) -> RaftMetrics<Raft> {
-        self.raft.metrics().borrow_watched().clone()
     }
 }

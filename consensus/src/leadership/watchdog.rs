@@ -4,9 +4,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::Leadership;
 use crate::runtime;
 use crate::store::{Fatal, SyncClock};
 
@@ -50,7 +50,7 @@ struct Look {
 /// Looks at the log's writes and syncs.
 pub(crate) struct Watchdog {
     pub(crate) clock: SyncClock,
-    pub(crate) leadership: Leadership,
+    pub(crate) stalled: watch::Sender<bool>,
     pub(crate) fatal: Fatal,
     pub(crate) stop: CancellationToken,
 }
@@ -84,7 +84,7 @@ impl Watchdog {
         let (now, age) = (runtime::now(), self.clock.age().unwrap_or_default());
         *last = Look { at: now, waited: waited(last.waited, now.saturating_duration_since(last.at), age) };
         let verdict = verdict(age, last.waited);
-        let changed = self.leadership.inner.stalled.send_if_modified(|stalled| {
+        let changed = self.stalled.send_if_modified(|stalled| {
             let changed = *stalled != (verdict != Verdict::Well);
             *stalled = verdict != Verdict::Well;
             changed

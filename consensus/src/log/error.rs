@@ -13,7 +13,6 @@ use crate::attempt::AttemptRefusal;
 use crate::config::ConfigError;
 use crate::directory::DirectoryError;
 use crate::incarnation::RaftId;
-use crate::leadership::Misfit;
 use crate::outcome::{CommandError, LogError};
 use crate::recovery::StartRefusal;
 use crate::rules::{RulesVersion, Supported};
@@ -134,16 +133,6 @@ pub enum OpenError {
         /// Why.
         #[source]
         source: std::io::Error,
-    },
-    /// Raft's timers are too short for this network or this disk.
-    #[error(
-        "raft's timers do not fit: {}; set OLLIN_TIMER_PROFILE=multi-region, or OLLIN_HEARTBEAT_INTERVAL_MS and \
-         OLLIN_ELECTION_TIMEOUT_MS, the same on every replica",
-        misfits.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
-    )]
-    Timers {
-        /// Everything that does not fit.
-        misfits: Vec<Misfit>,
     },
     /// Raft could not be started over the store.
     #[error("raft cannot start: {reason}")]

@@ -24,13 +24,6 @@ impl SigningLog {
         self.inner.state.read().guard().no_evidence(evidence)
     }
 
-    /// Whether every attester that the cluster signs for is frozen: then nothing is granted at all.
-    pub(crate) fn is_wholly_frozen(&self) -> bool {
-        let state = self.inner.state.read();
-        let mut signing = state.guard().attesters().filter(|(_, standing)| standing.released.is_none()).peekable();
-        signing.peek().is_some() && signing.all(|(_, standing)| standing.frozen.is_some())
-    }
-
     /// Has the log take a foreign signature as evidence, which freezes its attester. Any replica may be asked: one that does not lead
     /// passes it on to the leader, which compares it with its own state first. The guard decides once more when it is applied.
     ///

@@ -209,8 +209,8 @@ impl SigningLog {
         let own = self.inner.shared.me.raft_id;
         let is_voter = self.inner.raft.metrics().borrow_watched().membership_config.voter_ids().any(|id| id == own);
         if !is_voter
-            && let Some(successor) = self.best_successor()
-            && let Err(error) = self.hand_over(successor).await
+            && let Some(successor) = self.leadership().best_successor()
+            && let Err(error) = self.leadership().hand_over(successor).await
         {
             tracing::warn!(%error, "this replica has no vote any more, and leads on");
         }

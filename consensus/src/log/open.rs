@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::admit::{Applicant, admit, enlist};
 use super::close::Closer;
 use super::horizon::Horizon;
+use super::rejoin::Recovering;
 use super::watch::RoleLoop;
 use super::{Inner, OpenError, SigningLog, wait_until_closed};
 use crate::admission::Enlistment;
@@ -23,24 +24,20 @@ use crate::chain::ChainIndex;
 use crate::config::ConsensusConfig;
 use crate::directory::{DirectoryError, DirectoryLock};
 use crate::entry::StoredMembership;
-use crate::fitness::Report;
 use crate::halt::Halt;
 use crate::incarnation::RaftId;
-use crate::leadership::{
-    Measured, PAUSE, ROUNDS, Suspicion, Watchdog, exchange, hand_over_as_witness, hand_over_when_stalled, measure_sync,
-};
+use crate::leadership::{Leadership, Levers, Suspicion, Watchdog, hand_over_as_witness, hand_over_when_stalled};
 use crate::membership::{Member, MemberKind, MembershipRecord, founders};
+use crate::program::Program;
 use crate::recovery::{
-    Anchor, AnchorFile, Continuity, Descent, LastWord, Marker, Recovering, Recovery, StartRefusal, continuity, memory_backed,
-    replace,
+    Anchor, AnchorFile, Continuity, Descent, LastWord, Marker, Recovery, StartRefusal, continuity, memory_backed, replace,
 };
-use crate::retired::RetiredMark;
 use crate::role::{Role, Term};
 use crate::rules::Supported;
 use crate::runtime;
 use crate::state::{State, StateBytesError};
 use crate::store::{
-    Database, Disk, Durable, Fatal, LogStore, Progress, RocksDisk, SharedState, StateMachine, StoreError, SyncQueue,
+    Database, Disk, Durable, Fatal, LogStore, Progress, RetiredMark, RocksDisk, SharedState, StateMachine, StoreError, SyncQueue,
     abort_process,
 };
 use crate::transport::{CallError, Client, LocalProcess, Network, Refused, Server, Shared, Sources, greet};
@@ -50,6 +47,8 @@ use crate::writer::Writer;
 const GREETING: Duration = Duration::from_millis(500);
 /// Orders that may wait: changes of the members come one at a time.
 const ORDERS: usize = 4;
+/// Broken connections that may wait to be looked at.
+const SUSPECTS: usize = 16;
 /// How long a snapshot may take from one replica's memory to another's disk.
 const SNAPSHOT_TIMEOUT_MS: u64 = 30_000;
 
@@ -134,21 +133,9 @@ impl SigningLog {
         if !faults.is_empty() {
             return Err(OpenError::Config { faults });
         }
-        let (replica, timers, directory) = (config.replica, config.timers(), config.data_directory.clone());
+        let replica = config.replica;
         let parts = Parts::of(&config).map_err(|error| error.of(replica))?;
-        let log = Self::open_with(config, parts).await.map_err(|error| error.of(replica))?;
-        let mut measured = Measured::default();
-        for _ in 0..ROUNDS {
-            let (sync, round_trips) = (measure_sync(&directory).await, log.measure_round_trips().await);
-            measured.improve(Measured { sync, round_trips });
-            if timers.hindrances(&measured, &log.other_voters()).is_empty() {
-                return Ok(log);
-            }
-            runtime::sleep(PAUSE).await;
-        }
-        let misfits = timers.hindrances(&measured, &log.other_voters());
-        log.shutdown().await;
-        Err(OpenError::Timers { misfits })
+        Self::open_with(config, parts).await.map_err(|error| error.of(replica))
     }
 
     /// Opens the replica on what it is given: verifies its store, makes sure that no other process acts under its id, and starts
@@ -192,7 +179,7 @@ impl SigningLog {
         let shared = Shared::new(me, admitted.members.clone(), Arc::clone(&chain), recovery.clone(), halt.clone());
         shared.count_by(membership.membership.configurations.clone());
         shared.hear_members(admitted.set_by, admitted.members.clone());
-        shared.leadership.set_own_report(Report { rules: config.rules, ..Report::default() });
+        shared.contacts.note_program(me.incarnation(), Program::own(config.rules));
         let client = Client::new(shared.clone(), Arc::clone(&wire), RetiredMark::new(&database));
 
         // Of this cluster: a store without an identity may be given another cluster's file.
@@ -217,7 +204,9 @@ impl SigningLog {
         let state: SharedState = Arc::new(RwLock::new(State::default()));
         let enlistment = Enlistment::new(&database, admitted.identity, admitted.has_id, halt.clone());
         let (orders, ordered) = mpsc::channel(ORDERS);
+        let (broken, suspects) = mpsc::channel(SUSPECTS);
         let server = Server::new(Sources {
+            broken,
             shared: shared.clone(),
             client: client.clone(),
             state: Arc::clone(&state),
@@ -250,6 +239,7 @@ impl SigningLog {
         server.attach(raft.clone());
 
         let (role, role_seen) = watch::channel(Role::default());
+        let (stall, stalled) = watch::channel(false);
         let (term, term_seen) = watch::channel(Term::default());
         let (sequence, horizon) = (Arc::new(AtomicU64::new(0)), Arc::new(Horizon::default()));
         let closer = Closer {
@@ -281,20 +271,24 @@ impl SigningLog {
             shared: shared.clone(),
             lease: config.lease(),
             kind,
-            stalled: shared.leadership.stalled(),
+            stalled: stalled.clone(),
             role,
             term,
             stop: stop.clone(),
         };
-        let watchdog = Watchdog { clock: sync_clock.clone(), leadership: shared.leadership.clone(), fatal, stop: stop.clone() };
+        let watchdog = Watchdog { clock: sync_clock.clone(), stalled: stall.clone(), fatal, stop: stop.clone() };
         let watchdog = watchdog.start(in_task).map_err(|error| OpenError::Raft { reason: error.to_string() })?;
-        let suspicion = Suspicion {
+        let leadership = Leadership::new(Levers {
             raft: raft.clone(),
-            client: client.clone(),
+            state: Arc::clone(&state),
             shared: shared.clone(),
-            stalled: shared.leadership.stalled(),
-            stop: stop.clone(),
-        };
+            client: client.clone(),
+            role: role_seen.clone(),
+            lease: config.lease(),
+            sync_clock,
+            stalled: stall,
+        });
+        let suspicion = Suspicion { leadership: Arc::clone(&leadership), stop: stop.clone() };
         let (may_start_anew, admitted) = watch::channel(false);
         let applicant = Applicant {
             wire,
@@ -312,9 +306,10 @@ impl SigningLog {
             runtime::spawn(role_loop.run()),
             runtime::spawn(recovering.recover()),
             runtime::spawn(greet(client.clone(), shared.clone(), stop.clone())),
-            runtime::spawn(exchange(client.clone(), shared.clone(), stop.clone())),
-            runtime::spawn(suspicion.run()),
+            runtime::spawn(suspicion.run(suspects)),
             runtime::spawn(watchdog),
+            runtime::spawn(hand_over_when_stalled(Arc::clone(&leadership), stop.clone())),
+            runtime::spawn(hand_over_as_witness(Arc::clone(&leadership), kind, stop.clone())),
         ];
         let writer = Writer {
             raft: raft.clone(),
@@ -323,7 +318,7 @@ impl SigningLog {
             shared: shared.clone(),
             role: role_seen.clone(),
             term: term_seen,
-            stalled: shared.leadership.stalled(),
+            stalled: stalled.clone(),
             sequence,
         };
         let inner = Inner {
@@ -334,7 +329,7 @@ impl SigningLog {
             progress,
             shared,
             client,
-            sync_clock,
+            leadership,
             role: role_seen,
             writer: Arc::new(writer),
             horizon,
@@ -346,12 +341,7 @@ impl SigningLog {
             closed,
         };
         let log = Self { inner: Arc::new(inner) };
-        let of_log = [
-            runtime::spawn(hand_over_when_stalled(log.clone(), stop.clone())),
-            runtime::spawn(hand_over_as_witness(log.clone(), stop)),
-            runtime::spawn(log.clone().serve_orders(ordered)),
-        ];
-        log.inner.tasks.lock().extend(of_log);
+        log.inner.tasks.lock().push(runtime::spawn(log.clone().serve_orders(ordered)));
         Ok(log)
     }
 }

@@ -1,6 +1,6 @@
 //! Whole clusters in one process: real TLS on the loopback interface, real stores in temporary directories.
 
-mod cluster;
+pub(crate) mod cluster;
 mod evidence;
 mod intruder;
 mod latency;
@@ -8,7 +8,6 @@ mod leadership;
 mod members;
 mod offline;
 mod publishing;
-mod ready;
 mod recovery;
 mod signature;
 mod survivor;

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use super::SigningLog;
-use crate::incarnation::RaftId;
 use crate::membership::rule::Situation;
 use crate::outcome::{LogError, UpgradeError};
-use crate::rules::upgrade::{FRESH_MS, Plan, Standing, plan};
-use crate::rules::{RulesVersion, Supported, UpgradeRefusal, Upgraded};
+use crate::rules::upgrade::{Plan, Standing, plan};
+use crate::rules::{RulesVersion, UpgradeRefusal, Upgraded};
 use crate::transport::{Order, Request, Response};
 use crate::{runtime, submission};
 
@@ -56,16 +55,10 @@ impl SigningLog {
 
     fn standing(&self) -> Standing {
         let (Situation { open, configurations, members, committed, leader, .. }, _) = self.situation();
-        let members = members.into_iter().map(|(id, member)| (id, (member.name, self.supported_by(id)))).collect();
+        let members = members
+            .into_iter()
+            .map(|(id, member)| (id, (member.name, self.inner.shared.program(id).map(|program| program.rules))))
+            .collect();
         Standing { open, settled: committed && configurations.len() == 1, version: self.rules(), leader, members }
-    }
-
-    /// What a member's program supports, if it has said so lately.
-    pub(super) fn supported_by(&self, id: RaftId) -> Option<Supported> {
-        if id == self.inner.shared.me.raft_id {
-            return Some(self.inner.config.rules);
-        }
-        let (report, age) = self.inner.shared.leadership.report_of(id)?;
-        (age <= Duration::from_millis(FRESH_MS)).then_some(report.rules)
     }
 }

@@ -1,8 +1,7 @@
-//! The recovery of this process: what it has promised, how far it may be relied on, and the way from one to the other.
+//! The recovery of this process: what it has promised, and how far it may be relied on.
 
 #[cfg(test)]
 mod tests;
-mod way;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -12,6 +11,7 @@ use std::time::{Duration, Instant};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{ReplicaId, Slot};
 use openraft::raft::VoteRequest;
+use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -22,12 +22,9 @@ use crate::entry::StoredMembership;
 use crate::incarnation::{Incarnation, RaftId};
 use crate::raft::{Raft, Vote, log_id};
 use crate::runtime;
-use crate::store::StateMachine;
-
-pub(crate) use way::Recovering;
 
 /// How long a vote or an acknowledgement of the process before may be on its way to a voter that was not heard.
-const LINGER: Duration = Duration::from_secs(2);
+pub(crate) const LINGER: Duration = Duration::from_secs(2);
 /// How long a candidate with a shorter log is remembered: it tries again sooner.
 const OUTRANKED: Duration = Duration::from_secs(2);
 /// A vote for this id is a vote for nobody: ids of replicas start at 1.
@@ -96,7 +93,8 @@ impl Campaigns {
     }
 }
 
-type RaftHandle = openraft::Raft<Raft, StateMachine>;
+/// Over any state machine: the store reports to the recovery, not the other way round.
+type RaftHandle<Machine> = openraft::Raft<Raft, Machine>;
 
 impl Recovery {
     /// A process that starts with `own` on its disk, and knows nothing yet.
@@ -167,6 +165,34 @@ impl Recovery {
         names
     }
 
+    pub(crate) fn set_missing(&self, missing: BTreeSet<RaftId>) {
+        *self.inner.missing.lock() = missing;
+    }
+
+    pub(crate) fn learn_names(&self, names: &BTreeMap<RaftId, ReplicaId>) {
+        self.inner.names.lock().extend(names);
+    }
+
+    /// Until this replica's log has come so far, it votes for no shorter one.
+    pub(crate) fn set_target(&self, target: Option<Place>) {
+        *self.inner.target.lock() = target;
+    }
+
+    pub(crate) fn watch_promise(&self) -> watch::Receiver<Promise> {
+        self.inner.own.subscribe()
+    }
+
+    /// Those whom an operator has declared to be down.
+    pub(crate) fn excused(&self) -> &watch::Sender<BTreeSet<RaftId>> {
+        &self.inner.excused
+    }
+
+    /// This process takes part, and demands a closing for what it may have forgotten.
+    pub(crate) fn doubt(&self, own: Incarnation) {
+        self.inner.demands.adopt(&[own]);
+        self.inner.memory.send_replace(Memory::Doubtful);
+    }
+
     /// An operator says that `raft_id` is down: it is no longer waited for, and a closing is demanded.
     pub(crate) fn excuse(&self, raft_id: RaftId) {
         self.inner.excused.send_if_modified(|excused| excused.insert(raft_id));
@@ -222,7 +248,7 @@ impl Recovery {
 
     /// Takes over what those that answer a roll call know of who takes part. One that stood still while another process took its place
     /// does not speak for its replica.
-    fn hear_out(&self, answers: &mut BTreeMap<RaftId, Seen>) {
+    pub(crate) fn hear_out(&self, answers: &mut BTreeMap<RaftId, Seen>) {
         if planted(Fault::SuccessionNotTold) {
             return;
         }
@@ -269,14 +295,14 @@ impl Recovery {
     }
 
     /// Whether it is wanted to; it does only once it may.
-    pub(crate) fn set_campaigns(&self, raft: &RaftHandle, wanted: bool) {
+    pub(crate) fn set_campaigns(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, wanted: bool) {
         let mut campaigns = self.inner.campaigns.lock();
         campaigns.wanted = Some(wanted);
         raft.runtime_config().elect(campaigns.enabled());
     }
 
     /// A candidate whose last entry is `last` asks for this replica's vote.
-    pub(crate) fn hear_candidate(&self, raft: &RaftHandle, last: Option<Place>) {
+    pub(crate) fn hear_candidate(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, last: Option<Place>) {
         if last < self.promise().place() {
             let mut campaigns = self.inner.campaigns.lock();
             campaigns.outranked = Some(runtime::now());
@@ -284,7 +310,7 @@ impl Recovery {
         }
     }
 
-    fn permit_campaigns(&self, raft: &RaftHandle) -> io::Result<()> {
+    pub(crate) fn permit_campaigns(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>) -> io::Result<()> {
         {
             let mut campaigns = self.inner.campaigns.lock();
             campaigns.may = true;
@@ -336,7 +362,7 @@ impl Recovery {
     }
 
     /// Votes for nobody in `term`, durably: the process before may have voted in it.
-    pub(crate) async fn raise_vote(&self, raft: &RaftHandle, term: u64) -> Result<(), String> {
+    pub(crate) async fn raise_vote(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, term: u64) -> Result<(), String> {
         let promise = self.promise();
         if promise.term() >= term || planted(Fault::TermNotRaised) {
             return Ok(());
@@ -351,7 +377,7 @@ impl Recovery {
         }
     }
 
-    fn become_whole(&self) -> io::Result<()> {
+    pub(crate) fn become_whole(&self) -> io::Result<()> {
         self.inner.memory.send_replace(Memory::Whole);
         self.anchor()
     }

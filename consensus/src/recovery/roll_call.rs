@@ -76,7 +76,7 @@ pub(crate) struct Terms {
 
 impl Terms {
     /// Whose logs hold more than one that ends at `place`, and where they end.
-    pub(super) fn ahead_of(&self, place: Option<Place>) -> BTreeMap<RaftId, Place> {
+    pub(crate) fn ahead_of(&self, place: Option<Place>) -> BTreeMap<RaftId, Place> {
         self.awaited.iter().filter(|(_, end)| Some(**end) > place).map(|(id, end)| (*id, *end)).collect()
     }
 }

@@ -19,13 +19,12 @@ const BANNED: [(&str, &str); 11] = [
 ];
 
 /// Where the real world is let in, and why it may be.
-const EXEMPT: [(&str, &str); 7] = [
+const EXEMPT: [(&str, &str); 6] = [
     ("runtime.rs", "is the runtime"),
     ("runtime/", "is the runtime"),
     ("simulation/", "is the other runtime"),
     ("failpoint.rs", "holds a real process where a scenario wants it"),
     ("leadership/watchdog.rs", "watches real disks from a thread that no executor can hold up"),
-    ("leadership/measure.rs", "times a real disk, once, before anything runs"),
     ("discard.rs", "names a directory, for an operator"),
 ];
 

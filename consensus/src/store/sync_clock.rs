@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::leadership::Samples;
 use crate::runtime;
+use crate::sample::Samples;
 
 /// Written by whoever writes or syncs, read by the watchdog and by status.
 #[derive(Clone, Debug, Default)]

@@ -13,12 +13,14 @@ use super::frame::{Frame, Refused, Request, Response};
 use super::peers::Shared;
 use super::plausible;
 use crate::admission::Testimony;
-use crate::incarnation::{Label, RaftId};
+use crate::incarnation::{Incarnation, Label, RaftId};
 use crate::membership::Member;
+use crate::program::Program;
 use crate::recovery::{Memory, Said};
-use crate::retired::{Retired, RetiredMark};
+use crate::retired::Retired;
 use crate::runtime::timeout;
 use crate::sealed;
+use crate::store::RetiredMark;
 
 /// Why a call has no answer.
 #[derive(Debug, thiserror::Error)]
@@ -79,6 +81,18 @@ impl Client {
     async fn ask_alone(&self, to: RaftId, request: Request, wait: Duration) -> Result<Answered, CallError> {
         let timed_out = |_| CallError::Timeout { callee: self.shared.label(to), waited_ms: wait.as_millis() };
         timeout(wait, self.ask(to, None, request)).await.map_err(timed_out)?.map(|(answered, _)| answered)
+    }
+
+    /// Tells a process that has just answered a greeting what runs here, and notes what runs there.
+    pub(super) async fn exchange_programs(&self, process: Incarnation, own: Program, wait: Duration) {
+        let contacts = &self.shared.contacts;
+        match timeout(wait, self.ask(process.raft_id, Some(Lane::Heartbeat), Request::Program(own))).await {
+            Ok(Ok((Answered { boot, .. }, Response::Program(program)))) => {
+                contacts.note_program(Incarnation { boot, ..process }, program)
+            }
+            Ok(Err(CallError::Broken { .. })) => contacts.note_program(process, Program::EARLY),
+            Ok(_) | Err(_) => {}
+        }
     }
 
     /// Asks all others who the members are: what they have applied may be later than the own log.

@@ -7,15 +7,14 @@ use ollin_protocol::units::Slot;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::inline::Inline;
 use super::right::Right;
 use crate::chain::{Chain, Place, Position};
 use crate::entry::Entry;
-use crate::fitness::Report;
 use crate::incarnation::{Incarnation, RaftId};
-use crate::leadership::{Answer, Ask};
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberOrder, MemberRefusal};
+use crate::program::Program;
 use crate::raft::VoteRecord;
-use crate::readiness::{Draft, NotReady, Ready};
 use crate::recovery::{Memory, Promise, Said, Seen};
 use crate::rules::{Supported, UpgradeRefusal, Upgraded};
 use crate::sealed::{self, SealError};
@@ -78,9 +77,9 @@ pub(crate) enum Request {
     /// Hand leadership over to the sender: only while the cluster is being created.
     Yield,
     /// How the sender is; answered in kind.
-    Report(Report),
+    Report(Inline),
     /// What an operator wants of this replica's leadership.
-    Ask(Ask),
+    Ask(Inline),
     /// The sender is about to create the cluster, and has seen that nobody holds a log: your Raft id is your own.
     Found,
     /// Put into the log that this store takes the sender's Raft id.
@@ -101,10 +100,12 @@ pub(crate) enum Request {
     /// Raise the version of the rules, if you lead.
     Upgrade,
     /// Execute what the sender is about to claim (safety rule R17). Binds nothing.
-    Draft(Box<Draft>),
+    Draft(Inline),
     /// Which process answers at your address? Answered at once: whoever asks dials back because of a frame, and must not be dialled
     /// back for that, or two replicas that both distrust each other's processes ask each other without end.
     Identify,
+    /// What the sender runs; answered in kind.
+    Program(Program),
 }
 
 /// Entries behind `prev`; none: a heartbeat.
@@ -143,17 +144,18 @@ pub(crate) enum Response {
     TransferLeader(Result<(), TransferRefused>),
     Yield,
     Refused(Refused),
-    Report(Report),
-    Answer(Answer),
+    Report(Inline),
+    Answer(Inline),
     Found,
     Enlist(Result<(), EnlistRefusal>),
     Members(Result<MemberChanged, MemberRefusal>),
     RollCall(Seen),
     Evidence(Result<(), CommandRejection>),
     Upgrade(Result<Upgraded, UpgradeRefusal>),
-    Ready(Result<Ready, NotReady>),
+    Ready(Inline),
     /// An order may or may not have been carried out. The first release cannot read this answer, and concludes the same.
     Unknown,
+    Program(Program),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -292,6 +294,7 @@ impl Response {
             | Self::Report(_)
             | Self::Answer(_)
             | Self::Found
+            | Self::Program(_)
             | Self::Unknown
             | Self::Enlist(_)
             | Self::Members(_)

@@ -1,27 +1,23 @@
 //! Hostile frames. A peer that holds a member's certificate may send what it likes; nobody else's bytes come this far.
 
-use alloy_primitives::Address;
 use bytes::Bytes;
 use ollin_fuzz::Fuzz;
-use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::units::{ReplicaId, Slot};
 
 use super::frame::{AppendAsked, Appended, Frame, Refused, Request, Response, TransferRefused, VoteAsked};
+use super::inline::Inline;
 use super::plausible;
 use super::right::Right;
 use super::server::announced;
 use crate::admission::{Standing, Testimony};
 use crate::chain::{Chain, Position};
 use crate::entry::Entry;
-use crate::fitness::Report;
 use crate::fuzz::{check_sealed, log, members, state_after, stored_membership};
 use crate::incarnation::RaftId;
 use crate::incarnation::tests::incarnation;
-use crate::leadership::{Answer, Ask};
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberOrder, MemberRefusal};
+use crate::program::Program;
 use crate::raft::VoteRecord;
-use crate::readiness::NotReady;
-use crate::readiness::tests::draft;
 use crate::recovery::{Memory, Promise, Seen, Succession, Successions};
 use crate::rules::{RulesVersion, Supported, UpgradeRefusal};
 use crate::sealed;
@@ -72,16 +68,17 @@ pub(super) fn requests() -> Vec<Request> {
         Request::Snapshot { vote: VOTE, state: Bytes::from(state_after(&log).encode()) },
         Request::TransferLeader { vote: VOTE, to: RaftId::new(3), last: Some((3, 9)) },
         Request::Yield,
-        Request::Report(Report { l1_head: Some(5), hand_overs_ms: vec![1, 2], ..Report::default() }),
-        Request::Ask(Ask::Transfer { to: Some(ReplicaId::new(2)) }),
+        Request::Report(Inline::of(&[1, 0, 9]).unwrap()),
+        Request::Ask(Inline::of(&[1, 0, 9]).unwrap()),
         Request::Found,
         Request::Enlist { token: EnlistToken::new([5; 16]), rules: Supported::BUILD },
         Request::Upgrade,
         Request::Members(add),
         Request::Members(MemberOrder::Replace { old: ReplicaId::new(1), new: ReplicaId::new(4) }),
         Request::RollCall,
+        Request::Program(Program::own(Supported::BUILD)),
         Request::TakePart,
-        Request::Draft(Box::new(draft(Address::repeat_byte(1), 9).0)),
+        Request::Draft(Inline::of(&[1, 0, 9]).unwrap()),
     ]
 }
 
@@ -106,8 +103,8 @@ fn responses() -> Vec<Response> {
         Response::Refused(Refused::Halted { reason: "rolled back".to_owned(), has_id: true }),
         Response::Refused(Refused::RetiredCluster { by: [9; 16] }),
         Response::Refused(Refused::NotPermitted { kind: MemberKind::Witness, right: Right::Order }),
-        Response::Report(Report::default()),
-        Response::Answer(Answer::Refused { code: "no".to_owned(), message: "because".to_owned() }),
+        Response::Report(Inline::of(&[1, 0, 9]).unwrap()),
+        Response::Answer(Inline::of(&[1, 0, 9]).unwrap()),
         Response::Enlist(Err(EnlistRefusal::NotReserved { id: RaftId::new(9) })),
         Response::Upgrade(Err(UpgradeRefusal::Unsupported {
             version: RulesVersion::NEXT,
@@ -123,8 +120,7 @@ fn responses() -> Vec<Response> {
             heard_of_you: None,
             membership: stored_membership(),
         }),
-        Response::Ready(Ok(draft(Address::repeat_byte(1), 9).1)),
-        Response::Ready(Err(NotReady::GivesUp { reason: "the fee changed".to_owned() })),
+        Response::Ready(Inline::of(&[1, 0, 9]).unwrap()),
     ]
 }
 
@@ -147,8 +143,6 @@ fn requests_that_are_accepted_are_read_as_they_are_written_and_nothing_in_them_p
             }
         } else if let Request::Snapshot { state, .. } = frame.body {
             drop(announced(state));
-        } else if let Request::Draft(draft) = frame.body {
-            drop(DutyPayload::Checkpoint(draft.checkpoint).check());
         }
     });
 }

@@ -11,16 +11,16 @@ use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 
 use super::book::{Book, SetBy};
+use super::contact::Contacts;
 use super::dissent::Dissent;
 use super::frame::{Frame, Refused};
 use crate::chain::{Chain, ChainIndex, Place, Position};
 use crate::halt::Halt;
-use crate::incarnation::tests::incarnation;
 use crate::incarnation::{Incarnation, Label, RaftId};
-use crate::leadership::Leadership;
 use crate::membership::{Member, MembershipRecord};
-use crate::readiness::Readiness;
+use crate::program::Program;
 use crate::recovery::{Noted, Recovery, Said};
+use crate::rules::upgrade::FRESH_MS;
 use crate::runtime;
 
 /// A process that was heard so recently may still be alive; another one under its id must show that it is not.
@@ -47,8 +47,7 @@ pub(crate) struct Shared {
     pub(crate) chain: Arc<RwLock<ChainIndex>>,
     pub(crate) recovery: Recovery,
     pub(crate) halt: Halt,
-    pub(crate) leadership: Leadership,
-    pub(crate) readiness: Readiness,
+    pub(crate) contacts: Contacts,
     pub(crate) services: Services,
 }
 
@@ -82,9 +81,9 @@ impl Shared {
         halt: Halt,
     ) -> Self {
         let book = Arc::new(RwLock::new(Book::new(members)));
-        let (leadership, readiness) = (Leadership::new(), Readiness::new());
+        let (contacts, services) = (Contacts::default(), Services::default());
         let (dissent, heard, confirmed) = (Arc::default(), Arc::default(), Arc::default());
-        Self { me, book, dissent, heard, confirmed, chain, recovery, halt, leadership, readiness, services: Services::default() }
+        Self { me, book, dissent, heard, confirmed, chain, recovery, halt, contacts, services }
     }
 
     pub(crate) fn member(&self, raft_id: RaftId) -> Option<Member> {
@@ -167,6 +166,20 @@ impl Shared {
         self.heard.lock().get(&raft_id).map(|heard| runtime::elapsed(heard.at))
     }
 
+    /// The process that was heard under an id a moment ago, or this one.
+    pub(super) fn process(&self, raft_id: RaftId) -> Option<Incarnation> {
+        if raft_id == self.me.raft_id {
+            return Some(self.me.incarnation());
+        }
+        let heard = self.heard.lock().get(&raft_id).copied().filter(|heard| runtime::elapsed_ms(heard.at) <= FRESH_MS)?;
+        Some(Incarnation { raft_id, boot: heard.boot })
+    }
+
+    /// What that process runs, if it has said so.
+    pub(crate) fn program(&self, raft_id: RaftId) -> Option<Program> {
+        self.contacts.program(self.process(raft_id)?)
+    }
+
     /// Notes a frame's process, unless another one was heard a moment ago.
     pub(super) fn hear(&self, Incarnation { raft_id, boot }: Incarnation) -> Process {
         let mut heard = self.heard.lock();
@@ -183,6 +196,7 @@ impl Shared {
 
     /// Notes the process that answers at a member's address: that one counts.
     pub(crate) fn hear_at_address(&self, Incarnation { raft_id, boot }: Incarnation) {
+        self.contacts.note_answer(raft_id);
         self.confirmed.lock().insert(raft_id, boot);
         self.replace(Incarnation { raft_id, boot });
     }

@@ -45,7 +45,7 @@ pub(super) fn require(kind: MemberKind, request: &Request) -> Result<(), Refused
 
 const fn needed(request: &Request) -> Right {
     match request {
-        Request::Hello | Request::Identify | Request::Report(_) | Request::Evidence(_) => Right::Status,
+        Request::Hello | Request::Identify | Request::Program(_) | Request::Report(_) | Request::Evidence(_) => Right::Status,
         Request::Append(_)
         | Request::Vote(_)
         | Request::PreVote(_)
@@ -93,6 +93,6 @@ mod tests {
             assert_eq!(require(MemberKind::Witness, request), expected, "a witness asks: {request:?}");
         }
         let kinds: std::collections::HashSet<_> = all.iter().map(std::mem::discriminant).collect();
-        assert_eq!(kinds.len(), 18, "every kind of request is here");
+        assert_eq!(kinds.len(), 19, "every kind of request is here");
     }
 }

@@ -23,6 +23,7 @@ use super::client::Client;
 use super::frame::{
     AppendAsked, Appended, FRAME_VERSION, Frame, FrameError, Refused, Request, Response, TransferRefused, VoteAsked,
 };
+use super::inline::{ASKS, DRAFTS, Inline, REPORTS};
 use super::network::{id, place};
 use super::peers::{Process, Shared};
 use super::turns::Turns;
@@ -33,6 +34,7 @@ use crate::entry::{Entry, StoredMembership};
 use crate::incarnation::{Incarnation, RaftId};
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberOrder, MemberRefusal};
 use crate::outcome::LogError;
+use crate::program::Program;
 use crate::raft::{Raft, RaftEntryOf, VoteRecord, from_log_id, log_id};
 use crate::recovery::{Memory, Said, seen};
 use crate::rules::{Supported, UpgradeRefusal, Upgraded};
@@ -63,6 +65,8 @@ struct Inner {
     orders: mpsc::Sender<Order>,
     /// The versions of the rules that this program supports.
     rules: Supported,
+    /// To whoever looks whether the leader has ended.
+    broken: mpsc::Sender<RaftId>,
     turns: Turns,
     /// Set once Raft runs; until then only greetings are answered.
     raft: OnceCell<RaftHandle>,
@@ -88,11 +92,12 @@ pub(crate) struct Sources {
     pub(crate) enlistment: Enlistment,
     pub(crate) orders: mpsc::Sender<Order>,
     pub(crate) rules: Supported,
+    pub(crate) broken: mpsc::Sender<RaftId>,
 }
 
 impl Server {
     pub(crate) fn new(sources: Sources) -> Self {
-        let Sources { shared, client, state, stored, enlistment, orders, rules } = sources;
+        let Sources { shared, client, state, stored, enlistment, orders, rules, broken } = sources;
         Self {
             inner: Arc::new(Inner {
                 shared,
@@ -102,6 +107,7 @@ impl Server {
                 enlistment,
                 orders,
                 rules,
+                broken,
                 turns: Turns::new(),
                 raft: OnceCell::new(),
             }),
@@ -215,6 +221,14 @@ impl Server {
         Refused::Retired { id: from, index: retired.index, later }
     }
 
+    async fn serve(&self, from: RaftId, service: u8, inline: &Inline) -> Result<Inline, Refused> {
+        let member = self.inner.shared.member(from).ok_or(Refused::Sender)?;
+        let answer = self.inner.shared.services.deliver(&member, service, inline.message()).await;
+        answer
+            .and_then(|answer| Inline::of(&answer))
+            .ok_or_else(|| Refused::NotServing { reason: "nobody takes that now".to_owned() })
+    }
+
     /// Hands an order to the log, and waits for its answer. `busy` is the refusal where too many wait.
     async fn order<T, R: std::error::Error + 'static>(
         &self,
@@ -262,7 +276,12 @@ impl Server {
         }
         let answered = self.inner.client.identify(frame.from, DIAL_BACK).await;
         let confirmed = answered.is_ok_and(|answered| answered.boot == frame.boot);
-        if confirmed { Ok(()) } else { Err(Refused::Unconfirmed { raft_id: frame.from }) }
+        if confirmed {
+            return Ok(());
+        }
+        // The member may have been moved while this replica was away: the others know.
+        shared.note_stranger();
+        Err(Refused::Unconfirmed { raft_id: frame.from })
     }
 
     /// Another process was heard under this id a moment ago. If it still answers at the member's address, the new one is refused.
@@ -377,12 +396,13 @@ impl Server {
                 raft.trigger().transfer_leader(from).await.map_err(|error| request_refused(&error))?;
                 Ok(Response::Yield)
             }
-            Request::Report(report) => {
-                self.inner.shared.leadership.hear_report(from, report);
-                Ok(Response::Report(self.inner.shared.leadership.own_report()))
+            Request::Report(message) => self.serve(from, REPORTS, &message).await.map(Response::Report),
+            Request::Ask(message) => self.serve(from, ASKS, &message).await.map(Response::Answer),
+            Request::Draft(message) => self.serve(from, DRAFTS, &message).await.map(Response::Ready),
+            Request::Program(program) => {
+                self.inner.shared.contacts.note_program(sender, program);
+                Ok(Response::Program(Program::own(self.inner.rules)))
             }
-            Request::Ask(ask) => self.inner.shared.leadership.serve(ask).await.map(Response::Answer),
-            Request::Draft(draft) => self.inner.shared.readiness.serve(*draft).await.map(Response::Ready),
             Request::Found => {
                 if self.inner.shared.chain.read().last_position().is_some() {
                     return Err(Refused::Request { reason: "the cluster exists already".to_owned() });
@@ -422,7 +442,8 @@ impl Handler for Server {
 
     fn connection_ended(&self, sender: &Fingerprint) {
         if let Some(member) = self.inner.shared.member_with(sender) {
-            self.inner.shared.leadership.connection_broke(member);
+            // A full queue holds the same news.
+            let _ = self.inner.broken.try_send(member);
         }
     }
 
@@ -492,6 +513,7 @@ fn is_of_raft(request: &Request) -> bool {
         | Request::RollCall
         | Request::TakePart
         | Request::Found
+        | Request::Program(_)
         | Request::Enlist { .. }
         | Request::Members(_)
         | Request::Evidence(_)

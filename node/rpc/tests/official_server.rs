@@ -124,6 +124,7 @@ fn views(limits: Limits) -> (Views, Senders) {
         witness: false,
         reachable: Some(true),
         rules: None,
+        version: None,
         lag: Some(0),
     });
     cluster.l1.endpoints.push(L1Endpoint {

@@ -9,6 +9,7 @@
 //! - [`bundle`]: admission of attestations and the bundle for L1. Pure.
 //! - [`Executor`]: fills the block from the pool, or repeats it, and keeps its effects on disk.
 //! - [`Sequencer`]: the loop that reads L1, claims, signs.
+//! - [`Readiness`]: has another replica execute what is about to be claimed.
 //! - [`Rehearsal`]: executes what another replica is about to claim.
 //!
 //! A checkpoint has one block.
@@ -18,11 +19,13 @@ pub mod decide;
 mod executor;
 mod l1_view;
 pub mod proposal;
+mod readiness;
 mod rehearsal;
 mod report;
 mod sequencer;
 
 pub use executor::{BlockPolicy, ExecutedBlock, Executor};
+pub use readiness::{Protection, Readiness, Ready};
 pub use rehearsal::Rehearsal;
 pub use report::{Hindrance, SlotReport};
 pub use sequencer::{Sequencer, SequencerConfig, SlotOutcome};

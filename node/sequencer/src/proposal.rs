@@ -1,7 +1,7 @@
 //! The checkpoint of a slot: built from L1's inputs, or re-executed from a claimed payload.
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::{BoundDuty, Ready};
+use ollin_consensus::BoundDuty;
 use ollin_execution::{Conditions, MAX_TRANSACTIONS};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::blob::{self, BlobCommitment};
@@ -11,6 +11,8 @@ use ollin_protocol::header::{CheckpointHeader, GasFees};
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::payload::{BlockPayload, CheckpointPayload, CheckpointStart, DutyPayload};
 use ollin_protocol::units::{BlockIndex, BlockNumber, CheckpointNumber, L1BlockNumber, Slot};
+
+use crate::readiness::Ready;
 
 /// What L1 dictates for the checkpoint of a slot, as read at one L1 block.
 #[derive(Clone, Debug)]

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_clock::slot_to_build;
-use ollin_consensus::{Draft, DraftAsked, DutyKind, NotReady, Ready, SigningLog};
+use ollin_consensus::{DutyKind, SigningLog};
 use ollin_l1::L1;
+use ollin_link::Question;
 use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
@@ -16,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::executor::Executor;
 use crate::l1_view::L1View;
 use crate::proposal::{L1Inputs, Proposal};
+use crate::readiness::{DRAFTS, Draft, NotReady, Ready};
 use crate::sequencer::{Pass, Retry};
 
 /// How long a replica may take to read L1 as far as the leader has.
@@ -37,16 +39,16 @@ pub(crate) fn patience(schedule: &Schedule, round_trip: Duration) -> Duration {
 
 /// Executes the leader's drafts on this replica's own view of L1. Nothing is claimed or signed.
 pub struct Rehearsal {
-    drafts: mpsc::Receiver<DraftAsked>,
+    drafts: mpsc::Receiver<Question>,
     log: SigningLog,
     view: L1View,
     executor: Executor,
 }
 
 impl Rehearsal {
-    /// Takes the log's drafts; [`Self::run`] executes them. `None` if they were taken before.
-    pub fn new(log: &SigningLog, l1: L1, executor: Executor) -> Option<Self> {
-        Some(Self { drafts: log.drafts()?, log: log.clone(), view: L1View { l1, archiver: executor.archiver.clone() }, executor })
+    /// Takes the drafts of [`crate::Readiness::open`]; [`Self::run`] executes them.
+    pub fn new(drafts: mpsc::Receiver<Question>, log: SigningLog, l1: L1, executor: Executor) -> Self {
+        Self { drafts, log, view: L1View { l1, archiver: executor.archiver.clone() }, executor }
     }
 
     /// Works until `shutdown`.
@@ -60,12 +62,13 @@ impl Rehearsal {
     }
 }
 
-async fn answer_drafts(mut drafts: mpsc::Receiver<DraftAsked>, view: &L1View, executor: &Executor) {
-    while let Some(DraftAsked { draft, mut reply }) = drafts.recv().await {
+async fn answer_drafts(mut drafts: mpsc::Receiver<Question>, view: &L1View, executor: &Executor) {
+    while let Some(Question { bytes, mut reply, .. }) = drafts.recv().await {
+        let Some(draft) = Draft::decode(&bytes) else { continue };
         tokio::select! {
             // The leader has gone on without this replica.
             () = reply.closed() => {}
-            answer = rehearse(view, executor, draft) => drop(reply.send(answer)),
+            answer = rehearse(view, executor, draft) => drop(reply.send(DRAFTS.encode(&answer))),
         }
     }
 }

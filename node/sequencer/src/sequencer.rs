@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_clock::{Horizon, since_build_start, slot_to_build};
-use ollin_consensus::{ClaimError, ClaimRequest, Draft, Grant, Role, SigningLog, failpoint};
+use ollin_consensus::{ClaimError, ClaimRequest, Grant, Role, SigningLog, failpoint};
 use ollin_guard::{Duty, DutyKind, Refusal};
 use ollin_keystore::{Keystore, SignError};
 use ollin_l1::{L1, L1Error};
@@ -25,6 +25,7 @@ use crate::decide::{Decision, LeaveReason, SlotFacts, WaitReason, decide};
 use crate::executor::Executor;
 use crate::l1_view::L1View;
 use crate::proposal::{self, AbandonReason, BuildError, L1Inputs, Origin, Proposal, Recipients};
+use crate::readiness::{Draft, Readiness};
 use crate::rehearsal::patience;
 use crate::report::SlotReport;
 
@@ -139,6 +140,7 @@ pub struct Sequencer {
     keystore: Arc<Keystore>,
     view: L1View,
     executor: Executor,
+    readiness: Readiness,
     config: SequencerConfig,
     schedule: Schedule,
     reports: mpsc::Sender<SlotReport>,
@@ -170,6 +172,7 @@ impl Sequencer {
         keystore: Arc<Keystore>,
         l1: L1,
         executor: Executor,
+        readiness: Readiness,
         config: SequencerConfig,
         reports: mpsc::Sender<SlotReport>,
     ) -> Self {
@@ -179,6 +182,7 @@ impl Sequencer {
             keystore,
             view: L1View { l1, archiver: executor.archiver.clone() },
             executor,
+            readiness,
             config,
             schedule,
             reports,
@@ -251,7 +255,7 @@ impl Sequencer {
             (Decision::Leave(reason), _) => Ok(SlotOutcome::Left(reason)),
             (Decision::Wait(WaitReason::NotSynced), _) => Err(Retry::NotSynced.into()),
             (Decision::Wait(WaitReason::Transactions), _) => Err(Retry::TooFewTransactions.into()),
-            (Decision::Start, Some(_)) if !*self.log.starts().borrow() => Err(Retry::HandingOver.into()),
+            (Decision::Start, Some(_)) if !self.log.leadership().starts() => Err(Retry::HandingOver.into()),
             (Decision::Start | Decision::Finish, Some(proposer)) => {
                 self.finish(slot, proposer, &turn.committee, facts.claimed).await
             }
@@ -332,8 +336,9 @@ impl Sequencer {
         inputs: L1Inputs,
     ) -> Result<Proposal, Pass> {
         let built = self.executor.build(slot, recipients, inputs.clone()).await?;
-        let wait = patience(&self.schedule, self.log.timings().round_trip.unwrap_or_default()) + self.executor.allowance(&built);
-        let ready = self.log.make_ready(Draft { proposer, checkpoint: built.checkpoint.clone() }, &built.ready(), wait).await;
+        let wait = patience(&self.schedule, self.readiness.round_trip()) + self.executor.allowance(&built);
+        let ready =
+            self.readiness.make_ready(Draft { proposer, checkpoint: built.checkpoint.clone() }, &built.ready(), wait).await;
         if let Some(replica) = ready {
             self.executor.note_rehearsal(slot, replica);
         }

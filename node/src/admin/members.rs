@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{Answer, Ask, MemberChanged, MemberError, MemberKind, MemberOrder, MemberRefusal, SigningLog};
+use ollin_consensus::{MemberChanged, MemberError, MemberKind, MemberOrder, MemberRefusal, SigningLog};
+use ollin_lead::{Answer, Ask, LeadHandle};
 use ollin_protocol::units::ReplicaId;
 use ollin_rpc::{CommandRefused, MemberChange, MembersChanged};
 
 use super::{not_done, refused};
-use crate::lead::LeadershipHandle;
 
 /// How often leadership is handed over for one order. It comes back only if the successor fails at once.
 const HAND_OVERS: u32 = 3;
@@ -31,7 +31,7 @@ enum Next {
 /// over first, at its moment in the slot, and the successor makes the change.
 pub(super) async fn change(
     log: &SigningLog,
-    leadership: &LeadershipHandle,
+    leadership: &LeadHandle,
     change: MemberChange,
 ) -> Result<MembersChanged, CommandRefused> {
     let order = order(change)?;
@@ -82,7 +82,7 @@ fn next(order: &MemberOrder, error: &MemberError, hand_overs: u32, in_time: bool
 
 /// Returns who leads, if that is known. An election instead of the hand-over is none of the order's business: another one leads, or the
 /// same one, which hands over again.
-async fn hand_over(leadership: &LeadershipHandle, error: &MemberError) -> Result<Option<ReplicaId>, CommandRefused> {
+async fn hand_over(leadership: &LeadHandle, error: &MemberError) -> Result<Option<ReplicaId>, CommandRefused> {
     match leadership.order(None, Ask::Transfer { to: None }).await {
         Answer::Done { leader, .. } => Ok(leader),
         Answer::Refused { code, .. } if ["not_taken", "not_leader", "no_leader"].contains(&code.as_str()) => Ok(None),

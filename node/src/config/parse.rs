@@ -6,7 +6,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_consensus::{Supported, TimerProfile};
+use ollin_consensus::Supported;
+use ollin_lead::TimerProfile;
 use reqwest::Url;
 
 use super::fault::Expected;

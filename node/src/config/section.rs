@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use anyhow::Context;
-use ollin_consensus::{TimerProfile, Timers};
+use ollin_consensus::Timers;
 use ollin_l1::BeaconEndpoint;
+use ollin_lead::TimerProfile;
 use ollin_mempool::{MAX_PENDING, PoolConfig};
 use ollin_protocol::genesis::GenesisSettings;
 use ollin_protocol::schedule::{Schedule, Timetable};
@@ -18,9 +19,8 @@ use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::fault::Expected;
-use super::log_filter;
-use super::parse;
 use super::reader::Reader;
+use super::{log_filter, parse};
 
 /// The development chain's id, on which L1 inclusion takes no more than a second.
 const DEVELOPMENT_CHAIN_ID: u64 = 31337;

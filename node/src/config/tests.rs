@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use clap::Parser;
-use ollin_consensus::TimerProfile;
+use ollin_lead::TimerProfile;
 use ollin_protocol::units::ReplicaId;
 use ollin_rpc::AdminKeySource;
 use tracing_subscriber::EnvFilter;

@@ -21,6 +21,7 @@ use ollin_archiver::{ArchiverView, InSlot};
 use ollin_clock::{current_slot, slot_to_build};
 use ollin_consensus::{Phase, SigningLog};
 use ollin_l1::L1Error;
+use ollin_lead::Chain;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::PublishReport;
@@ -30,7 +31,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::Chain;
 pub(crate) use book::read_missed;
 use book::{Book, folded};
 use judge::{SlotFacts, judge};

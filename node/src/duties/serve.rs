@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use alloy_primitives::Address;
 use ollin_consensus::{CommandError, SigningLog};
 use ollin_guard::interchange::{Doubt, Interchange};
+use ollin_lead::Chain;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use ollin_rpc::view::{AttesterMoved, DutiesImported, DutyList};
@@ -15,7 +16,6 @@ use ollin_rpc::{CommandRefused, DutiesAnswer, DutiesRequest};
 use super::list::Held;
 use super::missed::MissedFeed;
 use crate::admin::{begun_slot, binding, code};
-use crate::chain::Chain;
 
 /// How long one command to the log may take.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,9 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use ollin_consensus::{
-    ClaimRequest, ClusterFile, ConsensusConfig, Duty, Grant, OpenError, Parts, Refusal, SigningLog, TimerProfile,
-};
+use ollin_consensus::{ClaimRequest, ClusterFile, ConsensusConfig, Duty, Grant, OpenError, Parts, Refusal, SigningLog, Timers};
 use ollin_link::{Fingerprint, Handler, Outgoing, Serving, Wire, WireError};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::units::{ReplicaId, Slot};
@@ -50,7 +48,7 @@ impl Cluster {
 
     pub(crate) fn begin(&self) {
         for log in &self.logs {
-            log.set_campaigns(true);
+            log.leadership().set_campaigns(true);
         }
     }
 
@@ -91,7 +89,7 @@ fn config(kept: &Kept, replica: ReplicaId, listen: SocketAddr) -> ConsensusConfi
     let mut config = ConsensusConfig::new(kept.data(replica).join("consensus"), kept.certificates(replica), replica, listen);
     config.anchor_directory = Some(kept.anchors().to_owned());
     config.campaigns = false;
-    config.set_timers(TimerProfile::MultiRegion.timers());
+    config.set_timers(Timers::MULTI_REGION);
     config
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ollin_consensus::fitness::{Class, Rules};
+use ollin_lead::fitness::{Class, Rules};
 
 use super::Finding;
 use crate::simulation::fault::Fault;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::fitness::Class;
 use ollin_consensus::simulation::StateDigest;
 use ollin_consensus::{AttemptContent, AttemptRequest, Fees, Memory, RecordedAttempt, Role, Term};
 use ollin_guard::{Duty, DutyKind};
+use ollin_lead::fitness::Class;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 
 use crate::simulation::story::{Event, Evidence, HostId, Lines, Sample, Story, Told};

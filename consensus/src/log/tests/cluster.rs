@@ -237,7 +237,7 @@ fn header(slot: u64) -> CheckpointHeader {
 }
 
 /// An attestation in `slot`; each `variant` has a root of its own.
-pub(super) fn attestation(slot: u64, variant: u64) -> DutyPayload {
+pub(crate) fn attestation(slot: u64, variant: u64) -> DutyPayload {
     let proposer_signature = Signature::new(B256::with_last_byte(1), B256::with_last_byte(2), 27).unwrap();
     let archive = Fr::from_u64(variant);
     DutyPayload::Attestation(AttestationPayload {

@@ -7,7 +7,6 @@ use ollin_protocol::units::L1BlockNumber;
 use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::*;
 use crate::audit::AuditEvent;
-use crate::fitness::Report;
 use crate::seen_signature::SeenSignature;
 
 const SEEN: Sighting = Sighting::L1 { block: L1BlockNumber::new(7), transaction: alloy_primitives::B256::ZERO };
@@ -48,9 +47,7 @@ async fn a_foreign_signature_that_a_follower_sees_freezes_its_attester_everywher
         assert_eq!(claim_for(&leader, attester, slot).await, Err(Refusal::Frozen { attester }));
     }
     claim_one(&leader, &attestation(21, 1)).await.unwrap();
-    let open = Report { can_grant: true, ..Report::default() };
-    leader.set_report(open.clone());
-    assert!(leader.report().can_grant, "the others sign on");
+    assert!(leader.leadership().condition().can_grant, "the others sign on");
 
     let (last_seen, reason) = (Slot::new(20), "the copy is gone".to_owned());
     leader.unfreeze(attester, Slot::new(15), last_seen, reason, Instant::now() + SECOND * 5).await.unwrap();
@@ -104,12 +101,9 @@ async fn a_cluster_whose_attesters_are_all_frozen_reports_that_it_grants_nothing
     for other in cluster::binding().attesters.into_keys() {
         leader.release_attester(other, Slot::new(FLOOR), deadline).await.unwrap();
     }
-    let open = Report { can_grant: true, ..Report::default() };
-    leader.set_report(open.clone());
-    assert!(leader.report().can_grant);
+    assert!(leader.leadership().condition().can_grant);
     leader.report_signature(seen).await.unwrap_or_else(|error| panic!("{error}"));
-    leader.set_report(open);
-    assert!(!leader.report().can_grant);
+    assert!(!leader.leadership().condition().can_grant);
     drop(leader);
     cluster.shutdown().await;
 }

@@ -22,7 +22,7 @@ use crate::incarnation::tests::incarnation;
 use crate::membership::{Member, MemberKind, MemberOrder};
 use crate::raft::VoteRecord;
 use crate::recovery::{Promise, Recovery};
-use crate::retired::RetiredMark;
+use crate::store::RetiredMark;
 use crate::transport::{AppendAsked, CallError, LocalProcess, Refused, Request};
 
 /// A client that says it is `replica` of `cluster` and shows the certificate in `files`.
@@ -101,7 +101,8 @@ async fn connections_without_a_certificate_do_not_keep_the_members_out() {
     }
     let tls = TlsIdentity::load(&cluster.config(2).cluster_directory).unwrap().client(member.fingerprint).unwrap();
     let stream = TcpStream::connect(&member.address).await.unwrap();
-    let shaken = TlsConnector::from(Arc::new(tls)).connect(ServerName::try_from(server_name(1)).unwrap(), stream).await;
+    let shaken =
+        TlsConnector::from(Arc::new(tls)).connect(ServerName::try_from(server_name(ReplicaId::new(1))).unwrap(), stream).await;
     assert!(shaken.is_ok(), "{shaken:?}");
     drop(silent);
     cluster.shutdown().await;
@@ -117,7 +118,7 @@ async fn a_silent_connection_lasts_as_long_as_its_owner_is_a_member() {
     let connect = async |replica: u64| {
         let tls = TlsIdentity::load(&cluster.config(replica).cluster_directory).unwrap().client(member.fingerprint).unwrap();
         let stream = TcpStream::connect(&member.address).await.unwrap();
-        let name = ServerName::try_from(server_name(1)).unwrap();
+        let name = ServerName::try_from(server_name(ReplicaId::new(1))).unwrap();
         TlsConnector::from(Arc::new(tls)).connect(name, stream).await.unwrap()
     };
     let (mut of_member, mut of_stranger) = (connect(4).await, connect(5).await);
@@ -197,12 +198,17 @@ async fn who_has_applied_what_a_later_leader_lacks_stops_and_says_what_heals_it(
     let (client, _) = intruder(first.inner.shared.me.cluster, 2, files, first.inner.shared.members());
     // The intruder takes the place of a replica that is gone, and was elected by others who had forgotten all.
     cluster.kill(ReplicaId::new(2)).await;
-    first.inner.shared.hear_at_address(incarnation(2, 77));
-    let (term, body) = (1 << 40, Body::Blank);
-    let vote = VoteRecord { term, voted_for: RaftId::new(2), committed: true };
-    let entries = vec![Entry { term, index: 0, body }];
-    let append = AppendAsked { vote, prev: None, prev_chain: None, entries, commit: None, follows: false };
-    let error = refused(&client, 1, Request::Append(append)).await;
+    // A last answer of the killed process may still arrive, and take the address back.
+    let error = cluster::eventually("the intruder is heard", async || {
+        first.inner.shared.hear_at_address(incarnation(2, 77));
+        let (term, body) = (1 << 40, Body::Blank);
+        let vote = VoteRecord { term, voted_for: RaftId::new(2), committed: true };
+        let entries = vec![Entry { term, index: 0, body }];
+        let append = AppendAsked { vote, prev: None, prev_chain: None, entries, commit: None, follows: false };
+        let error = refused(&client, 1, Request::Append(append)).await;
+        (!matches!(error, CallError::Refused { refused: Refused::Unconfirmed { .. }, .. })).then_some(error)
+    })
+    .await;
     assert!(matches!(error, CallError::Refused { refused: Refused::Halted { .. }, .. }), "{error}");
     let reason = first.view().halted.unwrap();
     assert!(reason.contains("have forgotten entry 0") && reason.ends_with("`ollin cluster heal 1`"), "{reason}");

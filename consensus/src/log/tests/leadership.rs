@@ -3,8 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::cluster::{self, Cluster, SECOND, attestation, request};
-use crate::incarnation::RaftId;
-use crate::leadership::HandOverError;
+use crate::leadership::{HandOverError, Suspicion};
 use crate::log::ClaimError;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -13,16 +12,16 @@ async fn leadership_goes_where_it_is_handed_without_waiting_for_a_lease() {
     let leader = cluster.leader().await;
     let to = cluster.ids().into_iter().find(|id| *id != leader.replica()).unwrap();
     let term = leader.view().term;
-    let handed = leader.hand_over_by_fitness(to).await.unwrap();
+    let handed = leader.leadership().hand_over_by_fitness(to).await.unwrap();
     println!("handed over in {} ms", handed.took.as_millis());
     assert_eq!(handed.to, to);
     let successor = cluster.leader().await;
     assert_eq!((successor.replica(), successor.view().term.get()), (to, term.get() + 1));
-    assert_eq!(leader.report().hand_overs_ms.len(), 1, "the others hear of it: no ping-pong");
-    let again = leader.hand_over(to).await;
-    assert_eq!(leader.report().hand_overs_ms.len(), 1, "an order does not count");
+    assert_eq!(leader.leadership().condition().hand_overs.len(), 1, "the others hear of it: no ping-pong");
+    let again = leader.leadership().hand_over(to).await;
+    assert_eq!(leader.leadership().condition().hand_overs.len(), 1, "an order does not count");
     assert!(matches!(again, Err(HandOverError::NotLeader { leader: Some(known) }) if known == to), "{again:?}");
-    let itself = successor.hand_over(to).await;
+    let itself = successor.leadership().hand_over(to).await;
     assert!(matches!(itself, Err(HandOverError::NotAVoter { .. })), "{itself:?}");
     cluster.shutdown().await;
 }
@@ -38,12 +37,12 @@ async fn who_leaves_elections_to_others_campaigns_once_a_shorter_log_asks_for_it
     let ours = attestation(10, 1);
     cluster::claim_one(&leader, &ours).await.unwrap();
     cluster::durably_bound(&cluster.log(unfit.get()), &ours).await;
-    cluster.log(unfit.get()).set_campaigns(false);
+    cluster.log(unfit.get()).leadership().set_campaigns(false);
     let gone = leader.replica();
     drop(leader);
     cluster.kill(gone).await;
     // Whoever sees the leader's process end campaigns for a moment, whatever it was told.
-    cluster::until(|| cluster.log(unfit.get()).leaderless() > Some(SECOND)).await;
+    cluster::until(|| cluster.log(unfit.get()).leadership().leaderless() > Some(SECOND)).await;
     cluster.start(behind).await.unwrap();
     assert_eq!(cluster.leader().await.replica(), unfit);
     cluster.shutdown().await;
@@ -56,8 +55,8 @@ async fn a_transfer_that_nobody_takes_ends_in_an_election_and_the_cluster_acts_a
     let dead = cluster.ids().into_iter().find(|id| *id != leader.replica()).unwrap();
     cluster.kill(dead).await;
     // The third one votes and does not campaign: nobody is left to end the term but the leader that can do nothing in it.
-    cluster.logs().iter().filter(|log| log.replica() != leader.replica()).for_each(|log| log.set_campaigns(false));
-    let refused = leader.hand_over(dead).await;
+    cluster.logs().iter().filter(|log| log.replica() != leader.replica()).for_each(|log| log.leadership().set_campaigns(false));
+    let refused = leader.leadership().hand_over(dead).await;
     assert!(matches!(refused, Err(HandOverError::NotTaken { to, .. }) if to == dead), "{refused:?}");
     let next = cluster.leader().await;
     assert_eq!(next.replica(), leader.replica());
@@ -81,7 +80,7 @@ async fn claims_in_flight_when_leadership_moves_end_soon_and_the_successor_grant
             })
         })
         .collect();
-    leader.hand_over(to).await.unwrap();
+    leader.leadership().hand_over(to).await.unwrap();
     let successor = cluster.leader().await;
     let mut counts = [0; 3];
     for claim in claims {
@@ -121,7 +120,9 @@ async fn a_broken_connection_to_a_living_leader_changes_nothing() {
     let term = leader.view().term;
     for log in cluster.logs() {
         for _ in 0..5 {
-            log.inner().shared.leadership.connection_broke(RaftId::new(leader.replica().get()));
+            Suspicion { leadership: log.inner.leadership.clone(), stop: log.inner.stop.clone() }
+                .look(leader.view().raft_id)
+                .await;
         }
     }
     // Longer than eight rounds of pre-votes take, with every stagger.
@@ -141,7 +142,7 @@ async fn a_leader_whose_sync_does_not_end_grants_nothing_and_gives_up_leadership
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     // As if the sync thread had begun and not come back; another one hangs before the process would end.
-    let clock = leader.inner().sync_clock.clone();
+    let clock = leader.leadership().inner.sync_clock.clone();
     let mut hanging = None;
     let mut hang = || {
         if clock.age().is_none_or(|age| age > 5 * SECOND) {
@@ -151,14 +152,14 @@ async fn a_leader_whose_sync_does_not_end_grants_nothing_and_gives_up_leadership
     let others = |log: &crate::SigningLog| log.replica() != leader.replica();
     let acts = |log: &crate::SigningLog| log.role().borrow().active_term().is_some();
     // Nobody takes over yet: what it does not grant, it does not for its disk.
-    let leadership = leader.inner().shared.leadership.clone();
-    let turn = leadership.hold_turn().await;
+    let leadership = leader.leadership();
+    let turn = leadership.turn.lock().await;
     cluster::until(|| {
         hang();
-        *leadership.stalled().borrow() && !acts(&leader)
+        *leadership.inner.stalled.borrow() && !acts(&leader)
     })
     .await;
-    assert!(leader.leaderless().is_none(), "it leads");
+    assert!(leader.leadership().leaderless().is_none(), "it leads");
     hang();
     let refused = leader.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
     assert!(matches!(refused, Err(ClaimError::NotLeader { .. })), "{refused:?}");
@@ -170,5 +171,19 @@ async fn a_leader_whose_sync_does_not_end_grants_nothing_and_gives_up_leadership
     .await;
     let refused = leader.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
     assert!(matches!(refused, Err(ClaimError::NotLeader { .. })), "{refused:?}");
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_successor_is_the_preferred_voter_as_long_as_that_one_answers() {
+    let mut cluster = Cluster::created().await;
+    let [first, second, third] = cluster.ids().try_into().unwrap();
+    let log = cluster.log(first.get());
+    for (preferred, other) in [(second, third), (third, second)] {
+        log.leadership().prefer(vec![[preferred].into(), [other].into()]);
+        cluster::until(|| log.leadership().best_successor() == Some(preferred)).await;
+    }
+    cluster.kill(third).await;
+    cluster::until(|| log.leadership().best_successor() == Some(second)).await;
     cluster.shutdown().await;
 }

@@ -24,7 +24,7 @@ impl Cluster {
         let order = self.order_to_add(id, kind);
         // Of one that does not lead, if there is one that may order: it passes the order on.
         let leader = self.leader().await;
-        let other = self.logs().into_iter().find(|log| log.replica() != leader.replica() && !log.is_witness());
+        let other = self.logs().into_iter().find(|log| log.replica() != leader.replica() && !is_witness(log));
         let asked = other.unwrap_or(leader);
         let changed = asked.change_members(order).await.unwrap();
         assert!(asked.view().applied.is_some_and(|applied| applied.get() >= changed.index), "whoever asked here sees it");
@@ -63,12 +63,16 @@ impl Cluster {
         cluster::eventually(&format!("replica {id} leads"), async || {
             let leads = || self.log(id).role().borrow().active_term().map(|_| ());
             if leads().is_none() {
-                let _not_taken = self.leader().await.hand_over(name(id)).await;
+                let _not_taken = self.leader().await.leadership().hand_over(name(id)).await;
             }
             leads()
         })
         .await;
     }
+}
+
+fn is_witness(log: &SigningLog) -> bool {
+    log.view().members.iter().any(|member| member.id == log.replica() && member.kind == MemberKind::Witness)
 }
 
 fn voters(log: &SigningLog) -> Vec<u64> {
@@ -203,7 +207,7 @@ async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired(
     cluster.wipe(victim);
     let emptied = cluster.start(victim).await.unwrap();
     let halted = emptied.view().halted.unwrap();
-    assert!(halted.contains(&format!("Raft id {}", changed.raft_id)), "{halted}");
+    assert!(halted.contains(&changed.raft_id.to_string()), "{halted}");
     drop((emptied, leader));
     cluster.shutdown().await;
 }
@@ -300,7 +304,7 @@ async fn a_witness_votes_and_stores_but_never_acts() {
     assert!(![dead, old, name(4)].contains(&successor.replica()));
     assert!(matches!(cluster::claim_one(&successor, &other).await, Err(Refusal::Conflict { .. })));
     cluster::claim_one(&successor, &ours).await.unwrap();
-    let refused = successor.hand_over(name(4)).await;
+    let refused = successor.leadership().hand_over(name(4)).await;
     assert!(matches!(refused, Err(crate::leadership::HandOverError::Witness { .. })), "{refused:?}");
     // Made leader, it hands over and grants nothing.
     for round in 0..3 {

@@ -58,9 +58,7 @@ async fn without_an_anchor_it_waits_for_all_others_and_nothing_is_closed() {
     let restarted = cluster.start(victim).await.unwrap();
     assert_eq!(*restarted.memory().borrow(), Memory::Recovering, "it does not know what it has forgotten");
     until(|| restarted.view().waits_for == [other]).await;
-    let open = crate::fitness::Report { can_grant: true, ..crate::fitness::Report::default() };
-    restarted.set_report(open.clone());
-    assert!(!restarted.report().can_grant, "a replica that recovers is not fit to lead");
+    assert!(!restarted.leadership().condition().can_grant, "a replica that recovers is not fit to lead");
     // Until then it takes no part in anything of Raft, whoever asks.
     for request in frames_of_raft(1 << 40, 3) {
         let error = super::intruder::refused(&cluster.log(3).inner.client, 1, request).await;
@@ -77,8 +75,7 @@ async fn without_an_anchor_it_waits_for_all_others_and_nothing_is_closed() {
     assert_eq!(asked, [(RaftId::new(1), Answering::Recovers)].into());
     cluster.start(other).await.unwrap();
     restarted.memory().wait_for(|memory| *memory == Memory::Whole).await.unwrap();
-    restarted.set_report(open);
-    assert!(restarted.report().can_grant);
+    assert!(restarted.leadership().condition().can_grant);
     claim_one(&cluster.leader().await, &ours).await.unwrap();
     until(|| restarted.bound(&duty_of(&ours)).is_some()).await;
     assert_eq!(restarted.view().closed, None);
@@ -152,7 +149,7 @@ async fn one_behind_another() -> (Cluster, SigningLog, SigningLog, Promise) {
         cluster.kill(replica).await;
     }
     let alive = cluster.start(alive).await.unwrap();
-    alive.set_campaigns(false);
+    alive.leadership().set_campaigns(false);
     let restarted = cluster.start(victim).await.unwrap();
     until(|| restarted.view().waits_for == [gone]).await;
     restarted.proceed_without(gone).unwrap();
@@ -167,7 +164,7 @@ async fn who_is_behind_what_it_heard_of_campaigns_only_once_its_log_has_come_as_
     let recovery = restarted.inner.shared.recovery.clone();
     let campaigns = tokio::time::timeout(SECOND, until(|| recovery.may_campaign())).await;
     assert!(campaigns.is_err(), "it campaigns with a shorter log: {} of {heard}", recovery.promise());
-    alive.set_campaigns(true);
+    alive.leadership().set_campaigns(true);
     until(|| recovery.may_campaign()).await;
     assert!(recovery.promise().place() >= heard.place());
     drop((restarted, alive));

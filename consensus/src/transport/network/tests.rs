@@ -13,9 +13,8 @@ use crate::fuzz::member;
 use crate::halt::Halt;
 use crate::incarnation::RaftId;
 use crate::recovery::{Promise, Recovery};
-use crate::retired::RetiredMark;
 use crate::simulation::MemoryDisk;
-use crate::store::Database;
+use crate::store::{Database, RetiredMark};
 use crate::transport::frame::Frame;
 use crate::transport::peers::LocalProcess;
 

@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use alloy::primitives::Address;
 use ollin_archiver::{Archiver, ArchiverHandle, ArchiverView};
+use ollin_clock::Horizon;
 use ollin_consensus::{Binding, ConsensusConfig, SigningLog, certificates};
 use ollin_dev_l1::{Account, DevL1};
 use ollin_keystore::{Keystore, OutletRecord};
@@ -19,7 +20,7 @@ use ollin_protocol::schedule::Timetable;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::fees::{FeeCaps, Market, next_fees};
 use ollin_publisher::{PublishReport, Publisher, PublisherConfig};
-use ollin_sequencer::{BlockPolicy, Executor, Hindrance, Sequencer, SequencerConfig, SlotReport};
+use ollin_sequencer::{BlockPolicy, Executor, Hindrance, Readiness, Sequencer, SequencerConfig, SlotReport};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -117,8 +118,18 @@ impl Replica {
         let pool = Pool::open(&directory.path().join("pool"), l1.clone(), view.clone(), PoolConfig::default()).unwrap();
         let policy = BlockPolicy { min_transactions: usize::from(!manner.build_if_empty), max_transactions: 1, time: whole };
         let executor = Executor::new(view.clone(), Mempool::new(pool, &log).0, policy);
-        let engine = Sequencer::new(log.clone(), Arc::clone(&keystore), l1.clone(), executor, config, to_sequencer);
-        tokio::spawn(engine.run(shutdown.clone()));
+        let engine = Sequencer::new(
+            log.clone(),
+            Arc::clone(&keystore),
+            l1.clone(),
+            executor,
+            Readiness::open(log.clone()).0,
+            config,
+            to_sequencer,
+        );
+        let horizon = Horizon::new(log.clone(), view.clone(), l1.schedule());
+        tokio::spawn(horizon.clone().run(shutdown.clone()));
+        tokio::spawn(engine.run(horizon, shutdown.clone()));
         let config = PublisherConfig { caps: manner.caps, stall: 3, max_attempts: 4, claim_timeout: Duration::from_secs(2) };
         let engine = Publisher::new(log, keystore, l1.clone(), view.clone(), config, to_publisher);
         tokio::spawn(engine.run(shutdown.clone()));
@@ -214,6 +225,6 @@ async fn log(directory: &Path, dev: &DevL1, l1: &L1, manner: Manner) -> SigningL
     let floor = slot_now(l1).saturating_add(manner.slots_to_floor);
     let binding = Binding::native(dev.info().chain_id, dev.info().rollup, attesters);
     log.create_cluster(binding, floor).await.unwrap();
-    log.set_starts(!manner.handing_over);
+    log.leadership().set_starts(!manner.handing_over);
     log
 }

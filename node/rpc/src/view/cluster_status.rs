@@ -176,6 +176,9 @@ pub struct Member {
     /// The versions of the rules that its program supports, the oldest and the newest; `null` if it has not said so lately.
     #[serde(default)]
     pub rules: Option<(u16, u16)>,
+    /// The release of its program; `null` if it has not said so lately.
+    #[serde(default)]
+    pub version: Option<String>,
     /// Entries it is behind the leader; `null` unless this replica leads.
     pub lag: Option<u64>,
 }

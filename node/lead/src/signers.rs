@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::SigningLog;
-use ollin_consensus::fitness::Signs;
 use ollin_keystore::Keystore;
 use tokio_util::sync::CancellationToken;
+
+use crate::fitness::Signs;
 
 /// Pause between two looks at the remote signers.
 const EVERY: Duration = Duration::from_secs(5);
 
 /// Asks the remote signers until `shutdown`.
-pub(crate) async fn watch(keystore: Arc<Keystore>, shutdown: CancellationToken) {
+pub async fn watch(keystore: Arc<Keystore>, shutdown: CancellationToken) {
     let looks = async {
         loop {
             keystore.look_at_signers().await;
@@ -29,16 +30,16 @@ pub(crate) async fn watch(keystore: Arc<Keystore>, shutdown: CancellationToken) 
 
 /// What keeps a replica from signing for the cluster's attesters.
 #[derive(Debug, Default)]
-pub(crate) struct Faults {
+pub struct Faults {
     attesters: usize,
     lacks_keys: bool,
     /// Each with its reason.
-    pub(crate) of: Vec<(Address, String)>,
+    pub of: Vec<(Address, String)>,
 }
 
 impl Faults {
     /// As of now; those that were released are nobody's business any more. A witness has no keys, and needs none.
-    pub(crate) fn of(log: &SigningLog, keystore: &Keystore) -> Self {
+    pub fn of(log: &SigningLog, keystore: &Keystore) -> Self {
         if keystore.attesters().next().is_none() {
             return Self::default();
         }
@@ -56,7 +57,7 @@ impl Faults {
     }
 
     /// For the report to the others. One remote signer of many that is silent moves nobody: it may be silent to all.
-    pub(crate) fn signs(&self) -> Signs {
+    pub fn signs(&self) -> Signs {
         match self.of.len() {
             0 => Signs::All,
             faulty if faulty == self.attesters => Signs::None,

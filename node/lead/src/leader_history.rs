@@ -7,15 +7,15 @@ use ollin_rpc::view::{LeaderChange, RECENT_SLOTS};
 
 /// The leaders of the latest slots and the last change.
 #[derive(Debug, Default)]
-pub(crate) struct Leadership {
+pub struct LeaderHistory {
     last_seen: Option<(ReplicaId, u64)>,
     last_change: Option<LeaderChange>,
     by_slot: BTreeMap<Slot, Vec<ReplicaId>>,
 }
 
-impl Leadership {
+impl LeaderHistory {
     /// Takes note of one look at `now_ms`, in L1's `slot`. An election (`leader` is `None`) changes nothing by itself.
-    pub(crate) fn note(&mut self, now_ms: u64, slot: Option<Slot>, leader: Option<ReplicaId>, term: u64) {
+    pub fn note(&mut self, now_ms: u64, slot: Option<Slot>, leader: Option<ReplicaId>, term: u64) {
         let Some(leader) = leader else { return };
         if let Some((before, seen_ms)) = self.last_seen.filter(|(before, _)| *before != leader) {
             let gap_ms = now_ms.saturating_sub(seen_ms);
@@ -35,12 +35,12 @@ impl Leadership {
     }
 
     /// The last time that another replica came to lead.
-    pub(crate) const fn last_change(&self) -> Option<LeaderChange> {
+    pub const fn last_change(&self) -> Option<LeaderChange> {
         self.last_change
     }
 
     /// Who led during `slot`, in that order.
-    pub(crate) fn of_slot(&self, slot: Slot) -> Vec<ReplicaId> {
+    pub fn of_slot(&self, slot: Slot) -> Vec<ReplicaId> {
         self.by_slot.get(&slot).cloned().unwrap_or_default()
     }
 }
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn a_failover_is_told_from_the_last_look_at_the_old_leader() {
-        let mut seen = Leadership::default();
+        let mut seen = LeaderHistory::default();
         seen.note(1_000, SLOT, Some(replica(1)), 4);
         seen.note(1_250, SLOT, Some(replica(1)), 4);
         assert_eq!(seen.last_change(), None, "the first leader that is seen is no change");
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn a_leader_elected_again_is_no_failover() {
-        let mut seen = Leadership::default();
+        let mut seen = LeaderHistory::default();
         for (term, leader) in [(4, Some(replica(2))), (5, None), (5, Some(replica(2)))] {
             seen.note(1_000, SLOT, leader, term);
         }
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn only_the_slots_that_are_shown_are_kept() {
-        let mut seen = Leadership::default();
+        let mut seen = LeaderHistory::default();
         for slot in 0..100 {
             seen.note(slot, Some(Slot::new(slot)), Some(replica(1)), 1);
         }

@@ -1,32 +1,33 @@
 //! Whether this replica should lead, and giving leadership away: because another one is fitter, because an operator asks, because
 //! the process is told to end.
 //!
-//! The rules are `ollin_consensus::fitness`; this loop reads what they need, carries out what they say, and waits for a moment in
+//! The rules are [`crate::fitness`]; this loop reads what they need, carries out what they say, and waits for a moment in
 //! the slot at which nothing is half done. Leadership that moves loses nothing at any moment: the successor finds everything in
 //! the log. Waiting saves the few hundred milliseconds of a re-execution.
-
-mod readings;
-mod safe_point;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ollin_consensus::fitness::{
-    Assessment, Candidate, Class, Decision, History, Leaving, Patience, Reference, Report, Rules, Situation, StayReason, Steady,
-    decide, stands_back,
-};
-use ollin_consensus::{
-    Answer, Ask, AskError, Asked, HandOverError, HandedOver, Measured, Peer, Role, SigningLog, TimerProfile, Timers,
-};
+use ollin_consensus::{HandOverError, HandedOver, Role, SigningLog, Timers};
+use ollin_link::Question;
 use ollin_protocol::units::ReplicaId;
 use ollin_rpc::view::{FitnessWord, LeadershipSection, ReplicaFitness, TimersSection};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
+use crate::ask::{ASKS, Answer, Ask, refuse};
 use crate::chain::Chain;
-use readings::Readings;
+use crate::fitness::{
+    Assessment, Candidate, Class, Decision, History, Leaving, Patience, Reference, Report, Rules, Situation, StayReason, Steady,
+    decide, stands_back,
+};
+use crate::handle::{LeadHandle, Order};
+use crate::readings::Readings;
+use crate::reports::{Peer, Reports};
+use crate::safe_point;
+use crate::timers::{Measured, TimerProfile, millis};
 
 /// Pause between looks.
 const TICK: Duration = Duration::from_millis(250);
@@ -40,34 +41,23 @@ const PATIENCE: Patience = Patience { unable_ms: 3_000, other_ms: 10_000 };
 const WITNESS_SLOT_MS: u64 = 72_000;
 
 /// What the loop is made from.
-pub(crate) struct LeadershipParts {
-    pub(crate) log: SigningLog,
+pub struct LeadParts {
+    /// Whose leadership it is.
+    pub log: SigningLog,
+    /// Their exchange must be running.
+    pub reports: Reports,
     /// None on a witness that reads nothing of L1, and while L1 has not answered since the start.
-    pub(crate) chain: Option<Chain>,
-    pub(crate) is_witness: bool,
+    pub chain: Option<Chain>,
+    /// Whether this replica holds no keys.
+    pub is_witness: bool,
     /// Whose disk is watched.
-    pub(crate) data_directory: PathBuf,
-    pub(crate) profile: TimerProfile,
-    pub(crate) timers: Timers,
+    pub data_directory: PathBuf,
+    /// Where the timers come from.
+    pub profile: TimerProfile,
+    /// Those in force.
+    pub timers: Timers,
     /// How long a hand-over waits for its moment.
-    pub(crate) patience: Duration,
-}
-
-/// The way to the loop.
-#[derive(Clone)]
-pub(crate) struct LeadershipHandle {
-    log: SigningLog,
-    orders: mpsc::Sender<Order>,
-    view: watch::Receiver<LeadershipSection>,
-    /// How long another replica may take to answer.
-    wait: Duration,
-}
-
-/// What the loop is told.
-enum Order {
-    Asked(Asked),
-    /// The process ends: hand over, then answer.
-    Stop(oneshot::Sender<()>),
+    pub patience: Duration,
 }
 
 /// A hand-over that waits for its moment.
@@ -91,8 +81,8 @@ enum Cause {
 }
 
 /// Judges and hands over; see the module.
-pub(crate) struct Leadership {
-    parts: LeadershipParts,
+pub struct Lead {
+    parts: LeadParts,
     rules: Rules,
     readings: Readings,
     steady: BTreeMap<ReplicaId, Steady>,
@@ -102,7 +92,8 @@ pub(crate) struct Leadership {
     declined: BTreeMap<ReplicaId, Instant>,
     started: Instant,
     orders: mpsc::Receiver<Order>,
-    asks: mpsc::Receiver<Asked>,
+    /// The asks of other replicas, and who passes them on as orders; until the loop runs.
+    asks: Option<(LeadHandle, mpsc::Receiver<Question>)>,
     view: watch::Sender<LeadershipSection>,
 }
 
@@ -114,17 +105,17 @@ struct Classes {
     others: Vec<(Peer, Class, Option<Assessment>)>,
 }
 
-impl Leadership {
-    /// Wires the loop; [`Self::run`] starts it. `None` if another one was wired for this log before.
-    pub(crate) fn new(parts: LeadershipParts) -> Option<(Self, LeadershipHandle)> {
-        let asks = parts.log.asks()?;
+impl Lead {
+    /// Wires the loop; [`Self::run`] starts it.
+    pub fn new(parts: LeadParts) -> (Self, LeadHandle) {
+        let (link, asks) = parts.log.link(ASKS);
         let (send, orders) = mpsc::channel(16);
         let (view, seen) = watch::channel(LeadershipSection::default());
         let wait = parts.patience + Duration::from_secs(10);
-        let handle = LeadershipHandle { log: parts.log.clone(), orders: send, view: seen, wait };
+        let handle = LeadHandle { log: parts.log.clone(), link, orders: send, view: seen, wait };
         let slot_ms =
             parts.chain.as_ref().map_or(WITNESS_SLOT_MS, |chain| chain.l1.schedule().slot_duration.saturating_mul(1000));
-        let readings = Readings::new(&parts);
+        let readings = Readings::new(&parts.log, parts.chain.as_ref(), parts.data_directory.clone());
         let leadership = Self {
             rules: Rules::for_slots(slot_ms),
             readings,
@@ -134,15 +125,23 @@ impl Leadership {
             declined: BTreeMap::new(),
             started: Instant::now(),
             orders,
-            asks,
+            asks: Some((handle.clone(), asks)),
             view,
             parts,
         };
-        Some((leadership, handle))
+        (leadership, handle)
     }
 
     /// Runs until `shutdown`.
-    pub(crate) async fn run(mut self, shutdown: CancellationToken) {
+    pub async fn run(mut self, shutdown: CancellationToken) {
+        let Some((handle, asks)) = self.asks.take() else { return };
+        tokio::select! {
+            () = handle.serve(asks) => {}
+            () = self.look_until(shutdown) => {}
+        }
+    }
+
+    async fn look_until(&mut self, shutdown: CancellationToken) {
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
@@ -158,7 +157,6 @@ impl Leadership {
                 () = waiting => {}
                 () = self.readings.changed() => {}
                 Some(order) = self.orders.recv() => self.take(order),
-                Some(asked) = self.asks.recv() => self.take(Order::Asked(asked)),
             }
             self.look().await;
         }
@@ -166,11 +164,11 @@ impl Leadership {
 
     fn take(&mut self, order: Order) {
         match order {
-            Order::Asked(Asked { ask: Ask::Transfer { to }, reply }) => self.transfer(to, reply),
-            Order::Asked(Asked { ask: Ask::Drain { undo }, reply }) => self.drain(undo, reply),
+            Order::Ask { ask: Ask::Transfer { to }, reply } => self.transfer(to, reply),
+            Order::Ask { ask: Ask::Drain { undo }, reply } => self.drain(undo, reply),
             Order::Stop(done) => {
                 self.leaving = Leaving::Stopping;
-                if self.parts.log.leaderless().is_some() || self.parts.log.best_successor().is_none() {
+                if self.parts.log.leadership().leaderless().is_some() || self.parts.log.leadership().best_successor().is_none() {
                     let _ = done.send(());
                     return;
                 }
@@ -181,10 +179,9 @@ impl Leadership {
 
     /// An operator's word counts whatever the pause since the last hand-over; the successor must be able to lead all the same.
     fn transfer(&mut self, to: Option<ReplicaId>, reply: oneshot::Sender<Answer>) {
-        let refuse = |code: &str, message: String| Answer::Refused { code: code.to_owned(), message };
         let classes = self.classes();
         let refused = match to {
-            _ if self.parts.log.leaderless().is_some() => {
+            _ if self.parts.log.leadership().leaderless().is_some() => {
                 Some(refuse("not_leader", "this replica does not lead any more: ask again".to_owned()))
             }
             Some(to) if to == self.parts.log.replica() => {
@@ -193,7 +190,7 @@ impl Leadership {
                 return;
             }
             Some(to) => self.refusal(to, &classes),
-            None if self.parts.log.best_successor().is_none() => {
+            None if self.parts.log.leadership().best_successor().is_none() => {
                 Some(refuse("no_voter", "there is no other voter: add one first".to_owned()))
             }
             None => None,
@@ -247,7 +244,7 @@ impl Leadership {
             let _ = reply.send(done(self.parts.log.view().leader, false, format!("replica {own} may lead again")));
             return;
         }
-        if self.parts.log.leaderless().is_some() {
+        if self.parts.log.leadership().leaderless().is_some() {
             let message = format!("replica {own} will not lead while another one can");
             let _ = reply.send(done(self.parts.log.view().leader, false, message));
             return;
@@ -274,7 +271,7 @@ impl Leadership {
         let Some(pending) = self.pending.take_if(|pending| !pending.replies.is_empty() && pending.stops.is_empty()) else {
             return;
         };
-        self.parts.log.set_starts(true);
+        self.parts.log.leadership().set_starts(true);
         let message = "the drain of this replica was undone before the hand-over".to_owned();
         for reply in pending.replies {
             let _ = reply.send(Answer::Refused { code: "called_off".to_owned(), message: message.clone() });
@@ -283,7 +280,7 @@ impl Leadership {
 
     fn prepare(&mut self, to: Option<ReplicaId>, cause: Cause, because: String) -> &mut Pending {
         let until = Instant::now() + self.parts.patience;
-        self.parts.log.set_starts(false);
+        self.parts.log.leadership().set_starts(false);
         let pending = self.pending.get_or_insert_with(|| {
             tracing::info!(to = to.map(ReplicaId::get), because, "a hand-over waits for its moment in the slot");
             Pending { to: None, cause, because: because.clone(), until, replies: Vec::new(), stops: Vec::new() }
@@ -294,10 +291,10 @@ impl Leadership {
 
     async fn look(&mut self) {
         let report = self.readings.report(self.leaving);
-        self.parts.log.set_report(report);
+        self.parts.reports.set_readings(report);
         let classes = self.classes();
         // Also one that may not act yet, because slots are to be closed first: it needs L1 for that.
-        let leads = self.parts.log.leaderless().is_none()
+        let leads = self.parts.log.leadership().leaderless().is_none()
             || matches!(*self.parts.log.role().borrow(), Role::Active { .. } | Role::CatchingUp { .. });
         let decision = leads.then(|| self.decision(&classes));
         if self.pending.is_none()
@@ -309,14 +306,16 @@ impl Leadership {
             self.prepare(Some(to), cause, format!("it is {} ({reasons}) and replica {to} is {class}", classes.own.0));
         }
         if !leads {
-            let leaderless_ms = self.parts.log.leaderless().map_or(0, millis);
+            let leaderless_ms = self.parts.log.leadership().leaderless().map_or(0, millis);
             // A witness may be the only one that holds the whole log, and hands over at once.
             let back = !(self.parts.is_witness && self.parts.chain.is_none())
                 && stands_back(classes.own.0, &candidates(&classes), leaderless_ms, &self.rules);
-            self.parts.log.set_campaigns(!back);
+            self.parts.log.leadership().set_campaigns(!back);
         }
         self.view.send_replace(self.section(&classes, decision));
-        let is_time = |pending: &Pending| !classes.works || safe_point::is_safe(&self.parts) || Instant::now() >= pending.until;
+        let is_time = |pending: &Pending| {
+            !classes.works || safe_point::is_safe(&self.parts.log, self.parts.chain.as_ref()) || Instant::now() >= pending.until
+        };
         if self.pending.as_ref().is_some_and(is_time) {
             self.carry_out().await;
         }
@@ -325,7 +324,7 @@ impl Leadership {
     async fn carry_out(&mut self) {
         let Some(pending) = self.pending.take() else { return };
         let log = &self.parts.log;
-        let answer = match pending.to.or_else(|| log.best_successor()) {
+        let answer = match pending.to.or_else(|| log.leadership().best_successor()) {
             Some(to) => match hand_over(log, to, pending.cause).await {
                 Ok(handed) => {
                     let message = format!("replica {} leads, after {} ms", handed.to, handed.took.as_millis());
@@ -344,7 +343,7 @@ impl Leadership {
             },
             None => Answer::Refused { code: "no_voter".to_owned(), message: "there is no other voter".to_owned() },
         };
-        log.set_starts(true);
+        log.leadership().set_starts(true);
         for reply in pending.replies {
             let _ = reply.send(answer.clone());
         }
@@ -355,7 +354,7 @@ impl Leadership {
 
     fn decision(&self, classes: &Classes) -> Decision {
         let now_ms = millis(self.started.elapsed()).saturating_add(self.rules.window_ms);
-        let own = self.parts.log.report().hand_overs_ms.into_iter();
+        let own = self.parts.reports.own().hand_overs_ms.into_iter();
         let theirs = classes.others.iter().filter_map(|(peer, _, _)| peer.report.as_ref()).flat_map(|(report, age)| {
             let age_ms = millis(*age);
             report.hand_overs_ms.iter().map(move |at| at.saturating_add(age_ms))
@@ -374,8 +373,8 @@ impl Leadership {
 
     fn classes(&mut self) -> Classes {
         let now_ms = millis(self.started.elapsed());
-        let own = self.parts.log.report();
-        let peers = self.parts.log.peers();
+        let own = self.parts.reports.own();
+        let peers = self.parts.reports.peers();
         let fresh = |peer: &&Peer| peer.report.as_ref().is_some_and(|(_, age)| millis(*age) <= self.rules.fresh_ms);
         let reports = peers.iter().filter(fresh).filter_map(|peer| peer.report.as_ref().map(|(report, _)| report));
         let schedule = self.parts.chain.as_ref().map(|chain| chain.l1.schedule());
@@ -436,73 +435,28 @@ impl Leadership {
     }
 
     fn timers(&self) -> TimersSection {
-        let timings = self.parts.log.timings();
-        let peers = self.parts.log.peers().into_iter().filter(|peer| peer.voter);
-        let round_trips = peers.filter_map(|peer| peer.round_trip.map(|trip| (peer.id, trip))).collect();
-        let misfits = self.parts.timers.misfits(&Measured { sync: timings.sync, round_trips });
+        let sync = self.parts.log.leadership().condition().sync;
+        let peers = self.parts.reports.peers().into_iter().filter(|peer| peer.voter);
+        let round_trips: Vec<_> = peers.filter_map(|peer| peer.round_trip.map(|trip| (peer.id, trip))).collect();
+        let farthest = round_trips.iter().map(|(_, trip)| *trip).max();
+        let misfits = Measured { sync, round_trips }.misfits(&self.parts.timers);
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         TimersSection {
             profile: self.parts.profile.name().to_owned(),
             heartbeat_ms: millis(self.parts.timers.heartbeat),
             election_timeout_ms: millis(self.parts.timers.election_timeout_min),
             lease_ms: millis(self.parts.timers.election_timeout_max),
-            sync_us: timings.sync.map(micros),
-            round_trip_us: timings.round_trip.map(micros),
+            sync_us: sync.map(micros),
+            round_trip_us: farthest.map(micros),
             misfits: misfits.iter().map(ToString::to_string).collect(),
-        }
-    }
-}
-
-impl LeadershipHandle {
-    /// What the loop sees.
-    pub(crate) fn view(&self) -> watch::Receiver<LeadershipSection> {
-        self.view.clone()
-    }
-
-    /// Has `ask` answered by the replica that it concerns: the leader for a transfer, `replica` (this one, if none is named) for
-    /// a drain.
-    pub(crate) async fn order(&self, replica: Option<ReplicaId>, ask: Ask) -> Answer {
-        let own = self.log.replica();
-        let refuse = |code: &str, message: String| Answer::Refused { code: code.to_owned(), message };
-        let target = match ask {
-            Ask::Drain { .. } => replica.unwrap_or(own),
-            Ask::Transfer { .. } => match self.log.view().leader {
-                Some(leader) => leader,
-                None => {
-                    return refuse("no_leader", "no leader is known: an election is under way, or no quorum answers".to_owned());
-                }
-            },
-        };
-        if target != own {
-            return match self.log.ask(target, ask, self.wait).await {
-                Ok(answer) => answer,
-                Err(error @ AskError::FromWitness { .. }) => refuse("witness", error.to_string()),
-                Err(error @ AskError::Unknown { .. }) => refuse("unknown", error.to_string()),
-                Err(error) => refuse("unreachable", error.to_string()),
-            };
-        }
-        let (reply, answer) = oneshot::channel();
-        let stopping = || refuse("stopping", "this replica is stopping: ask another one".to_owned());
-        if self.orders.send(Order::Asked(Asked { ask, reply })).await.is_err() {
-            return stopping();
-        }
-        answer.await.unwrap_or_else(|_| stopping())
-    }
-
-    /// Hands over if this replica leads; returns when it no longer does, or cannot, in bounded time.
-    pub(crate) async fn stop(&self) {
-        let (done, stopped) = oneshot::channel();
-        if self.orders.send(Order::Stop(done)).await.is_ok() {
-            // An error means that the loop has ended: nothing is left to hand over.
-            let _ = tokio::time::timeout(self.wait, stopped).await;
         }
     }
 }
 
 async fn hand_over(log: &SigningLog, to: ReplicaId, cause: Cause) -> Result<HandedOver, HandOverError> {
     match cause {
-        Cause::Fitness => log.hand_over_by_fitness(to).await,
-        Cause::Order => log.hand_over(to).await,
+        Cause::Fitness => log.leadership().hand_over_by_fitness(to).await,
+        Cause::Order => log.leadership().hand_over(to).await,
     }
 }
 
@@ -523,8 +477,4 @@ fn word(class: Class) -> FitnessWord {
         Class::Degraded => FitnessWord::Degraded,
         Class::Fit => FitnessWord::Fit,
     }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,9 +1,8 @@
 //! Moments in a slot at which leadership may go over without anything half done.
 
 use ollin_clock::slot_to_build;
-use ollin_consensus::DutyKind;
+use ollin_consensus::{DutyKind, SigningLog};
 
-use super::LeadershipParts;
 use crate::chain::Chain;
 
 /// What is known of the slot that is being worked.
@@ -25,14 +24,13 @@ fn safe(facts: SlotFacts) -> bool {
 
 /// Whether now is such a moment. The slot is that of the next L1 block, as the sequencer counts: a claimed slot that is not
 /// finished stops being in the way when it is over.
-pub(super) fn is_safe(parts: &LeadershipParts) -> bool {
+pub(super) fn is_safe(log: &SigningLog, chain: Option<&Chain>) -> bool {
     // Who reads no L1 begins nothing.
-    let Some(Chain { l1, archiver, .. }) = &parts.chain else { return true };
+    let Some(Chain { l1, archiver, .. }) = chain else { return true };
     let Some(slot) = slot_to_build(&l1.schedule()) else {
         return true;
     };
     let proposal = |kind: DutyKind| matches!(kind, DutyKind::BlockProposal { .. } | DutyKind::CheckpointProposal);
-    let log = &parts.log;
     let attempts = log
         .publishers()
         .into_iter()

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use nix::sys::statvfs::statvfs;
 use ollin_archiver::ArchiverView;
 use ollin_consensus::SigningLog;
-use ollin_consensus::fitness::{Leaving, Report};
 use ollin_keystore::Keystore;
 use ollin_l1::L1;
 use tokio::sync::watch;
 
-use super::LeadershipParts;
+use crate::chain::Chain;
+use crate::fitness::{Leaving, Report};
 use crate::signers::Faults;
 
 /// How often the disk's free space is read.
@@ -32,10 +32,9 @@ pub(super) struct Readings {
 }
 
 impl Readings {
-    pub(super) fn new(parts: &LeadershipParts) -> Self {
-        let chain = parts.chain.as_ref().map(|chain| (chain.l1.clone(), chain.archiver.view()));
-        let keys = parts.chain.as_ref().map(|chain| (parts.log.clone(), Arc::clone(&chain.keystore)));
-        let directory = parts.data_directory.clone();
+    pub(super) fn new(log: &SigningLog, chain: Option<&Chain>, directory: PathBuf) -> Self {
+        let keys = chain.map(|chain| (log.clone(), Arc::clone(&chain.keystore)));
+        let chain = chain.map(|chain| (chain.l1.clone(), chain.archiver.view()));
         Self { chain, keys, directory, head: None, head_delay_ms: None, disk_free: None, disk_read: None }
     }
 

@@ -9,8 +9,11 @@ use ollin_l1::L1;
 
 /// L1, what was read of it, and the keys that are bound to it.
 #[derive(Clone, Debug)]
-pub(crate) struct Chain {
-    pub(crate) l1: L1,
-    pub(crate) archiver: ArchiverHandle,
-    pub(crate) keystore: Arc<Keystore>,
+pub struct Chain {
+    /// The endpoints.
+    pub l1: L1,
+    /// What was read of them.
+    pub archiver: ArchiverHandle,
+    /// The keys.
+    pub keystore: Arc<Keystore>,
 }

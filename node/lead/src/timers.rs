@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ollin_consensus::Timers;
 use ollin_protocol::units::ReplicaId;
 
 /// A call must be answered within a heartbeat interval, and round trips vary: an interval holds one and a half of them.
@@ -34,42 +35,25 @@ impl TimerProfile {
 
     /// Its timers.
     pub const fn timers(self) -> Timers {
-        let (heartbeat, min, max) = match self {
-            // Lease, timeout and what is left of a heartbeat: some 310 ms from a leader's silence to the next election.
-            Self::OneRegion => (30, 100, 160),
-            Self::MultiRegion => (240, 800, 1_300),
-        };
-        Timers {
-            heartbeat: Duration::from_millis(heartbeat),
-            election_timeout_min: Duration::from_millis(min),
-            election_timeout_max: Duration::from_millis(max),
+        match self {
+            Self::OneRegion => Timers::ONE_REGION,
+            Self::MultiRegion => Timers::MULTI_REGION,
         }
     }
 }
 
-/// Raft's timers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timers {
-    /// How often a leader shows that it lives.
-    pub heartbeat: Duration,
-    /// Least silence after which a follower campaigns, counted from the end of the leader's lease.
-    pub election_timeout_min: Duration,
-    /// Most silence; also the leader's lease.
-    pub election_timeout_max: Duration,
-}
-
 /// What the network and the disk need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Measured {
+pub(crate) struct Measured {
     /// A sync of a small file on the disk of the log.
-    pub sync: Option<Duration>,
+    pub(crate) sync: Option<Duration>,
     /// The round trip to each other voter that answered.
-    pub round_trips: Vec<(ReplicaId, Duration)>,
+    pub(crate) round_trips: Vec<(ReplicaId, Duration)>,
 }
 
 /// Timers that are too short for what was measured.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Misfit {
+pub(crate) enum Misfit {
     /// A heartbeat would come too late.
     #[error(
         "the round trip to replica {replica} takes {took_ms} ms, expected at most {most_ms} ms for heartbeats every {heartbeat_ms} ms"
@@ -112,41 +96,37 @@ impl Measured {
             }
         }
     }
-}
 
-impl Timers {
     /// Everything that was measured and does not fit; nothing that was not measured.
-    pub fn misfits(&self, measured: &Measured) -> Vec<Misfit> {
+    pub(crate) fn misfits(&self, timers: &Timers) -> Vec<Misfit> {
         let mut misfits = Vec::new();
-        let most = self.heartbeat * 10 / HEARTBEATS_TENTHS_PER_TRIP;
-        for (replica, took) in measured.round_trips.iter().filter(|(_, took)| *took > most) {
-            let (took_ms, most_ms, heartbeat_ms) = (millis(*took), millis(most), millis(self.heartbeat));
+        let most = timers.heartbeat * 10 / HEARTBEATS_TENTHS_PER_TRIP;
+        for (replica, took) in self.round_trips.iter().filter(|(_, took)| *took > most) {
+            let (took_ms, most_ms, heartbeat_ms) = (millis(*took), millis(most), millis(timers.heartbeat));
             misfits.push(Misfit::RoundTrip { replica: *replica, took_ms, most_ms, heartbeat_ms });
         }
-        let round_trip = measured.round_trips.iter().map(|(_, took)| *took).max().unwrap_or_default();
-        let sync = measured.sync.unwrap_or_default();
+        let round_trip = self.round_trips.iter().map(|(_, took)| *took).max().unwrap_or_default();
+        let sync = self.sync.unwrap_or_default();
         let election = (round_trip + sync) * 2;
-        if election > self.election_timeout_min {
-            let (took_ms, most_ms) = (millis(election), millis(self.election_timeout_min));
+        if election > timers.election_timeout_min {
+            let (took_ms, most_ms) = (millis(election), millis(timers.election_timeout_min));
             misfits.push(Misfit::Election { took_ms, round_trip_ms: millis(round_trip), sync_ms: millis(sync), most_ms });
         }
         misfits
     }
-}
 
-impl Timers {
     /// What keeps a replica from starting: its disk, and the ways to the others where too few of the `others` that vote are near enough for
     /// a quorum. Members beyond that may be far: they do not hold the others up.
-    pub(crate) fn hindrances(&self, measured: &Measured, others: &BTreeSet<ReplicaId>) -> Vec<Misfit> {
-        let mut nearest = measured.clone();
+    pub(crate) fn hindrances(&self, timers: &Timers, others: &BTreeSet<ReplicaId>) -> Vec<Misfit> {
+        let mut nearest = self.clone();
         nearest.round_trips.retain(|(replica, _)| others.contains(replica));
         nearest.round_trips.sort_by_key(|(_, took)| *took);
         nearest.round_trips.truncate(others.len().div_ceil(2));
-        self.misfits(&nearest)
+        nearest.misfits(timers)
     }
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -167,25 +147,25 @@ mod tests {
     #[test]
     fn each_profile_fits_what_it_is_for_and_not_more() {
         let (one, multi) = (TimerProfile::OneRegion.timers(), TimerProfile::MultiRegion.timers());
-        assert_eq!(one.misfits(&measured(10, 20)), vec![]);
-        assert_eq!(multi.misfits(&measured(30, 160)), vec![]);
+        assert_eq!(measured(10, 20).misfits(&one), vec![]);
+        assert_eq!(measured(30, 160).misfits(&multi), vec![]);
         let to_3 = |took_ms| Misfit::RoundTrip { replica: ReplicaId::new(3), took_ms, most_ms: 20, heartbeat_ms: 30 };
-        assert_eq!(one.misfits(&measured(10, 21)), vec![to_3(21)]);
+        assert_eq!(measured(10, 21).misfits(&one), vec![to_3(21)]);
         let election = Misfit::Election { took_ms: 122, round_trip_ms: 1, sync_ms: 60, most_ms: 100 };
-        assert_eq!(one.misfits(&measured(60, 1)), vec![election]);
-        assert_eq!(multi.misfits(&measured(10, 161)).len(), 1);
+        assert_eq!(measured(60, 1).misfits(&one), vec![election]);
+        assert_eq!(measured(10, 161).misfits(&multi).len(), 1);
     }
 
     #[test]
     fn a_far_member_keeps_nobody_from_starting_who_has_a_quorum_without_it() {
         let one = TimerProfile::OneRegion.timers();
         let voters = |ids: &[u64]| ids.iter().copied().map(ReplicaId::new).collect();
-        assert_eq!(one.hindrances(&measured(10, 90), &voters(&[2, 3])), vec![]);
-        assert_eq!(one.hindrances(&measured(10, 90), &voters(&[2])), vec![], "a learner");
-        assert!(!one.hindrances(&measured(10, 90), &voters(&[2, 3, 4, 5])).is_empty(), "two of four are needed");
+        assert_eq!(measured(10, 90).hindrances(&one, &voters(&[2, 3])), vec![]);
+        assert_eq!(measured(10, 90).hindrances(&one, &voters(&[2])), vec![], "a learner");
+        assert!(!measured(10, 90).hindrances(&one, &voters(&[2, 3, 4, 5])).is_empty(), "two of four are needed");
         let alone = Measured { round_trips: vec![(ReplicaId::new(3), Duration::from_millis(90))], ..Measured::default() };
-        assert!(!one.hindrances(&alone, &voters(&[2, 3])).is_empty(), "nobody else answers");
-        assert!(!one.hindrances(&measured(60, 1), &voters(&[2, 3])).is_empty(), "a slow disk");
+        assert!(!alone.hindrances(&one, &voters(&[2, 3])).is_empty(), "nobody else answers");
+        assert!(!measured(60, 1).hindrances(&one, &voters(&[2, 3])).is_empty(), "a slow disk");
     }
 
     #[test]
@@ -198,12 +178,12 @@ mod tests {
 
     #[test]
     fn what_was_not_measured_fits() {
-        assert_eq!(TimerProfile::OneRegion.timers().misfits(&Measured::default()), vec![]);
+        assert_eq!(Measured::default().misfits(&TimerProfile::OneRegion.timers()), vec![]);
     }
 
     #[test]
     fn a_misfit_names_what_was_measured_and_what_is_expected() {
-        let misfits = TimerProfile::OneRegion.timers().misfits(&measured(1, 70));
+        let misfits = measured(1, 70).misfits(&TimerProfile::OneRegion.timers());
         assert_eq!(
             misfits[0].to_string(),
             "the round trip to replica 3 takes 70 ms, expected at most 20 ms for heartbeats every 30 ms"

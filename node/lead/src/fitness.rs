@@ -10,9 +10,8 @@ mod tests;
 
 use std::fmt;
 
+use ollin_consensus::Supported;
 use serde::{Deserialize, Serialize};
-
-use crate::rules::Supported;
 
 pub use decide::{Candidate, Decision, History, Rules, Situation, StayReason, decide, stands_back};
 pub use steady::{Patience, Steady};
@@ -60,7 +59,7 @@ pub struct Report {
     pub sync_ms: Option<u32>,
     /// How long ago it handed leadership over, in milliseconds, the newest first; at most [`Report::HAND_OVERS`].
     pub hand_overs_ms: Vec<u64>,
-    /// The versions of the rules that its program supports (safety rule R13).
+    /// The versions of the rules that its program supports. Only the first release reads them here.
     pub rules: Supported,
 }
 

@@ -9,15 +9,14 @@ use ollin_link::Lane;
 use ollin_planted::{Fault, planted};
 use tokio_util::sync::CancellationToken;
 
-use super::{LINGER, RaftHandle, Recovery};
 use crate::admission::Enlistment;
 use crate::causes::in_full;
 use crate::entry::StoredMembership;
 use crate::incarnation::RaftId;
-use crate::recovery::roll_call::{RollCall, Terms};
-use crate::recovery::{Descent, Memory, Seen, Standing, StartRefusal};
+use crate::raft::Raft;
+use crate::recovery::{Descent, LINGER, Memory, Recovery, RollCall, Seen, Standing, StartRefusal, Terms};
 use crate::runtime;
-use crate::store::{Database, Progress, SharedState, SyncQueue};
+use crate::store::{Database, Progress, SharedState, StateMachine, SyncQueue};
 use crate::transport::{Client, Request, Response, Shared};
 
 /// How long one replica has to answer.
@@ -28,27 +27,27 @@ const POLL: Duration = Duration::from_millis(100);
 const SAY: Duration = Duration::from_secs(10);
 
 /// The way to recovery, and what it needs.
-pub(crate) struct Recovering {
-    pub(crate) recovery: Recovery,
-    pub(crate) raft: RaftHandle,
-    pub(crate) client: Client,
-    pub(crate) shared: Shared,
-    pub(crate) state: SharedState,
-    pub(crate) progress: Progress,
+pub(super) struct Recovering {
+    pub(super) recovery: Recovery,
+    pub(super) raft: openraft::Raft<Raft, StateMachine>,
+    pub(super) client: Client,
+    pub(super) shared: Shared,
+    pub(super) state: SharedState,
+    pub(super) progress: Progress,
     /// The membership that the store holds.
-    pub(crate) membership: StoredMembership,
+    pub(super) membership: StoredMembership,
     /// The processes that it names.
-    pub(crate) descent: Descent,
+    pub(super) descent: Descent,
     /// Whether it has its Raft id.
-    pub(crate) enlistment: Enlistment,
+    pub(super) enlistment: Enlistment,
     /// The store, and the way to its next sync.
-    pub(crate) store: (Arc<Database>, SyncQueue),
-    pub(crate) stop: CancellationToken,
+    pub(super) store: (Arc<Database>, SyncQueue),
+    pub(super) stop: CancellationToken,
 }
 
 impl Recovering {
     /// Calls the roll, takes part under what it concluded, and waits for the closing if one is demanded.
-    pub(crate) async fn recover(mut self) {
+    pub(super) async fn recover(mut self) {
         let stop = self.stop.clone();
         tokio::select! {
             biased;
@@ -102,7 +101,7 @@ impl Recovering {
     /// Asks until enough have answered; while some have not, for as long as something may be on its way to them.
     async fn call(&self, request: fn() -> Request) -> Result<Terms, StartRefusal> {
         let mut answers = BTreeMap::new();
-        let mut excused = self.recovery.inner.excused.subscribe();
+        let mut excused = self.recovery.excused().subscribe();
         let mut enough_since = None;
         let mut said: Option<Instant> = None;
         loop {
@@ -122,14 +121,14 @@ impl Recovering {
                 Standing::Ready(_) if !self.enlistment.is_done() && answers.values().any(|answer| !answer.promise.is_empty()) => {
                 }
                 Standing::Ready(terms) => {
-                    self.recovery.inner.missing.lock().clear();
+                    self.recovery.set_missing(Default::default());
                     let since = *enough_since.get_or_insert_with(runtime::now);
                     if terms.unheard.is_subset(&excuses) || runtime::elapsed(since) >= LINGER {
                         return Ok(terms);
                     }
                 }
                 Standing::Waiting { missing } => {
-                    *self.recovery.inner.missing.lock() = missing;
+                    self.recovery.set_missing(missing);
                     if said.is_none_or(|said| runtime::elapsed(said) >= SAY) {
                         tracing::info!(
                             missing = ?self.recovery.missing().values().map(|name| name.get()).collect::<Vec<_>>(),
@@ -154,7 +153,7 @@ impl Recovering {
         let known = answers.values().map(|answer: &Seen| &answer.membership).chain([&self.membership]);
         let listed: BTreeMap<_, _> =
             known.flat_map(|known| &known.membership.members).map(|(id, member)| (*id, member.name)).collect();
-        self.recovery.inner.names.lock().extend(&listed);
+        self.recovery.learn_names(&listed);
         let asked = listed.into_iter().filter(|(id, _)| *id != own).map(|(id, name)| async move {
             match self.client.call(id, Lane::Heartbeat, request(), WAIT).await {
                 Ok(Response::RollCall(answer)) => Ok((id, answer)),
@@ -178,11 +177,11 @@ impl Recovering {
         let recovery = &self.recovery;
         recovery.raise_vote(&self.raft, *term).await?;
         // Before it votes: a vote for a shorter log could not be taken back.
-        *recovery.inner.target.lock() = terms.ahead_of(recovery.promise().place()).into_values().max();
+        recovery.set_target(terms.ahead_of(recovery.promise().place()).into_values().max());
         // Who has answered all the same is not down.
-        recovery.inner.excused.send_modify(|excused| excused.retain(|id| unheard.contains(id)));
+        recovery.excused().send_modify(|excused| excused.retain(|id| unheard.contains(id)));
         if *doubtful {
-            self.demand_closing();
+            self.recovery.doubt(self.shared.me.incarnation());
             tracing::warn!(
                 term,
                 ?awaited,
@@ -194,7 +193,7 @@ impl Recovering {
             tracing::info!(term, ?awaited, "this replica takes part: all other voters were heard");
         }
         let gave_up = !planted(Fault::CampaignWhileBehind) && self.catch_up(terms).await;
-        *recovery.inner.target.lock() = None;
+        recovery.set_target(None);
         recovery.permit_campaigns(&self.raft).map_err(|error| error.to_string())?;
         if *doubtful || gave_up {
             let me = self.shared.me;
@@ -206,17 +205,11 @@ impl Recovering {
         Ok(())
     }
 
-    fn demand_closing(&self) {
-        let me = self.shared.me;
-        self.recovery.inner.demands.adopt(&[me.incarnation()]);
-        self.recovery.inner.memory.send_replace(Memory::Doubtful);
-    }
-
     /// Waits until the own log has come as far as the others' had. Whether some of that was given up, since an operator says that whoever
     /// held it is down: a closing is demanded then.
     async fn catch_up(&self, terms: &Terms) -> bool {
-        let inner = &self.recovery.inner;
-        let (mut own, mut excused) = (inner.own.subscribe(), inner.excused.subscribe());
+        let recovery = &self.recovery;
+        let (mut own, mut excused) = (recovery.watch_promise(), recovery.excused().subscribe());
         let mut gave_up = false;
         loop {
             let ahead = terms.ahead_of(own.borrow_and_update().place());
@@ -227,14 +220,14 @@ impl Recovering {
             let target = there.values().max().copied();
             if target < ahead.into_values().max() && !gave_up {
                 gave_up = true;
-                self.demand_closing();
+                self.recovery.doubt(self.shared.me.incarnation());
                 tracing::warn!(
                     ?target,
                     "the newest entries that others held are given up: the slots that have begun are to be closed"
                 );
             }
-            *inner.target.lock() = target;
-            *inner.missing.lock() = there.into_keys().collect();
+            recovery.set_target(target);
+            recovery.set_missing(there.into_keys().collect());
             if target.is_none() {
                 return gave_up;
             }

@@ -1,0 +1,78 @@
+//! The three services whose first version travels inside frames, where the first release reads it: reports, asks and drafts.
+//!
+//! The log does not read these bytes. Every other service, and every later version of these three, travels in an envelope.
+
+use std::fmt;
+
+use bytes::Bytes;
+use serde::de::{SeqAccess, Visitor};
+use serde::ser::SerializeTuple;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+pub(super) const REPORTS: u8 = 2;
+pub(super) const ASKS: u8 = 3;
+pub(super) const DRAFTS: u8 = 4;
+const VERSION: u8 = 1;
+
+/// A message without its version. It has no length either: it ends with the frame.
+#[derive(Debug)]
+pub(crate) struct Inline(Vec<u8>);
+
+impl Inline {
+    /// `None` for another version.
+    pub(super) fn of(message: &[u8]) -> Option<Self> {
+        message.strip_prefix(&[VERSION]).map(|body| Self(body.to_vec()))
+    }
+
+    pub(super) fn message(&self) -> Bytes {
+        [&[VERSION], &self.0[..]].concat().into()
+    }
+}
+
+impl Serialize for Inline {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut bytes = serializer.serialize_tuple(self.0.len())?;
+        self.0.iter().try_for_each(|byte| bytes.serialize_element(byte))?;
+        bytes.end()
+    }
+}
+
+impl<'de> Deserialize<'de> for Inline {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_tuple(usize::MAX, Rest)
+    }
+}
+
+struct Rest;
+
+impl<'de> Visitor<'de> for Rest {
+    type Value = Inline;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the rest of a frame")
+    }
+
+    /// Reading a byte fails only at the end of the frame.
+    fn visit_seq<A: SeqAccess<'de>>(self, mut bytes: A) -> Result<Inline, A::Error> {
+        Ok(Inline(std::iter::from_fn(|| bytes.next_element::<u8>().ok().flatten()).collect()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::frame::{Request, Response};
+    use super::*;
+    use crate::sealed::{from_bytes, to_bytes};
+
+    #[test]
+    fn the_first_versions_stand_where_the_first_release_reads_them() {
+        let inline = || Inline::of(&[VERSION, 0, 200]).unwrap();
+        let asked = [Request::Report, Request::Ask, Request::Draft].map(|request| to_bytes(&request(inline())));
+        assert_eq!(asked, [[7, 0, 200], [8, 0, 200], [16, 0, 200]]);
+        let answered = [Response::Report, Response::Answer, Response::Ready].map(|response| to_bytes(&response(inline())));
+        assert_eq!(answered, [[7, 0, 200], [8, 0, 200], [15, 0, 200]]);
+        let Ok(Request::Draft(read)) = from_bytes(&asked[2]) else { panic!("no draft") };
+        assert_eq!(read.message(), [VERSION, 0, 200][..]);
+        assert!(Inline::of(&[VERSION + 1, 0]).is_none());
+    }
+}

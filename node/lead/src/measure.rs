@@ -1,0 +1,95 @@
+//! What the disk and the ways to the other replicas need, when a replica starts.
+
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use ollin_consensus::{MemberView, SigningLog, Timers, failpoint};
+use ollin_protocol::units::ReplicaId;
+
+use crate::timers::{Measured, Misfit};
+
+/// Tries of each measurement. The best counts, for it shows what disk and network can do; how they do on the whole is the status'
+/// to tell.
+const TRIES: usize = 7;
+/// So often all is measured again before timers are refused: a busy host is no slow network.
+const ROUNDS: usize = 10;
+/// Pause between two rounds.
+const PAUSE: Duration = Duration::from_millis(500);
+/// A record of the log is about this large.
+const RECORD_BYTES: usize = 4096;
+const WAIT: Duration = Duration::from_secs(1);
+const FILE: &str = "sync-measured";
+
+/// Raft's timers are too short for this network or this disk.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "raft's timers do not fit: {}; set OLLIN_TIMER_PROFILE=multi-region, or OLLIN_HEARTBEAT_INTERVAL_MS and \
+     OLLIN_ELECTION_TIMEOUT_MS, the same on every replica",
+    .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+)]
+pub struct TimersMisfit(Vec<Misfit>);
+
+/// Measures the disk under `directory` and the ways to the other voters.
+///
+/// # Errors
+/// [`TimersMisfit`]: with these timers the replica would only cause elections.
+pub async fn check_timers(log: &SigningLog, timers: &Timers, directory: &Path) -> Result<(), TimersMisfit> {
+    let (mut measured, mut misfits) = (Measured::default(), Vec::new());
+    for _ in 0..ROUNDS {
+        let sync = measure_sync(directory).await;
+        let mut voters = log.leadership().members();
+        voters.retain(|member| member.voter && member.id != log.replica());
+        let round_trips =
+            join_all(voters.iter().map(|voter| measure_round_trip(log, voter))).await.into_iter().flatten().collect();
+        measured.improve(Measured { sync, round_trips });
+        misfits = measured.hindrances(timers, &voters.iter().map(|voter| voter.id).collect::<BTreeSet<_>>());
+        if misfits.is_empty() {
+            return Ok(());
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Err(TimersMisfit(misfits))
+}
+
+/// How long a small sync takes on the disk under `directory`; `None` if it cannot be told.
+async fn measure_sync(directory: &Path) -> Option<Duration> {
+    let path = directory.join(FILE);
+    match tokio::task::spawn_blocking(move || syncs(&path)).await {
+        Ok(Ok(samples)) => samples.into_iter().min(),
+        Ok(Err(error)) => {
+            tracing::warn!(%error, "the disk could not be measured");
+            None
+        }
+        Err(_) => None,
+    }
+}
+
+fn syncs(path: &Path) -> std::io::Result<Vec<Duration>> {
+    let mut file = std::fs::File::create(path)?;
+    let mut samples = Vec::new();
+    for _ in 0..TRIES {
+        file.write_all(&[7; RECORD_BYTES])?;
+        let started = Instant::now();
+        failpoint::hold("log-sync");
+        file.sync_data()?;
+        samples.push(started.elapsed());
+    }
+    drop(file);
+    std::fs::remove_file(path)?;
+    Ok(samples)
+}
+
+/// The first greeting makes the connection, and does not count.
+async fn measure_round_trip(log: &SigningLog, to: &MemberView) -> Option<(ReplicaId, Duration)> {
+    log.leadership().round_trip(to, WAIT).await?;
+    let mut samples = Vec::new();
+    while samples.len() < TRIES
+        && let Some(took) = log.leadership().round_trip(to, WAIT).await
+    {
+        samples.push(took);
+    }
+    Some((to.id, samples.into_iter().min()?))
+}

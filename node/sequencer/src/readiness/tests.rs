@@ -1,0 +1,164 @@
+//! Another replica could finish a slot before its checkpoint is claimed (safety rule R17).
+
+use std::net::TcpListener;
+
+use futures::future::join_all;
+use ollin_consensus::certificates::{self, NewReplica};
+use ollin_consensus::{Binding, ClaimRequest, ConsensusConfig, Timers};
+use ollin_protocol::header::{BlockHeader, CheckpointHeader};
+use ollin_protocol::payload::BlockPayload;
+use ollin_protocol::units::{BlockIndex, CheckpointNumber};
+use tempfile::TempDir;
+use tokio::sync::mpsc::Receiver;
+use tokio::task::JoinHandle;
+
+use super::*;
+
+/// Far longer than any answer here takes.
+const WAIT: Duration = Duration::from_secs(60);
+const PROPOSER: Address = Address::repeat_byte(1);
+
+/// Three replicas on the loopback interface; the first one leads.
+struct Cluster {
+    logs: Vec<SigningLog>,
+    _directory: TempDir,
+}
+
+impl Cluster {
+    async fn created() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let reserved = [1, 2, 3].map(|id| (ReplicaId::new(id), TcpListener::bind("127.0.0.1:0").unwrap()));
+        let replicas = reserved.map(|(id, port)| NewReplica::full(id, port.local_addr().unwrap().to_string()));
+        certificates::create(directory.path(), &replicas).unwrap();
+        let mut logs = Vec::new();
+        for NewReplica { replica, address, .. } in replicas {
+            let files = directory.path().join(format!("replica-{replica}"));
+            let mut config = ConsensusConfig::new(files.join("store"), files, replica, address.parse().unwrap());
+            config.set_timers(Timers::MULTI_REGION);
+            config.campaigns = logs.is_empty();
+            logs.push(SigningLog::open(config).await.unwrap());
+        }
+        logs[0].create_cluster(Binding::native(31_337, Address::ZERO, [PROPOSER]), Slot::new(1)).await.unwrap();
+        logs[0].set_slot_horizon(Slot::new(100));
+        for log in &logs {
+            let mut applied = log.applied();
+            tokio::time::timeout(WAIT, applied.wait_for(|index| *index > 0)).await.unwrap().unwrap();
+        }
+        Self { logs, _directory: directory }
+    }
+
+    /// The leader, and what its followers are sent.
+    fn leader_and_drafts(&self) -> (Readiness, [Receiver<Question>; 2]) {
+        let open = |index: usize| Readiness::open(self.logs[index].clone());
+        (open(0).0, [open(1).1, open(2).1])
+    }
+
+    async fn shutdown(self) {
+        join_all(self.logs.iter().map(SigningLog::shutdown)).await;
+    }
+}
+
+/// Begins `slot` at the leader, up to its claim.
+fn begin(leader: &Readiness, slot: u64) -> JoinHandle<()> {
+    let (leader, (draft, own)) = (leader.clone(), drafted(slot));
+    tokio::spawn(async move {
+        leader.make_ready(draft, &own, WAIT).await;
+    })
+}
+
+fn answer(question: Question, answer: &Result<Ready, NotReady>) {
+    question.reply.send(DRAFTS.encode(answer)).unwrap();
+}
+
+/// A draft for `slot`, and what its execution comes to.
+fn drafted(slot: u64) -> (Draft, Ready) {
+    let (slot, archive, checkpoint) = (Slot::new(slot), Fr::from_u64(2), CheckpointNumber::new(3));
+    let mut header = BlockHeader::default();
+    header.global_variables.slot = slot;
+    let last_block = BlockPayload {
+        header,
+        index: BlockIndex::new(1),
+        in_hash: Fr::from_u64(1),
+        archive,
+        tx_hashes: Vec::new(),
+        is_last: true,
+        checkpoint,
+        start: None,
+    };
+    let header = CheckpointHeader { slot, ..CheckpointHeader::default() };
+    let checkpoint = CheckpointPayload { header, archive, fee_asset_price_modifier: 0, block_count: 2, last_block, checkpoint };
+    (Draft { proposer: PROPOSER, checkpoint }, Ready { slot, archive, blob_hashes: vec![B256::repeat_byte(1)] })
+}
+
+/// The next draft, which must come before `begun` ends.
+async fn asked(drafts: &mut Receiver<Question>, begun: &mut JoinHandle<()>) -> Question {
+    tokio::select! {
+        biased;
+        asked = drafts.recv() => asked.unwrap(),
+        _ = begun => panic!("the checkpoint would be claimed before anybody was ready"),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_checkpoint_is_not_claimed_before_another_replica_has_executed_it() {
+    let cluster = Cluster::created().await;
+    let (leader, [mut first, mut second]) = cluster.leader_and_drafts();
+    let (draft, own) = drafted(10);
+    let mut begun = begin(&leader, 10);
+    let (one, other) = (asked(&mut first, &mut begun).await, asked(&mut second, &mut begun).await);
+    assert_eq!((&Draft::decode(&one.bytes).unwrap(), &Draft::decode(&other.bytes).unwrap()), (&draft, &draft));
+    answer(one, &Err(NotReady::Unable { reason: "L1 is not read".to_owned() }));
+    assert_eq!(leader.protection(own.slot), None, "it waits for the other one");
+    answer(other, &Ok(own.clone()));
+    begun.await.unwrap();
+    assert_eq!(leader.protection(own.slot), Some(Protection::Ready));
+
+    // Not a second time for one slot; and a successor that finds a checkpoint bound loses no time.
+    leader.make_ready(draft, &own, WAIT).await;
+    let (bound, own) = drafted(11);
+    let duties = vec![Duty { attester: PROPOSER, slot: own.slot, kind: DutyKind::CheckpointProposal }];
+    let request = ClaimRequest { duties, payload: DutyPayload::Checkpoint(bound.checkpoint.clone()) };
+    leader.log.claim(vec![request], Instant::now() + WAIT).await.unwrap();
+    tokio::select! {
+        biased;
+        _ = first.recv() => panic!("a bound checkpoint needs nobody"),
+        _ = leader.make_ready(bound, &own, WAIT) => {}
+    }
+    assert_eq!(leader.protection(own.slot), None);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprotected() {
+    let cluster = Cluster::created().await;
+    let (leader, [mut first, mut second]) = cluster.leader_and_drafts();
+    let (_, own) = drafted(10);
+    let started = Instant::now();
+    let mut begun = begin(&leader, 10);
+    let (one, other) = (asked(&mut first, &mut begun).await, asked(&mut second, &mut begun).await);
+    answer(one, &Ok(Ready { blob_hashes: Vec::new(), ..own.clone() }));
+    answer(other, &Err(NotReady::GivesUp { reason: "the parent changed".to_owned() }));
+    begun.await.unwrap();
+    assert_eq!(leader.protection(own.slot), Some(Protection::Unprotected), "another outcome protects nothing");
+
+    drop((first, second));
+    begin(&leader, 11).await.unwrap();
+    assert_eq!(leader.protection(Slot::new(11)), Some(Protection::Unprotected));
+    assert!(started.elapsed() < WAIT, "who has refused is not waited for");
+    cluster.shutdown().await;
+}
+
+mod fuzz {
+    use super::*;
+
+    #[test]
+    fn drafts_that_are_accepted_are_read_as_they_are_written() {
+        let (draft, ready) = drafted(9);
+        let seeds = [DRAFTS.encode(&draft), DRAFTS.encode(&Ok::<_, NotReady>(ready))];
+        ollin_fuzz::Fuzz::new("draft").seeds(seeds.map(Vec::from)).run(|bytes| {
+            drop(DRAFTS.decode::<Result<Ready, NotReady>>(bytes));
+            let Some(draft) = Draft::decode(bytes) else { return };
+            assert_eq!(Draft::decode(&DRAFTS.encode(&draft)), Some(draft));
+        });
+    }
+}
