@@ -1,11 +1,13 @@
 //! What the admin port asks of the running replica.
 
-mod listen;
+mod duties;
 mod members;
 
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{Binding, CommandError, CreateError, LogError, SigningLog, UpgradeRefusal, Upgraded};
+use ollin_evidence::listen;
+use ollin_journal::missed::MissedFeed;
 use ollin_keystore::Keystore;
 use ollin_l1::L1;
 use ollin_lead::{Answer, Ask, Chain, LeadHandle};
@@ -13,9 +15,6 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_rpc::{AdminCommand, ClusterCreated, CommandRefused, CreateOrder, LeadershipOrder, OrderDone, RulesUpgraded};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-
-use crate::duties::missed::MissedFeed;
-use crate::duties::serve;
 
 /// Code of a creation that found a replica missing.
 const UNREACHABLE: &str = "unreachable";
@@ -56,8 +55,8 @@ pub(crate) async fn serve(
                 let _ = reply.send(outcome);
             }
             Some(AdminCommand::Duties { request, reply }) => {
-                let sources = serve::Sources { log: &log, chain: chain.as_ref(), missed: &missed };
-                let _ = reply.send(serve::answer(&sources, request).await);
+                let sources = duties::Sources { log: &log, chain: chain.as_ref(), missed: &missed };
+                let _ = reply.send(duties::answer(&sources, request).await);
             }
             Some(AdminCommand::Upgrade { reply }) => {
                 // Whoever asked may have gone; the outcome is in the log and in the status.
@@ -192,5 +191,5 @@ pub(crate) fn code(error: &CreateError) -> &'static str {
 }
 
 fn refused(code: &str, message: String) -> CommandRefused {
-    CommandRefused { code: code.to_owned(), message }
+    CommandRefused::new(code, message)
 }

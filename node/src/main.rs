@@ -4,21 +4,9 @@
 
 mod admin;
 mod cli;
-mod cluster;
 mod config;
-mod discard;
-mod duties;
-mod evidence;
-mod health;
-mod http;
-mod members;
-mod order;
-mod recover;
-mod refusal;
-mod secret;
 mod start;
 mod status;
-mod status_text;
 mod telemetry;
 mod transactions;
 
@@ -26,8 +14,9 @@ use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
 use clap::Parser;
-use cli::{Cli, ClusterCommand, Command};
+use cli::{Cli, Command};
 use config::NodeConfig;
+use ollin_text::secret;
 
 fn main() -> ExitCode {
     // One crypto provider for every TLS of the process; another part may have installed it.
@@ -79,23 +68,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
                 return Err(start_anew().into());
             }
         }
-        Command::Status(arguments) => return runtime()?.block_on(http::status(&arguments)),
-        Command::Duties(command) => return Ok(runtime()?.block_on(duties::command::duties(&command))),
-        Command::Attester(command) => return Ok(runtime()?.block_on(duties::command::attester(&command))),
-        Command::Cluster(ClusterCommand::Certificates(arguments)) => return Ok(cluster::certificates(&arguments)),
-        Command::Cluster(ClusterCommand::Transfer(arguments)) => {
-            return Ok(runtime()?.block_on(order::transfer(&arguments)));
-        }
-        Command::Cluster(ClusterCommand::Drain(arguments)) => return Ok(runtime()?.block_on(order::drain(&arguments))),
-        Command::Cluster(ClusterCommand::ProceedWithout(arguments)) => {
-            return Ok(runtime()?.block_on(order::proceed_without(&arguments)));
-        }
-        Command::Cluster(ClusterCommand::Upgrade(arguments)) => return Ok(runtime()?.block_on(order::upgrade(&arguments))),
-        Command::Cluster(ClusterCommand::Recover(arguments)) => return Ok(runtime()?.block_on(recover::run(&arguments))),
-        Command::Cluster(ClusterCommand::Create(arguments)) => {
-            return Ok(runtime()?.block_on(http::create_cluster(&arguments)));
-        }
-        Command::Cluster(ClusterCommand::Members(command)) => return Ok(runtime()?.block_on(members::run(&command))),
+        Command::Operator(command) => return runtime()?.block_on(command.run()),
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -10,6 +10,9 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use ollin_archiver::Archiver;
 use ollin_clock::Horizon;
 use ollin_consensus::{ClusterFile, ConsensusConfig, MemberKind, Role, SigningLog, require_unused};
+use ollin_evidence::EvidenceScan;
+use ollin_journal::audit_file::AuditFiles;
+use ollin_journal::missed::{self, MissedFeed};
 use ollin_keystore::{Keystore, OutletRecord, UnboundKeystore};
 use ollin_l1::{L1, L1Error, Surroundings};
 use ollin_lead::{Chain, Lead, LeadHandle, LeadParts, Reports, check_timers, signers};
@@ -27,9 +30,6 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{NodeConfig, RpcConfig};
-use crate::duties::audit_file::AuditFiles;
-use crate::duties::missed::{self, MissedFeed};
-use crate::evidence::EvidenceScan;
 use crate::status::{Sources, StatusFeed};
 use crate::transactions::{PROOFS_CHECKED, Transactions};
 use crate::{admin, config};
@@ -227,8 +227,14 @@ impl Engines {
         leadership: watch::Receiver<LeadershipSection>,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<(MissedFeed, Option<Readiness>)> {
-        let Chain { l1, archiver, keystore } = self.chain.clone();
-        let sources = missed::Sources { log: log.clone(), chain: self.chain, leadership };
+        let Chain { l1, archiver, keystore } = self.chain;
+        let sources = missed::Sources {
+            log: log.clone(),
+            l1: l1.clone(),
+            archiver: archiver.clone(),
+            keystore: Arc::clone(&keystore),
+            leadership,
+        };
         let (recorder, reports, missed) = missed::Recorder::open(sources, &config.data_directory)?;
         let engine = SequencerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, claim_timeout: CLAIM_TIMEOUT };
         let (readiness, drafts) = Readiness::open(log.clone());

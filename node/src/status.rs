@@ -6,7 +6,8 @@ use std::time::Duration;
 use alloy_primitives::Address;
 use ollin_archiver::{ArchiverView, InSlot, Tip};
 use ollin_consensus::{ClusterView, Evidence, MemberKind, Memory, Phase, Role, SigningLog, Supported};
-use ollin_guard::{Duty, DutyKind};
+use ollin_guard::Duty;
+use ollin_journal::list::words;
 use ollin_lead::signers::Faults;
 use ollin_lead::{Chain, LeaderHistory};
 use ollin_protocol::units::{L1BlockNumber, Slot};
@@ -222,7 +223,7 @@ impl StatusFeed {
     fn note_released(&mut self, current: Option<Slot>) {
         let Some(current) = current else { return };
         for slot in (1..=SETTLING_SLOTS).map(|ago| current.saturating_sub(ago)).filter(|slot| *slot < current) {
-            let mut kinds: Vec<_> = self.sources.log.duties_in_slot(slot).iter().map(|duty| duty_word(duty.kind)).collect();
+            let mut kinds: Vec<_> = self.sources.log.duties_in_slot(slot).iter().map(|duty| words(duty.kind).0).collect();
             kinds.sort_unstable();
             kinds.dedup();
             if !kinds.is_empty() {
@@ -391,7 +392,7 @@ fn versions(supported: Supported) -> (u16, u16) {
 
 fn frozen(evidence: &Evidence) -> FrozenAttester {
     let Evidence { duty, root, seen } = evidence;
-    let kind = duty_word(duty.kind);
+    let kind = words(duty.kind).0;
     FrozenAttester { attester: duty.attester, slot: duty.slot, kind, root: *root.get(), seen: seen.to_string() }
 }
 
@@ -429,17 +430,6 @@ fn protection_word(protection: Protection) -> ProtectionWord {
     match protection {
         Protection::Ready => ProtectionWord::Ready,
         Protection::Unprotected => ProtectionWord::Unprotected,
-    }
-}
-
-fn duty_word(kind: DutyKind) -> DutyWord {
-    match kind {
-        DutyKind::BlockProposal { .. } => DutyWord::BlockProposal,
-        DutyKind::CheckpointProposal => DutyWord::CheckpointProposal,
-        DutyKind::Attestation => DutyWord::Attestation,
-        DutyKind::AttestationsAndSigners => DutyWord::AttestationsAndSigners,
-        DutyKind::GovernanceVote => DutyWord::GovernanceVote,
-        DutyKind::SlashingVote => DutyWord::SlashingVote,
     }
 }
 

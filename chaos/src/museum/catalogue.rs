@@ -5,7 +5,7 @@ use ollin_planted::Fault;
 use super::exhibit::Catcher::{Seeds as Simulated, Test};
 use super::exhibit::Planting::{Patch, Switch};
 use super::exhibit::Suite::{
-    Chaos, Clock, Consensus, Guard, GuardTests, Keystore, KeystoreTests, Model, Node, Publisher, Sequencer,
+    Chaos, Clock, Consensus, Evidence, Guard, GuardTests, Keystore, KeystoreTests, Model, Node, Publisher, Sequencer,
 };
 use super::exhibit::{Exhibit, Seeds};
 
@@ -350,11 +350,11 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::HoleServed), rule: "S7", place: "consensus/src/transport/plausible.rs", catchers: &[
         Test(Consensus, "transport::plausible::tests::entries_that_follow_each_other_pass_and_all_others_are_named", "Hole"),
     ] },
-    Exhibit { fault: Switch(Fault::RootShownEarly), rule: "R25", place: "node/src/duties/serve.rs", catchers: &[
-        Test(Node, "duties::serve::tests::a_root_is_shown_only_once_its_slot_is_over", "it may not have been released yet"),
+    Exhibit { fault: Switch(Fault::RootShownEarly), rule: "R25", place: "node/src/admin/duties.rs", catchers: &[
+        Test(Node, "admin::duties::tests::a_root_is_shown_only_once_its_slot_is_over", "it may not have been released yet"),
     ] },
-    Exhibit { fault: Switch(Fault::CreationUnlistened), rule: "R9", place: "node/src/admin/listen.rs", catchers: &[
-        Test(Node, "admin::listen::tests::every_chain_but_the_development_one_is_listened_to", "right: 128"),
+    Exhibit { fault: Switch(Fault::CreationUnlistened), rule: "R9", place: "node/evidence/src/listen.rs", catchers: &[
+        Test(Evidence, "listen::tests::every_chain_but_the_development_one_is_listened_to", "right: 128"),
     ] },
     Exhibit { fault: Switch(Fault::SignerUnchecked), rule: "R18", place: "node/keystore/src/key.rs", catchers: &[
         Test(Keystore, "key::tests::a_signature_that_recovers_to_another_address_is_not_used", "Ok(0x"),
@@ -372,11 +372,11 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::SignerWithoutDeadline), rule: "R18", place: "node/keystore/src/remote.rs", catchers: &[
         Test(KeystoreTests, "a_remote_signer_is_not_waited_for_beyond_the_deadline", "it is waited for beyond the deadline"),
     ] },
-    Exhibit { fault: Switch(Fault::OldBundleAsEvidence), rule: "R10", place: "node/src/evidence/signature.rs", catchers: &[
-        Test(Node, "evidence::signature::tests::an_old_bundle_in_a_new_call_proves_nothing", "AttestationsAndSigners)]"),
+    Exhibit { fault: Switch(Fault::OldBundleAsEvidence), rule: "R10", place: "node/evidence/src/signature.rs", catchers: &[
+        Test(Evidence, "signature::tests::an_old_bundle_in_a_new_call_proves_nothing", "AttestationsAndSigners)]"),
     ] },
-    Exhibit { fault: Switch(Fault::VotesOverlooked), rule: "R10", place: "node/src/evidence/vote.rs", catchers: &[
-        Test(Node, "evidence::vote::tests::a_vote_of_ours_is_found_alone_and_in_a_bundle_and_nobody_elses", "a vote is overlooked"),
+    Exhibit { fault: Switch(Fault::VotesOverlooked), rule: "R10", place: "node/evidence/src/vote.rs", catchers: &[
+        Test(Evidence, "vote::tests::a_vote_of_ours_is_found_alone_and_in_a_bundle_and_nobody_elses", "a vote is overlooked"),
     ] },
     Exhibit { fault: Switch(Fault::AttemptBelowUnsent), rule: "R20", place: "consensus/src/attempt/ledger.rs", catchers: &[
         Test(Consensus, "attempt::tests::every_fee_must_double_against_every_earlier_attempt", "fee 0"),

@@ -44,6 +44,7 @@ pub(crate) enum Suite {
     Model,
     Sequencer,
     Publisher,
+    Evidence,
     Clock,
     Node,
 }
@@ -78,6 +79,7 @@ impl Planting {
         }
     }
 
+    #[cfg(test)]
     pub(crate) const fn switch(self) -> Option<Fault> {
         match self {
             Self::Switch(fault) => Some(fault),
@@ -127,6 +129,7 @@ impl Suite {
             Self::Model => ("test", "model"),
             Self::Sequencer => ("lib", "ollin_sequencer"),
             Self::Clock => ("lib", "ollin_clock"),
+            Self::Evidence => ("lib", "ollin_evidence"),
             Self::Publisher => ("lib", "ollin_publisher"),
             Self::Node => ("bin", "ollin"),
         }

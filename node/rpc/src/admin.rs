@@ -21,6 +21,13 @@ pub struct CommandRefused {
     pub message: String,
 }
 
+impl CommandRefused {
+    /// A refusal under that code.
+    pub fn new(code: &str, message: String) -> Self {
+        Self { code: code.to_owned(), message }
+    }
+}
+
 /// Something an operator asks of the running replica. Sent over a bounded channel; whoever receives it answers on `reply`.
 #[derive(Debug)]
 pub enum AdminCommand {

@@ -26,7 +26,7 @@ pub(crate) struct Fault(String);
 impl Fault {
     /// A fault that is not about one value.
     pub(crate) fn plain(message: impl Into<String>) -> Self {
-        Self(crate::secret::hide(&message.into()))
+        Self(ollin_text::secret::hide(&message.into()))
     }
 
     /// `key (origin) is value, expected rule`.

@@ -19,7 +19,7 @@ pub(crate) fn show(key: &str, text: &str) -> String {
 /// Likewise for a value that is wrong, and so may be a key in the wrong place.
 pub(crate) fn show_refused(key: &str, text: &str) -> String {
     let is_open = Setting::of(key).is_some_and(|setting| setting.secrecy == Secrecy::Open);
-    if is_open { cut(&crate::secret::hide(text)) } else { show(key, text) }
+    if is_open { cut(&ollin_text::secret::hide(text)) } else { show(key, text) }
 }
 
 /// Scheme, host and port; `<hidden>` stands for everything else.

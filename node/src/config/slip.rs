@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use ollin_text::secret;
+
 use super::Environment;
 use super::fault::Expected;
-use crate::secret;
 
 /// This process's variables. Bytes that are not UTF-8 become U+FFFD, which [`check`] refuses in a setting.
 pub(crate) fn environment() -> Environment {

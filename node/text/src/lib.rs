@@ -1,4 +1,6 @@
-//! Text files as editors and shells save them: a byte-order mark is passed over, and another encoding than UTF-8 is named.
+//! Text from people. Files are read as editors and shells save them: a byte-order mark is passed over, and another encoding than UTF-8 is named.
+
+pub mod secret;
 
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;

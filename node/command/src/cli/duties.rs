@@ -10,7 +10,7 @@ use super::AdminAccess;
 
 /// `ollin duties`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum DutiesCommand {
+pub enum DutiesCommand {
     /// Show the attesters, the lines and the bound duties
     List(ListArgs),
     /// Write the interchange file: what was signed, and each attester's stop line
@@ -25,7 +25,7 @@ pub(crate) enum DutiesCommand {
 
 /// `ollin attester`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum AttesterCommand {
+pub enum AttesterCommand {
     /// Sign for another attester, from the next slot on
     Add(AddArgs),
     /// Give an attester up, irrevocably, so that another cluster can take its key over
@@ -46,7 +46,7 @@ pub(crate) struct SourceArgs {
 
 /// `ollin duties list`.
 #[derive(Debug, Args)]
-pub(crate) struct ListArgs {
+pub struct ListArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
     /// Only this attester's
@@ -62,7 +62,7 @@ pub(crate) struct ListArgs {
 
 /// `ollin duties export`.
 #[derive(Debug, Args)]
-pub(crate) struct ExportArgs {
+pub struct ExportArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
     /// Only this attester's; repeatable
@@ -75,7 +75,7 @@ pub(crate) struct ExportArgs {
 
 /// `ollin duties import`.
 #[derive(Debug, Args)]
-pub(crate) struct ImportArgs {
+pub struct ImportArgs {
     /// The interchange file
     #[arg(required_unless_present = "from_postgres", conflicts_with = "from_postgres")]
     pub(crate) file: Option<PathBuf>,
@@ -101,7 +101,7 @@ pub(crate) struct ImportArgs {
 
 /// `ollin duties verify`.
 #[derive(Debug, Args)]
-pub(crate) struct VerifyArgs {
+pub struct VerifyArgs {
     /// Interchange files, segments of an audit, audit directories, or data directories; several audits must agree
     #[arg(required = true)]
     pub(crate) paths: Vec<PathBuf>,
@@ -115,14 +115,14 @@ pub(crate) struct VerifyArgs {
 
 /// `ollin duties missed`.
 #[derive(Debug, Args)]
-pub(crate) struct MissedArgs {
+pub struct MissedArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
 }
 
 /// `ollin attester add`.
 #[derive(Debug, Args)]
-pub(crate) struct AddArgs {
+pub struct AddArgs {
     /// Its address; every replica's keystore holds its key
     pub(crate) attester: Address,
     /// The interchange file of the cluster that released it: nothing is signed at or below its stop line
@@ -134,7 +134,7 @@ pub(crate) struct AddArgs {
 
 /// `ollin attester release`.
 #[derive(Debug, Args)]
-pub(crate) struct ReleaseArgs {
+pub struct ReleaseArgs {
     /// Its address
     pub(crate) attester: Address,
     /// The last slot in which it may still sign here; the present one if absent
@@ -146,7 +146,7 @@ pub(crate) struct ReleaseArgs {
 
 /// `ollin attester unfreeze`.
 #[derive(Debug, Args)]
-pub(crate) struct UnfreezeArgs {
+pub struct UnfreezeArgs {
     /// Its address
     pub(crate) attester: Address,
     /// The slot of its last signature elsewhere, as `ollin status` tells it: refused if it is another one by now

@@ -23,7 +23,7 @@ const SEGMENT_BYTES: u64 = 8 << 20;
 const SEGMENTS: usize = 8;
 
 /// The copy of one replica.
-pub(crate) struct AuditFiles {
+pub struct AuditFiles {
     directory: PathBuf,
     cluster: String,
     replica: u64,
@@ -42,7 +42,7 @@ impl AuditFiles {
     ///
     /// # Errors
     /// If the directory cannot be used.
-    pub(crate) fn open(directory: PathBuf, cluster: String, replica: u64) -> anyhow::Result<Self> {
+    pub fn open(directory: PathBuf, cluster: String, replica: u64) -> anyhow::Result<Self> {
         fs::create_dir_all(&directory).with_context(|| format!("making {}", directory.display()))?;
         let last = last_segment(&directory)?;
         let mut files = Self { directory, cluster, replica, segment_bytes: SEGMENT_BYTES, open: None };
@@ -68,7 +68,7 @@ impl AuditFiles {
     ///
     /// # Errors
     /// If the disk refuses.
-    pub(crate) async fn run(mut self, log: SigningLog, shutdown: CancellationToken) -> anyhow::Result<()> {
+    pub async fn run(mut self, log: SigningLog, shutdown: CancellationToken) -> anyhow::Result<()> {
         let mut applied = log.applied();
         loop {
             applied.mark_unchanged();
@@ -173,7 +173,7 @@ fn resume(path: &Path, cluster: &str) -> anyhow::Result<Segment> {
 ///
 /// # Errors
 /// If the directory cannot be read.
-pub(crate) fn segments(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+pub fn segments(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).with_context(|| format!("the audit in {}", directory.display()))? {
         let path = entry?.path();

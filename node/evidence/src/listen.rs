@@ -13,8 +13,6 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_rpc::{CommandRefused, CreateOrder};
 
-use super::refused;
-
 /// The chain of every development L1. Its keys are everybody's, and clusters on it come and go.
 const DEVELOPMENT_CHAIN: u64 = 31_337;
 /// Slots that are listened to at least: four epochs of mainnet.
@@ -23,7 +21,7 @@ const LISTEN_SLOTS: u64 = 128;
 const AT_WORK: &str = "at_work";
 
 /// Listens, and refuses if a key of `attesters` has signed in the latest slots what no cluster that handed it over can have signed.
-pub(super) async fn listen(
+pub async fn listen(
     log: &SigningLog,
     l1: &L1,
     attesters: &BTreeSet<Address>,
@@ -31,7 +29,7 @@ pub(super) async fn listen(
     order: &CreateOrder,
 ) -> Result<(), CommandRefused> {
     if let Some(unknown) = order.accept.iter().find(|word| *word != AT_WORK) {
-        return Err(refused("accept", format!("nothing is accepted as {unknown}; only {AT_WORK} can be")));
+        return Err(CommandRefused::new("accept", format!("nothing is accepted as {unknown}; only {AT_WORK} can be")));
     }
     let slots = listened_slots(l1.constants().chain_id, order.listen_slots);
     if slots == 0 || order.accept.iter().any(|word| word == AT_WORK) {
@@ -39,13 +37,13 @@ pub(super) async fn listen(
         return Ok(());
     }
     let heard = keys_at_work(l1, attesters, begun.saturating_sub(slots)).await;
-    let heard = heard.map_err(|error| refused("l1", format!("L1 cannot be read for the keys at work: {error}")))?;
+    let heard = heard.map_err(|error| CommandRefused::new("l1", format!("L1 cannot be read for the keys at work: {error}")))?;
     judge(heard, &log.duties().into_iter().collect(), slots)
 }
 
 fn judge(heard: Shown<AtWork>, imported: &BTreeMap<Duty, SigningRoot>, slots: u64) -> Result<(), CommandRefused> {
     match heard.events.into_iter().find(|one| !is_handed_over(imported, one)) {
-        None if heard.is_partial => Err(refused(
+        None if heard.is_partial => Err(CommandRefused::new(
             "l1",
             format!(
                 "no L1 endpoint that answers has the logs of the last {slots} slots, so the keys may be at work unheard: add one that keeps \
@@ -53,7 +51,7 @@ fn judge(heard: Shown<AtWork>, imported: &BTreeMap<Duty, SigningRoot>, slots: u6
             ),
         )),
         None => Ok(()),
-        Some(one) => Err(refused(AT_WORK, says(&one, slots))),
+        Some(one) => Err(CommandRefused::new(AT_WORK, says(&one, slots))),
     }
 }
 

@@ -9,7 +9,7 @@ use super::AdminAccess;
 
 /// Commands that change the members.
 #[derive(Debug, Subcommand)]
-pub(crate) enum MembersCommand {
+pub enum MembersCommand {
     /// Take a new replica in, as a learner
     Add(AddArgs),
     /// Make a learner a voter, once it has caught up
@@ -46,7 +46,7 @@ pub(crate) struct Newcomer {
 
 /// `ollin cluster add`.
 #[derive(Debug, Args)]
-pub(crate) struct AddArgs {
+pub struct AddArgs {
     /// The new replica's name: its number in its cluster.json
     #[arg(value_name = "REPLICA", value_parser = parse_name)]
     pub(crate) replica: ReplicaId,
@@ -58,7 +58,7 @@ pub(crate) struct AddArgs {
 
 /// Commands about one member.
 #[derive(Debug, Args)]
-pub(crate) struct OneArgs {
+pub struct OneArgs {
     /// The replica's name: its number in its cluster.json
     #[arg(value_name = "REPLICA", value_parser = parse_name)]
     pub(crate) replica: ReplicaId,
@@ -68,7 +68,7 @@ pub(crate) struct OneArgs {
 
 /// `ollin cluster replace`.
 #[derive(Debug, Args)]
-pub(crate) struct ReplaceArgs {
+pub struct ReplaceArgs {
     /// The voter that leaves
     #[arg(value_parser = parse_name)]
     pub(crate) old: ReplicaId,
@@ -83,7 +83,7 @@ pub(crate) struct ReplaceArgs {
 
 /// `ollin cluster discard`.
 #[derive(Debug, Args)]
-pub(crate) struct DiscardArgs {
+pub struct DiscardArgs {
     /// The replica's data directory (DATA_DIRECTORY); the replica must not run
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) data_directory: PathBuf,

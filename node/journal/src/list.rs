@@ -3,31 +3,38 @@
 use alloy_primitives::Address;
 use ollin_consensus::Binding;
 use ollin_consensus::audit::AuditHead;
-use ollin_guard::{AttesterState, Duty};
-use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
-use ollin_rpc::view::{AttesterStanding, AuditPosition, DutyList};
-
-use super::listed;
+use ollin_guard::{AttesterState, Duty, DutyKind};
+use ollin_protocol::units::{BlockIndex, ReplicaId, SigningRoot, Slot};
+use ollin_rpc::view::{AttesterStanding, AuditPosition, DutyList, DutyWord, ListedDuty};
 
 /// What a replica holds.
-pub(super) struct Held {
-    pub(super) cluster_id: String,
-    pub(super) replica: ReplicaId,
-    pub(super) phase: String,
-    pub(super) binding: Option<Binding>,
-    pub(super) floor: Option<Slot>,
-    pub(super) watermark: Option<Slot>,
-    pub(super) closed: Option<Slot>,
-    pub(super) audit: AuditHead,
-    pub(super) attesters: Vec<(Address, AttesterState)>,
+pub struct Held {
+    /// The cluster's id.
+    pub cluster_id: String,
+    /// Whose state it is.
+    pub replica: ReplicaId,
+    /// How far the cluster is set up.
+    pub phase: String,
+    /// What it signs for.
+    pub binding: Option<Binding>,
+    /// Nothing new is bound at or below it.
+    pub floor: Option<Slot>,
+    /// Records at or below it are gone.
+    pub watermark: Option<Slot>,
+    /// Nothing is granted at or below it.
+    pub closed: Option<Slot>,
+    /// The end of the audit.
+    pub audit: AuditHead,
+    /// Every attester ever bound.
+    pub attesters: Vec<(Address, AttesterState)>,
     /// In the guard's order: by slot.
-    pub(super) duties: Vec<(Duty, SigningRoot)>,
+    pub duties: Vec<(Duty, SigningRoot)>,
 }
 
 impl Held {
     /// The newest duties, of one attester or in one slot if one is named, at most so many. A root is shown where `shows_root` says so of
     /// its slot.
-    pub(super) fn list(
+    pub fn list(
         self,
         (attester, slot, limit): (Option<Address>, Option<Slot>, usize),
         has_key: impl Fn(&Address) -> Option<bool>,
@@ -63,4 +70,21 @@ impl Held {
             duties: newest.map(|(duty, root)| listed(duty, Some(root).filter(|_| shows_root(duty.slot)))).collect(),
         }
     }
+}
+
+/// Kind and index in the words of the status page.
+pub fn words(kind: DutyKind) -> (DutyWord, Option<BlockIndex>) {
+    match kind {
+        DutyKind::BlockProposal { index } => (DutyWord::BlockProposal, Some(index)),
+        DutyKind::CheckpointProposal => (DutyWord::CheckpointProposal, None),
+        DutyKind::Attestation => (DutyWord::Attestation, None),
+        DutyKind::AttestationsAndSigners => (DutyWord::AttestationsAndSigners, None),
+        DutyKind::GovernanceVote => (DutyWord::GovernanceVote, None),
+        DutyKind::SlashingVote => (DutyWord::SlashingVote, None),
+    }
+}
+
+fn listed(duty: &Duty, root: Option<&SigningRoot>) -> ListedDuty {
+    let (kind, index) = words(duty.kind);
+    ListedDuty { slot: duty.slot, kind, index, attester: duty.attester, root: root.map(|root| *root.get()) }
 }

@@ -3,6 +3,11 @@
 //! Exit codes: 0 done, or nothing is wrong; 1 it could not be done (no replica answers, a file cannot be read), or its outcome is not
 //! known; 2 the command line is wrong; 3 refused and nothing was changed, or a file is not valid.
 
+mod official;
+mod offline;
+mod postgres;
+pub(crate) mod verify;
+
 use std::fmt::Write as _;
 use std::fs;
 use std::io::Write as _;
@@ -18,9 +23,6 @@ use ollin_rpc::view::{AttesterStanding, DutyList, ListedDuty, MissedDuties};
 use ollin_rpc::{DutiesAnswer, DutiesRequest};
 use serde::Serialize;
 
-use super::offline;
-use super::postgres::{self, TakenOver};
-use super::verify::verify;
 use crate::cli::AdminAccess;
 use crate::cli::duties::{
     AddArgs, AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListArgs, MissedArgs, ReleaseArgs, SourceArgs, UnfreezeArgs,
@@ -29,6 +31,8 @@ use crate::cli::duties::{
 use crate::http::give;
 use crate::refusal::{REFUSED, Refusal, exit};
 use crate::status_text::duty_word;
+use postgres::TakenOver;
+use verify::verify;
 
 /// `ollin duties`.
 pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {

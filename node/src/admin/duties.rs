@@ -5,17 +5,17 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_consensus::{CommandError, SigningLog};
+use ollin_consensus::{CommandError, SigningLog, in_full};
 use ollin_guard::interchange::{Doubt, Interchange};
+use ollin_journal::list::Held;
+use ollin_journal::missed::MissedFeed;
 use ollin_lead::Chain;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use ollin_rpc::view::{AttesterMoved, DutiesImported, DutyList};
 use ollin_rpc::{CommandRefused, DutiesAnswer, DutiesRequest};
 
-use super::list::Held;
-use super::missed::MissedFeed;
-use crate::admin::{begun_slot, binding, code};
+use super::{begun_slot, binding, code, refused};
 
 /// How long one command to the log may take.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
@@ -87,14 +87,14 @@ impl Sources<'_> {
     }
 
     async fn import(&self, file: &str, accept: &[String]) -> Result<DutiesImported, CommandRefused> {
-        let interchange = Interchange::parse(file.as_bytes()).map_err(|error| refused("file", chain(&error)))?;
+        let interchange = Interchange::parse(file.as_bytes()).map_err(|error| refused("file", in_full(&error)))?;
         let accepted = accept.iter().map(|word| Doubt::from_str(word)).collect::<Result<BTreeSet<_>, _>>();
         let accepted = accepted.map_err(|error| refused("accept", error.to_string()))?;
         let Chain { l1, keystore, .. } = self.chain()?;
         let binding = binding(l1, keystore);
         let ours: Vec<Address> = binding.attesters.keys().copied().collect();
         let imported = self.log.import_duties(binding, &interchange, &accepted).await;
-        imported.map_err(|error| refused(code(&error), chain(&error)))?;
+        imported.map_err(|error| refused(code(&error), in_full(&error)))?;
         let unlisted = ours.into_iter().filter(|attester| !interchange.attesters().contains_key(attester)).collect();
         Ok(DutiesImported {
             cluster_id: self.log.view().cluster_id,
@@ -181,21 +181,6 @@ fn of_command(error: &CommandError) -> CommandRefused {
         CommandError::Refused(_) => refused("rejected", error.to_string()),
         CommandError::Halted { .. } => refused("halted", error.to_string()),
     }
-}
-
-fn refused(code: &str, message: String) -> CommandRefused {
-    CommandRefused { code: code.to_owned(), message }
-}
-
-/// An error with its causes, for one line.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text = format!("{text}: {cause}");
-        source = cause.source();
-    }
-    text
 }
 
 /// Whether `slot` is over: a root of one that is not may not have been released yet, and is not shown (rule R25).

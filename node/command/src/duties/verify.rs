@@ -8,11 +8,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use ollin_consensus::audit::file::{AuditCheck, AuditFault, AuditSummary, FORMAT};
-use ollin_guard::interchange::{Interchange, InterchangeError};
+use ollin_guard::interchange::Interchange;
+use ollin_journal::audit_file::segments;
 use serde::Serialize;
 use serde_json::json;
-
-use super::audit_file::segments;
 
 /// What was found at one path.
 #[derive(Debug, Serialize)]
@@ -73,11 +72,11 @@ pub(super) fn verify(paths: &[PathBuf], head: Option<&[u8; 32]>) -> anyhow::Resu
                     audits.push((path.clone(), check));
                     finding
                 }
-                Err(fault) => Finding::Fault { fault: chain(&fault) },
+                Err(fault) => Finding::Fault { fault: ollin_consensus::in_full(&fault) },
             },
             Read::Interchange(bytes) => match ollin_text::decode(&bytes).map(|text| Interchange::parse(text.as_bytes())) {
                 Ok(Ok(file)) => Finding::of_file(&file),
-                Ok(Err(fault)) => Finding::Fault { fault: of_file(&fault) },
+                Ok(Err(fault)) => Finding::Fault { fault: ollin_consensus::in_full(&fault) },
                 Err(encoding) => Finding::Fault { fault: encoding.to_string() },
             },
         };
@@ -225,13 +224,4 @@ impl Verified {
         }
         text
     }
-}
-
-fn of_file(fault: &InterchangeError) -> String {
-    chain(fault)
-}
-
-fn chain(error: &dyn std::error::Error) -> String {
-    let source = error.source().map(|source| format!(": {source}")).unwrap_or_default();
-    format!("{error}{source}")
 }

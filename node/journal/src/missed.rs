@@ -17,11 +17,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_archiver::{ArchiverView, InSlot};
+use ollin_archiver::{ArchiverHandle, ArchiverView, InSlot};
 use ollin_clock::{current_slot, slot_to_build};
 use ollin_consensus::{Phase, SigningLog};
-use ollin_l1::L1Error;
-use ollin_lead::Chain;
+use ollin_keystore::Keystore;
+use ollin_l1::{L1, L1Error};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::PublishReport;
@@ -31,7 +31,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use book::read_missed;
+pub use book::read_missed;
 use book::{Book, folded};
 use judge::{SlotFacts, judge};
 use seen::{Look, Seen};
@@ -48,28 +48,37 @@ const SETTLING_L1_SLOTS: u64 = 2;
 const STALE_L1_SLOTS: u64 = 4;
 
 /// What is recorded so far.
-pub(crate) type MissedFeed = watch::Receiver<Arc<MissedDuties>>;
+pub type MissedFeed = watch::Receiver<Arc<MissedDuties>>;
 
 /// The record of a replica that has no duties.
-pub(crate) fn nothing(replica: ReplicaId) -> MissedFeed {
+pub fn nothing(replica: ReplicaId) -> MissedFeed {
     watch::channel(Arc::new(MissedDuties { replica, since: None, until: None, missed: Vec::new() })).1
 }
 
 /// Where the sequencer and the publisher tell what stood in their way.
-pub(crate) struct Reports {
-    pub(crate) sequencer: mpsc::Sender<SlotReport>,
-    pub(crate) publisher: mpsc::Sender<PublishReport>,
+pub struct Reports {
+    /// For the sequencer.
+    pub sequencer: mpsc::Sender<SlotReport>,
+    /// For the publisher.
+    pub publisher: mpsc::Sender<PublishReport>,
 }
 
 /// What is read.
-pub(crate) struct Sources {
-    pub(crate) log: SigningLog,
-    pub(crate) chain: Chain,
-    pub(crate) leadership: watch::Receiver<LeadershipSection>,
+pub struct Sources {
+    /// What was bound.
+    pub log: SigningLog,
+    /// Whose turn a slot was.
+    pub l1: L1,
+    /// What has landed.
+    pub archiver: ArchiverHandle,
+    /// Which attesters are ours.
+    pub keystore: Arc<Keystore>,
+    /// How fit the leader was.
+    pub leadership: watch::Receiver<LeadershipSection>,
 }
 
 /// The recorder of one replica.
-pub(crate) struct Recorder {
+pub struct Recorder {
     sources: Sources,
     book: Book,
     seen: Seen,
@@ -89,7 +98,7 @@ impl Recorder {
     ///
     /// # Errors
     /// If it cannot be read or written.
-    pub(crate) fn open(sources: Sources, data_directory: &Path) -> anyhow::Result<(Self, Reports, MissedFeed)> {
+    pub fn open(sources: Sources, data_directory: &Path) -> anyhow::Result<(Self, Reports, MissedFeed)> {
         let book = Book::open(data_directory)?;
         let next = book.until().and_then(Slot::next);
         let (to_sequencer, sequencer) = mpsc::channel(REPORTS);
@@ -113,7 +122,7 @@ impl Recorder {
     ///
     /// # Errors
     /// If the record cannot be written.
-    pub(crate) async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<()> {
+    pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let mut tick = tokio::time::interval(EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
@@ -122,7 +131,7 @@ impl Recorder {
                 Some(report) = self.sequencer.recv() => self.seen.sequencer(report),
                 Some(report) = self.publisher.recv() => self.seen.publisher(report),
                 _ = tick.tick() => {
-                    let archiver = self.sources.chain.archiver.view().borrow().clone();
+                    let archiver = self.sources.archiver.view().borrow().clone();
                     self.look(&archiver);
                     self.taken_back(&archiver)?;
                     if let Err(error) = self.judge_next(&archiver).await? {
@@ -134,7 +143,7 @@ impl Recorder {
     }
 
     fn look(&mut self, archiver: &ArchiverView) {
-        let (schedule, now) = (self.sources.chain.l1.schedule(), ollin_clock::now().as_secs());
+        let (schedule, now) = (self.sources.l1.schedule(), ollin_clock::now().as_secs());
         let view = self.sources.log.view();
         let stale = |timestamp: u64| now > timestamp.saturating_add(STALE_L1_SLOTS * schedule.ethereum_slot_duration);
         // A leader that no quorum answers leads nobody.
@@ -167,7 +176,7 @@ impl Recorder {
 
     /// Judges the next slot, or, far back, the rest of its epoch, if it is over and L1 read past its end.
     async fn judge_next(&mut self, archiver: &ArchiverView) -> anyhow::Result<Result<(), L1Error>> {
-        let (Some(next), schedule) = (self.next, self.sources.chain.l1.schedule()) else { return Ok(Ok(())) };
+        let (Some(next), schedule) = (self.next, self.sources.l1.schedule()) else { return Ok(Ok(())) };
         let Some(current) = current_slot(&schedule) else { return Ok(Ok(())) };
         let alone_from = current.saturating_sub(JUDGED_ALONE);
         let last = stretch_end(&schedule, next, alone_from);
@@ -188,7 +197,7 @@ impl Recorder {
     }
 
     async fn judge_slot(&mut self, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
-        let l1 = &self.sources.chain.l1;
+        let l1 = &self.sources.l1;
         let facts = self.facts(slot, l1.proposer(slot).await?, l1.committee(slot).await?);
         if facts.signers.is_some()
             && let Some(duty) = facts.lost_to_reorg()
@@ -200,7 +209,7 @@ impl Recorder {
 
     /// Judges slots of one epoch that are long over.
     async fn judge_stretch(&self, slots: RangeInclusive<Slot>) -> Result<Vec<MissedDuty>, L1Error> {
-        let l1 = &self.sources.chain.l1;
+        let l1 = &self.sources.l1;
         let epoch = match l1.past_epoch(l1.schedule().epoch_of(*slots.start())).await {
             // It will say the same the next time.
             Err(error) if error.revert().is_some() => {
@@ -218,7 +227,7 @@ impl Recorder {
     }
 
     fn facts(&self, slot: Slot, proposer: Option<Address>, committee: Vec<Address>) -> SlotFacts {
-        let Sources { log, chain: Chain { keystore, archiver, .. }, .. } = &self.sources;
+        let Sources { log, keystore, archiver, .. } = &self.sources;
         let view = log.view();
         let in_slot = archiver.checkpoint_in(slot).unwrap_or(InSlot::Nothing);
         SlotFacts {
@@ -245,7 +254,7 @@ impl Recorder {
             return Ok(());
         }
         self.compared = tip;
-        let chain = &self.sources.chain.archiver;
+        let chain = &self.sources.archiver;
         let is_gone = |slot: &Slot| chain.checkpoint_in(*slot).is_ok_and(|in_slot| in_slot == InSlot::Nothing);
         let gone: Vec<Slot> = self.landed.keys().copied().filter(is_gone).collect();
         for slot in gone {

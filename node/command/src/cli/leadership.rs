@@ -22,7 +22,7 @@ pub(crate) struct AdminAccess {
 
 /// `ollin cluster transfer`.
 #[derive(Debug, Args)]
-pub(crate) struct TransferArgs {
+pub struct TransferArgs {
     /// The replica that is to lead; the fittest one if none is named
     #[arg(long, value_name = "REPLICA", value_parser = parse_replica)]
     pub(crate) to: Option<ReplicaId>,
@@ -32,7 +32,7 @@ pub(crate) struct TransferArgs {
 
 /// `ollin cluster drain`.
 #[derive(Debug, Args)]
-pub(crate) struct DrainArgs {
+pub struct DrainArgs {
     /// The replica that is not to lead; the one that is asked if none is named
     #[arg(long, value_name = "REPLICA", value_parser = parse_replica)]
     pub(crate) replica: Option<ReplicaId>,
@@ -45,7 +45,7 @@ pub(crate) struct DrainArgs {
 
 /// `ollin cluster proceed-without`.
 #[derive(Debug, Args)]
-pub(crate) struct ProceedArgs {
+pub struct ProceedArgs {
     /// The replica that is down, and stays down
     #[arg(value_name = "REPLICA", value_parser = parse_replica)]
     pub(crate) replica: ReplicaId,
@@ -55,7 +55,7 @@ pub(crate) struct ProceedArgs {
 
 /// `ollin cluster upgrade`.
 #[derive(Debug, Args)]
-pub(crate) struct UpgradeArgs {
+pub struct UpgradeArgs {
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
@@ -73,7 +73,13 @@ pub(super) fn parse_replica(text: &str) -> Result<ReplicaId, NotAReplica> {
 mod tests {
     use clap::Parser;
 
-    use crate::cli::{Cli, ClusterCommand, Command};
+    use crate::cli::{ClusterCommand, Command};
+
+    #[derive(Parser)]
+    struct Cli {
+        #[command(subcommand)]
+        command: Command,
+    }
 
     #[test]
     fn a_transfer_names_a_replica_or_none() {

@@ -301,7 +301,17 @@ mod tests {
         for (id, reachable) in [(1, Some(true)), (2, None), (13, Some(false))] {
             let (id, raft_id) = (ReplicaId::new(id), id);
             let (voter, lag) = (raft_id < 3, Some(raft_id));
-            status.members.push(Member { id, raft_id, address: None, voter, witness: false, reachable, rules: None, lag });
+            status.members.push(Member {
+                id,
+                raft_id,
+                address: None,
+                voter,
+                witness: false,
+                reachable,
+                rules: None,
+                version: None,
+                lag,
+            });
         }
         status.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 1_234_567_890_123_456_789 });
         status.released = (0..12)

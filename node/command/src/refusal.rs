@@ -2,7 +2,7 @@
 //! output, `{"error": {"code", "message"}}`, the same for every command.
 
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
@@ -10,22 +10,22 @@ use std::process::ExitCode;
 use serde::Serialize;
 
 /// Exit code of what could not be done, or whose outcome is not known.
-pub(crate) const FAILED: u8 = 1;
+pub const FAILED: u8 = 1;
 /// Exit code of what a rule forbids: nothing was changed.
-pub(crate) const REFUSED: u8 = 3;
+pub const REFUSED: u8 = 3;
 /// Exit code of a wait that took too long: what was done stays done, and the command may be given again.
-pub(crate) const TOO_LONG: u8 = 4;
+pub const TOO_LONG: u8 = 4;
 
 /// Codes of answers that say nothing about what was done.
 const UNKNOWN: [&str; 5] = ["unknown", "halted", "stopping", "not_elected", "raft"];
 
 /// What was not done, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Refusal {
+pub struct Refusal {
     /// For programs.
-    pub(crate) code: String,
+    pub code: String,
     /// For a person: what is wrong, and what to do.
-    pub(crate) message: String,
+    pub message: String,
     #[serde(skip)]
     exit: u8,
 }
@@ -37,26 +37,27 @@ struct Envelope<'a> {
 
 impl Refusal {
     /// A replica's refusal, by its code.
-    pub(crate) fn of(code: impl Into<String>, message: impl Into<String>) -> Self {
+    pub fn of(code: impl Into<String>, message: impl Into<String>) -> Self {
         let code = code.into();
         let exit = if UNKNOWN.contains(&code.as_str()) { FAILED } else { REFUSED };
         Self { code, message: message.into(), exit }
     }
 
     /// Something that took too long.
-    pub(crate) fn too_long(message: impl Into<String>) -> Self {
+    pub fn too_long(message: impl Into<String>) -> Self {
         Self { code: "too_long".to_owned(), message: message.into(), exit: TOO_LONG }
     }
 
     /// Prints it, and returns its exit code.
-    pub(crate) fn report(&self, json: bool) -> ExitCode {
-        let error = &Self { message: crate::secret::hide_arguments(&self.message), ..self.clone() };
+    pub fn report(&self, json: bool) -> ExitCode {
+        let error = &Self { message: ollin_text::secret::hide_arguments(&self.message), ..self.clone() };
         match self.code.as_str() {
             "failed" => eprintln!("ollin: {}", error.message),
             code => eprintln!("ollin: {} ({code})", error.message),
         }
         if json && let Ok(text) = serde_json::to_string(&Envelope { error }) {
-            println!("{text}");
+            // Standard error has it, should nobody read this.
+            let _ = writeln!(std::io::stdout(), "{text}");
         }
         ExitCode::from(self.exit)
     }
@@ -70,7 +71,7 @@ impl From<anyhow::Error> for Refusal {
 }
 
 /// Refuses to go on where this user may not even see whether `directory` is there: it would count as missing. `command`: for the remedy.
-pub(crate) fn require_access(directory: &Path, command: &str) -> Result<(), Refusal> {
+pub fn require_access(directory: &Path, command: &str) -> Result<(), Refusal> {
     if !matches!(fs::metadata(directory), Err(error) if error.kind() == ErrorKind::PermissionDenied) {
         return Ok(());
     }
@@ -85,7 +86,7 @@ pub(crate) fn require_access(directory: &Path, command: &str) -> Result<(), Refu
 }
 
 /// The exit code of a command's outcome, printed if it is a refusal.
-pub(crate) fn exit(json: bool, outcome: Result<ExitCode, Refusal>) -> ExitCode {
+pub fn exit(json: bool, outcome: Result<ExitCode, Refusal>) -> ExitCode {
     outcome.unwrap_or_else(|refusal| refusal.report(json))
 }
 

@@ -156,7 +156,7 @@ impl Book {
 ///
 /// # Errors
 /// If it cannot be read; a replica that has not judged a slot yet has none, and that is no error.
-pub(crate) fn read_missed(data_directory: &Path, replica: ReplicaId) -> anyhow::Result<MissedDuties> {
+pub fn read_missed(data_directory: &Path, replica: ReplicaId) -> anyhow::Result<MissedDuties> {
     Ok(read(&data_directory.join("missed.jsonl"))?.view(replica))
 }
 

@@ -6,12 +6,12 @@ use std::path::Path;
 use alloy_primitives::Address;
 use anyhow::anyhow;
 use ollin_consensus::{DirectoryError, OfflineError, OfflineLog};
+use ollin_journal::list::Held;
+use ollin_journal::missed::read_missed;
 use ollin_protocol::units::Slot;
 use ollin_rpc::DutiesAnswer;
 use ollin_rpc::view::MissedDuties;
 
-use super::list::Held;
-use super::missed::read_missed;
 use crate::refusal::{Refusal, require_access};
 
 /// The newest duties of the directory's replica.

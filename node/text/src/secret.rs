@@ -9,17 +9,17 @@ fn keys(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Whether the text is nothing but what looks like a key.
-pub(crate) fn is_key(text: &str) -> bool {
+pub fn is_key(text: &str) -> bool {
     keys(text).next() == Some(text.trim_start_matches("0x"))
 }
 
 /// The text without anything that looks like a key.
-pub(crate) fn hide(text: &str) -> String {
+pub fn hide(text: &str) -> String {
     hide_those_of(text, text)
 }
 
 /// The text without what looks like a key on this process's command line. Roots and hashes from elsewhere stay.
-pub(crate) fn hide_arguments(text: &str) -> String {
+pub fn hide_arguments(text: &str) -> String {
     std::env::args_os().skip(1).fold(text.to_owned(), |text, argument| hide_those_of(&argument.to_string_lossy(), &text))
 }
 

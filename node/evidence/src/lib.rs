@@ -8,6 +8,7 @@
 #[cfg(test)]
 mod fuzz;
 mod gaps;
+pub mod listen;
 mod signature;
 mod vote;
 
@@ -54,7 +55,7 @@ enum Reading {
 }
 
 /// Scans for one replica.
-pub(crate) struct EvidenceScan {
+pub struct EvidenceScan {
     log: SigningLog,
     l1: L1,
     archiver: ArchiverHandle,
@@ -73,7 +74,7 @@ pub(crate) struct EvidenceScan {
 
 impl EvidenceScan {
     /// A scan that has read nothing yet.
-    pub(crate) fn new(log: SigningLog, l1: L1, archiver: ArchiverHandle) -> Self {
+    pub fn new(log: SigningLog, l1: L1, archiver: ArchiverHandle) -> Self {
         Self {
             log,
             l1,
@@ -89,7 +90,7 @@ impl EvidenceScan {
     }
 
     /// Scans until `shutdown`.
-    pub(crate) async fn run(mut self, shutdown: CancellationToken) {
+    pub async fn run(mut self, shutdown: CancellationToken) {
         let mut tick = tokio::time::interval(EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

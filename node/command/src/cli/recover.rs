@@ -9,7 +9,7 @@ use super::leadership::parse_replica;
 
 /// `ollin cluster recover`.
 #[derive(Debug, Args)]
-pub(crate) struct RecoverArgs {
+pub struct RecoverArgs {
     /// Go on from this host's replica, as a new cluster with no other member
     #[arg(long, required = true)]
     pub(crate) from_survivor: bool,
