@@ -157,6 +157,7 @@ pub(crate) async fn run(config: NodeConfig, http: Handle) -> anyhow::Result<Ende
         readiness,
         misses_l1: missing_l1.is_some(),
         keystore_warnings,
+        cluster_file: config.cluster.directory.join("cluster.json"),
         p2p: config.p2p.clone(),
         leadership: leading.view(),
     });

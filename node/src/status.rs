@@ -1,15 +1,18 @@
 //! The cluster as this replica sees it, gathered for the HTTP ports.
 
+mod members;
+
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_archiver::{ArchiverView, InSlot, Tip};
-use ollin_consensus::{ClusterView, Evidence, MemberKind, Memory, Phase, Role, SigningLog, Supported};
+use ollin_consensus::{ClusterFile, ClusterView, Evidence, MemberKind, Memory, Phase, Role, SigningLog, Supported};
 use ollin_guard::Duty;
 use ollin_journal::list::words;
 use ollin_lead::signers::Faults;
-use ollin_lead::{Chain, LeaderHistory};
+use ollin_lead::{Chain, LeaderHistory, Stragglers};
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_rpc::view::{
     BlockRef, CheckpointRef, CheckpointTip, ClusterStatus, DutyState, DutyWord, FrozenAttester, L1Endpoint, L1Section, L2Tips,
@@ -46,6 +49,7 @@ pub(crate) struct Sources {
     pub(crate) misses_l1: bool,
     /// Codes only: the messages name files, and warnings are public.
     pub(crate) keystore_warnings: Vec<&'static str>,
+    pub(crate) cluster_file: PathBuf,
     pub(crate) p2p: P2pConfig,
     pub(crate) leadership: watch::Receiver<LeadershipSection>,
 }
@@ -74,6 +78,8 @@ pub(crate) struct StatusFeed {
     landed: BTreeMap<Slot, L1BlockNumber>,
     released: BTreeMap<Slot, Vec<DutyWord>>,
     leadership: LeaderHistory,
+    stragglers: Stragglers,
+    listed: watch::Sender<Option<ClusterFile>>,
 }
 
 impl StatusFeed {
@@ -92,6 +98,8 @@ impl StatusFeed {
             landed: BTreeMap::new(),
             released: BTreeMap::new(),
             leadership: LeaderHistory::default(),
+            stragglers: Stragglers::default(),
+            listed: watch::Sender::default(),
         };
         feed.gather();
         Started { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view } }
@@ -100,9 +108,11 @@ impl StatusFeed {
     /// Gathers until `shutdown`.
     pub(crate) async fn run(self, shutdown: CancellationToken) {
         let balances = read_balances(self.sources.chain.clone(), self.balances.clone());
+        let listed = members::read_cluster_file(self.sources.cluster_file.clone(), self.listed.clone());
         // Apart from each other: an L1 that does not answer must not hold up the status.
         tokio::select! {
             () = balances => {}
+            () = listed => {}
             () = self.gather_until(shutdown) => {}
         }
     }
@@ -136,7 +146,8 @@ impl StatusFeed {
         // A slot is worked on before its first L1 block: what is led now is the slot of the next one.
         let led = head.and_then(|head| schedule?.slot_of_next_block(head));
         self.leadership.note(now_ms(), led, view.leader, view.term.get());
-        let status = self.status(&view, role, archiver);
+        let mut status = self.status(&view, role, archiver);
+        status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
         let ready = view.phase == Phase::Open && view.halted.is_none() && is_read;
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });

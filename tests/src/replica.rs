@@ -122,6 +122,11 @@ impl Replica {
         self.child.as_ref()
     }
 
+    /// Runs another program from the next start on.
+    pub fn set_program(&mut self, program: PathBuf) {
+        self.program = program;
+    }
+
     /// Changes one variable from the next start on.
     pub fn set(&mut self, name: &str, value: impl Into<String>) {
         self.environment.insert(name.to_owned(), value.into());

@@ -94,7 +94,29 @@ impl World {
         Ok(world)
     }
 
-    async fn start_on(mut network: Option<Network>, options: Options, directory: &Path) -> Result<Self> {
+    /// The same with another program in the replicas, on a chain without funded accounts, which every release follows.
+    ///
+    /// # Errors
+    /// As [`World::start`].
+    pub async fn start_with(program: &Path, profile: Profile, directory: &Path) -> Result<Self> {
+        let mut world = Self::laid_out(None, Options::new(profile), directory).await?;
+        for replica in &mut world.replicas {
+            replica.set_program(program.to_owned());
+            replica.start()?;
+        }
+        world.create_cluster().await?;
+        Ok(world)
+    }
+
+    async fn start_on(network: Option<Network>, options: Options, directory: &Path) -> Result<Self> {
+        let mut world = Self::laid_out(network, options, directory).await?;
+        for replica in &mut world.replicas {
+            replica.start()?;
+        }
+        Ok(world)
+    }
+
+    async fn laid_out(mut network: Option<Network>, options: Options, directory: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         let l1 = ollin_dev_l1::start(options).await.context("the development L1")?;
         let facts = l1.info();
@@ -108,11 +130,7 @@ impl World {
         let replicas = lay_out(facts, directory, network.as_mut()).await?;
         let directory = directory.to_owned();
         let (former, wakes, created) = (Vec::new(), Vec::new(), serde_json::Value::Null);
-        let mut world = Self { replicas, former, network, l1, clock, chain, directory, ready_ms, wakes, created };
-        for replica in &mut world.replicas {
-            replica.start()?;
-        }
-        Ok(world)
+        Ok(Self { replicas, former, network, l1, clock, chain, directory, ready_ms, wakes, created })
     }
 
     /// The development L1: what may be done to it.

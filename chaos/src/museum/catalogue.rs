@@ -85,7 +85,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(GuardTests, "claim::claims_of_one_entry_are_decided_in_order", "Sealed"),
     ] },
     Exhibit { fault: Switch(Fault::LeaderByMemory), rule: "R1", place: "consensus/src/store/log_store.rs", catchers: &[
-        Test(Consensus, "store::tests::an_own_committed_vote_of_an_earlier_process_is_not_committed_any_more", "left: (LeaderId { term: 17, voted_for: 7 }, true)"),
+        Test(Consensus, "store::tests::an_own_committed_vote_of_an_earlier_process_is_not_committed_any_more", "left: (LeaderId { term: 17, voted_for: RaftId(7) }, true)"),
     ] },
     Exhibit { fault: Switch(Fault::ActsBeforeBarrier), rule: "R3", place: "consensus/src/role.rs", catchers: &[
         Test(Consensus, "role::tests::a_leader_acts_only_after_an_entry_of_its_own_term_at_the_barrier", "an entry of an earlier term proves nothing"),
@@ -247,7 +247,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "recovery::roll_call::tests::who_is_excused_is_not_waited_for_and_leaves_a_doubt", "case.terms().doubtful"),
     ] },
     Exhibit { fault: Switch(Fault::DemandsForgotten), rule: "R7", place: "consensus/src/recovery/memory.rs", catchers: &[
-        Test(Consensus, "recovery::memory::tests::a_demand_is_open_until_a_closing_names_its_very_process", "right: [(3, 31)]"),
+        Test(Consensus, "recovery::memory::tests::a_demand_is_open_until_a_closing_names_its_very_process", "right: [Incarnation { raft_id: RaftId(3), boot: 31 }]"),
         Test(Consensus, "log::tests::recovery::when_all_machines_lost_their_memory_the_slots_that_had_begun_are_closed_before_anything_is_granted", "even what is bound"),
     ] },
     Exhibit { fault: Switch(Fault::DoubtNotSent), rule: "R7", place: "consensus/src/transport/peers.rs", catchers: &[
@@ -302,6 +302,9 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "transport::peers::tests::a_process_whose_place_another_one_has_taken_is_refused_unless_it_calls_the_roll", "although both have promised the same"),
         Test(Consensus, "log::tests::intruder::a_process_that_stood_still_while_another_one_took_its_place_stops", "unwrap_err"),
         Test(Chaos, "simulation::tests::a_machine_that_stood_still_is_not_heard_by_one_that_was_restarted_since_it_heard_the_copy", "TwoRoots"),
+    ] },
+    Exhibit { fault: Switch(Fault::MovedToCopy), rule: "R8", place: "consensus/src/membership/rule.rs", catchers: &[
+        Test(Consensus, "membership::rule::tests::a_member_moves_only_to_where_its_one_process_answers", "runs_twice"),
     ] },
     Exhibit { fault: Switch(Fault::PartNotAnnounced), rule: "R8", place: "consensus/src/log/rejoin.rs", catchers: &[
         Test(Chaos, "simulation::tests::a_machine_that_stood_still_is_not_heard_by_one_that_was_cut_off_when_the_copy_began_to_take_part", "TwoRoots"),

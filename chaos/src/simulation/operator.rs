@@ -86,7 +86,7 @@ impl Operator {
             };
             let is_done = matches!(outcome, Some(Ok(_)));
             let said = match outcome {
-                Some(Ok(changed)) => Some(format!("Raft id {}, at entry {}", changed.raft_id, changed.index)),
+                Some(Ok(changed)) => Some(format!("{}, at entry {}", changed.raft_id, changed.index)),
                 Some(Err(MemberError::Refused(refusal))) => Some(refusal.to_string()),
                 Some(Err(_)) | None => None,
             };
@@ -137,7 +137,11 @@ impl Operator {
 fn leaving(order: &MemberOrder) -> Option<ReplicaId> {
     match order {
         MemberOrder::Remove { replica } | MemberOrder::Replace { old: replica, .. } => Some(*replica),
-        MemberOrder::Add { .. } | MemberOrder::Renew { .. } | MemberOrder::Promote { .. } | MemberOrder::Demote { .. } => None,
+        MemberOrder::Add { .. }
+        | MemberOrder::Renew { .. }
+        | MemberOrder::Promote { .. }
+        | MemberOrder::Demote { .. }
+        | MemberOrder::Move { .. } => None,
     }
 }
 

@@ -256,6 +256,8 @@ faults! {
     /// a vote for another chain or rollup is signed
     VoteOfOtherChain = "vote-of-other-chain",
 
+    /// a member's address is moved to a second process while the first one still answers
+    MovedToCopy = "moved-to-copy",
     /// a checkpoint is claimed before another replica has executed it
     ReadyNotAwaited = "ready-not-awaited",
     /// a replica that comes to another checkpoint counts as ready

@@ -45,6 +45,10 @@ impl SigningLog {
             Err(LogError::NotLeader { .. }) => {}
             answer => return answer,
         }
+        let leader = self.inner.writer.leader().and_then(|leader| self.inner.shared.program(leader));
+        if matches!(order, MemberOrder::Move { .. }) && leader.is_some_and(|program| program.version.is_none()) {
+            return Err(MemberRefusal::EarlyLeader { here: self.replica() }.into());
+        }
         let read = |response| if let Response::Members(answer) = response { Some(answer) } else { None };
         let as_witness = MemberRefusal::FromWitness { replica: self.replica() };
         let changed = self.pass_on(Request::Members(order), PASSED_ON, read, Some(as_witness)).await?;
@@ -113,9 +117,9 @@ impl SigningLog {
         if self.inner.role.borrow().active_term().is_none() {
             return Err(self.inner.writer.not_leader());
         }
-        let answers = self.answers_of(order).await;
+        let (answers, occupants) = (self.answers_of(order).await, self.occupants(order).await);
         let (situation, set_by) = self.situation();
-        let mut situation = Situation { answers, ..situation };
+        let mut situation = Situation { answers, occupants, ..situation };
         if order.changes_voters() {
             situation.count_on_answers();
         }
@@ -143,6 +147,10 @@ impl SigningLog {
                 let id = dropped.iter().next_back().copied().unwrap_or_default();
                 let subject = situation.members.get(&id).map_or(self.replica(), |member| member.name);
                 (vec![ChangeMembers::RemoveNodes(dropped)], true, (id, subject))
+            }
+            Plan::Moved(members) => {
+                let id = members.keys().next_back().copied().unwrap_or_default();
+                (vec![ChangeMembers::SetNodes(members)], true, (id, order.subject()))
             }
             Plan::Already(raft_id) => {
                 let index = set_by.map_or(0, |set_by| set_by.index);
@@ -242,6 +250,7 @@ impl SigningLog {
             committed,
             leader: inner.shared.me.raft_id,
             answers: BTreeMap::new(),
+            occupants: BTreeMap::new(),
         };
         (situation, set_by)
     }
@@ -267,6 +276,17 @@ impl SigningLog {
             };
             Some((id, answering))
         });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// Who answers at the old and at the new address of a member that is to move.
+    async fn occupants(&self, order: &MemberOrder) -> BTreeMap<String, u64> {
+        let MemberOrder::Move { replica, address } = order else { return BTreeMap::new() };
+        let newest = self.inner.shared.members().into_iter().rfind(|(_, member)| member.name == *replica);
+        let Some((id, old)) = newest else { return BTreeMap::new() };
+        let new = Member { address: address.clone(), ..old.clone() };
+        let asked = [old, new]
+            .map(|member| async move { Some((member.address.clone(), self.inner.client.occupant(id, member, GREETING).await?)) });
         join_all(asked).await.into_iter().flatten().collect()
     }
 

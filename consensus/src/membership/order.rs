@@ -47,6 +47,13 @@ pub enum MemberOrder {
         /// The learner that takes its place.
         new: ReplicaId,
     },
+    /// A member is dialled at another address from now on. It keeps its Raft id, its store and its vote.
+    Move {
+        /// Its name.
+        replica: ReplicaId,
+        /// Where it answers already, `host:port`.
+        address: String,
+    },
 }
 
 impl MemberOrder {
@@ -54,7 +61,7 @@ impl MemberOrder {
     pub const fn leaving(&self) -> Option<ReplicaId> {
         match self {
             Self::Demote { replica } | Self::Remove { replica } | Self::Replace { old: replica, .. } => Some(*replica),
-            Self::Add { .. } | Self::Renew { .. } | Self::Promote { .. } => None,
+            Self::Add { .. } | Self::Renew { .. } | Self::Promote { .. } | Self::Move { .. } => None,
         }
     }
 
@@ -62,7 +69,7 @@ impl MemberOrder {
     pub const fn changes_voters(&self) -> bool {
         match self {
             Self::Promote { .. } | Self::Demote { .. } | Self::Remove { .. } | Self::Replace { .. } => true,
-            Self::Add { .. } | Self::Renew { .. } => false,
+            Self::Add { .. } | Self::Renew { .. } | Self::Move { .. } => false,
         }
     }
 
@@ -71,6 +78,7 @@ impl MemberOrder {
         match self {
             Self::Add { replica, .. }
             | Self::Renew { replica }
+            | Self::Move { replica, .. }
             | Self::Promote { replica }
             | Self::Demote { replica }
             | Self::Remove { replica }
@@ -257,6 +265,32 @@ pub enum MemberRefusal {
         /// Its name.
         replica: ReplicaId,
     },
+    /// Nobody shows the member's certificate at the new address.
+    #[error(
+        "replica {replica} does not answer at {address}, as seen from the leader: start it there, open the port, and ask again"
+    )]
+    NotThere {
+        /// Its name.
+        replica: ReplicaId,
+        /// The new address.
+        address: String,
+    },
+    /// One process answers at the new address and another one at the old.
+    #[error(
+        "another process of replica {replica} still answers at {address}, and a replica runs once: stop one of the two for good"
+    )]
+    RunsTwice {
+        /// Its name.
+        replica: ReplicaId,
+        /// The old address.
+        address: String,
+    },
+    /// The leader could not read the order.
+    #[error("the leader runs a release that cannot move a member: `ollin cluster transfer --to {here}`, and ask again")]
+    EarlyLeader {
+        /// The replica that was asked, which can.
+        here: ReplicaId,
+    },
 }
 
 impl MemberRefusal {
@@ -283,6 +317,9 @@ impl MemberRefusal {
             Self::FromWitness { .. } => "witness",
             Self::Leads { .. } => "leads",
             Self::Itself { .. } => "itself",
+            Self::NotThere { .. } => "not_there",
+            Self::RunsTwice { .. } => "runs_twice",
+            Self::EarlyLeader { .. } => "early_leader",
         }
     }
 }

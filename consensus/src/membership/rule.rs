@@ -40,6 +40,8 @@ pub(crate) struct Situation {
     pub(crate) health: BTreeMap<RaftId, Health>,
     /// What answers now at the address of whoever was asked, under each of its ids.
     pub(crate) answers: BTreeMap<RaftId, Answering>,
+    /// Before a move: the boot nonce of whoever shows the member's certificate at its old and its new address.
+    pub(crate) occupants: BTreeMap<String, u64>,
     /// Reserved ids that no store has taken yet.
     pub(crate) untaken: BTreeSet<RaftId>,
     /// Replicas that were members, with the last Raft id that each had.
@@ -73,6 +75,8 @@ pub(crate) enum Plan {
     Learner { member: Member, dropped: BTreeSet<RaftId> },
     /// Voters change, by a joint configuration; `dropped` and, unless `keep`, the removed voters leave.
     Voters { added: BTreeSet<RaftId>, removed: BTreeSet<RaftId>, dropped: BTreeSet<RaftId>, keep: bool },
+    /// A member gets another address, under each of its Raft ids.
+    Moved(BTreeMap<RaftId, Member>),
     /// Learners leave.
     Dropped(BTreeSet<RaftId>),
     /// The members are as they are to be; the Raft id is that of the order's replica.
@@ -103,6 +107,7 @@ pub(crate) fn plan(order: &MemberOrder, now: &Situation) -> Result<Plan, MemberR
         }
         MemberOrder::Remove { replica } => now.remove(*replica)?,
         MemberOrder::Replace { old, new } => now.replace(*old, *new)?,
+        MemberOrder::Move { replica, address } => now.relocate(*replica, address)?,
     };
     now.check_voters(&plan)?;
     Ok(plan)
@@ -169,6 +174,9 @@ impl Situation {
             }
             MemberOrder::Remove { replica } => gone(*replica),
             MemberOrder::Replace { old, new } => gone(*old).and_then(|_| voter(*new)),
+            MemberOrder::Move { replica, address } => {
+                newest(*replica).filter(|id| self.members.get(id).is_some_and(|held| held.address == *address))
+            }
             MemberOrder::Renew { .. } => None,
         }
     }
@@ -228,6 +236,30 @@ impl Situation {
             }
         }
         Ok(Plan::Learner { member, dropped: BTreeSet::new() })
+    }
+
+    /// The address decides which process is heard (safety rule R8), and the members learn the new one at different moments: it must not lead
+    /// them to different processes.
+    fn relocate(&self, replica: ReplicaId, address: &str) -> Result<Plan, MemberRefusal> {
+        let (ids, address) = (self.ids_of(replica)?, address.to_owned());
+        if !is_address(&address) {
+            return Err(MemberRefusal::Address { found: address });
+        }
+        if let Some(other) = self.members.values().find(|member| member.address == address) {
+            return Err(MemberRefusal::Shared { other: other.name, what: "address".to_owned(), value: address });
+        }
+        let Some(there) = self.occupants.get(&address) else { return Err(MemberRefusal::NotThere { replica, address }) };
+        if let Some((old, _)) = self.occupants.iter().find(|(_, boot)| *boot != there && !planted(Fault::MovedToCopy)) {
+            return Err(MemberRefusal::RunsTwice { replica, address: old.clone() });
+        }
+        // A voter that misses the move dials the old address back, and could not form a quorum with the moved one.
+        let voters = self.voters();
+        for (id, member) in self.members.iter().filter(|(id, _)| voters.contains(id) && !ids.contains(id) && **id != self.leader)
+        {
+            self.require_caught_up(member.name, *id)?;
+        }
+        let moved = self.members.iter().filter(|(id, _)| ids.contains(id));
+        Ok(Plan::Moved(moved.map(|(id, member)| (*id, Member { address: address.clone(), ..member.clone() })).collect()))
     }
 
     fn renew(&self, replica: ReplicaId) -> Result<Plan, MemberRefusal> {
@@ -327,7 +359,7 @@ impl Situation {
             Plan::Voters { removed, .. } => removed,
             // Left as a learner by a change that it has finished as leader.
             Plan::Dropped(dropped) if dropped.contains(&self.leader) => return leads(),
-            Plan::Learner { .. } | Plan::Dropped(_) | Plan::Already(_) => return Ok(()),
+            Plan::Learner { .. } | Plan::Dropped(_) | Plan::Moved(_) | Plan::Already(_) => return Ok(()),
         };
         let after = self.voters_after(plan);
         let witnesses = after.iter().filter(|id| self.kind(**id) == MemberKind::Witness).count();

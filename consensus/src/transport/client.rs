@@ -78,6 +78,15 @@ impl Client {
         self.ask_alone(to, Request::Identify, wait).await
     }
 
+    /// The boot nonce of whoever shows a member's certificate at an address, whatever it answers. Nothing is noted of it: the address
+    /// need not be that of the membership.
+    pub(crate) async fn occupant(&self, to: RaftId, member: Member, wait: Duration) -> Option<u64> {
+        let (Member { name, address, fingerprint, .. }, frame) = (member, self.shared.frame(to, Request::Identify).encode());
+        let outgoing = Outgoing { name, address, fingerprint, lane: None, route: Route::Frame, frame };
+        let answer = Frame::<Response>::decode(&timeout(wait, self.wire.carry(outgoing)).await.ok()?.ok()?).ok()?;
+        (answer.cluster == self.shared.me.cluster).then_some(answer.boot)
+    }
+
     async fn ask_alone(&self, to: RaftId, request: Request, wait: Duration) -> Result<Answered, CallError> {
         let timed_out = |_| CallError::Timeout { callee: self.shared.label(to), waited_ms: wait.as_millis() };
         timeout(wait, self.ask(to, None, request)).await.map_err(timed_out)?.map(|(answered, _)| answered)
@@ -90,7 +99,9 @@ impl Client {
             Ok(Ok((Answered { boot, .. }, Response::Program(program)))) => {
                 contacts.note_program(Incarnation { boot, ..process }, program)
             }
-            Ok(Err(CallError::Broken { .. })) => contacts.note_program(process, Program::EARLY),
+            Ok(Err(CallError::Broken { .. })) if contacts.program(process).is_none() => {
+                contacts.note_program(process, Program::EARLY)
+            }
             Ok(_) | Err(_) => {}
         }
     }

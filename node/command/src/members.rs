@@ -1,4 +1,4 @@
-//! `ollin cluster add | promote | demote | remove | replace | heal`: one or a few orders to the admin port of any replica.
+//! `ollin cluster add | promote | demote | remove | replace | move | heal`: one or a few orders to the admin port of any replica.
 //!
 //! The replica keeps nothing between two orders, and each of them is safe by itself: a command that was interrupted is given again.
 
@@ -44,6 +44,10 @@ pub(crate) async fn run(command: &MembersCommand) -> ExitCode {
         MembersCommand::Remove(arguments) => {
             let change = MemberChange::Remove { replica: arguments.replica };
             (arguments.target.admin.json, one("removed", arguments, change).await)
+        }
+        MembersCommand::Move(arguments) => {
+            let change = MemberChange::Move { replica: arguments.member.replica, address: arguments.address.clone() };
+            (arguments.member.target.admin.json, one("moved", &arguments.member, change).await)
         }
         MembersCommand::Replace(arguments) => (arguments.target.admin.json, replace(arguments).await),
         MembersCommand::Heal(arguments) => (arguments.target.admin.json, heal(arguments).await),
@@ -137,7 +141,9 @@ async fn settle(target: &Target, change: &MemberChange) -> Result<MembersChanged
         let waited = in_the_way.1.elapsed();
         let patience = match refused.code.as_str() {
             "lags" => Duration::from_secs(target.timeout),
-            "recent" | "under_way" | "not_leader" | "busy" | "unknown" => SETTLING.min(Duration::from_secs(target.timeout)),
+            "recent" | "not_there" | "under_way" | "not_leader" | "busy" | "unknown" => {
+                SETTLING.min(Duration::from_secs(target.timeout))
+            }
             _ => return Err(refused),
         };
         if waited >= patience {

@@ -18,6 +18,7 @@ mod readings;
 mod reports;
 mod safe_point;
 pub mod signers;
+mod stragglers;
 mod timers;
 
 pub use ask::{Answer, Ask};
@@ -27,4 +28,5 @@ pub use lead::{Lead, LeadParts};
 pub use leader_history::LeaderHistory;
 pub use measure::{TimersMisfit, check_timers};
 pub use reports::{Peer, Reports};
+pub use stragglers::{Shortfall, Stragglers};
 pub use timers::TimerProfile;

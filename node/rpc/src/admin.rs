@@ -97,6 +97,13 @@ pub enum MemberChange {
         /// Its name.
         replica: ReplicaId,
     },
+    /// A member is dialled at another address.
+    Move {
+        /// Its name.
+        replica: ReplicaId,
+        /// Where it answers already, `host:port`.
+        address: String,
+    },
     /// A member leaves.
     Remove {
         /// Its name.

@@ -115,6 +115,7 @@ fn order(change: MemberChange) -> Result<MemberOrder, CommandRefused> {
         MemberChange::Renew { replica } => MemberOrder::Renew { replica },
         MemberChange::Promote { replica } => MemberOrder::Promote { replica },
         MemberChange::Demote { replica } => MemberOrder::Demote { replica },
+        MemberChange::Move { replica, address } => MemberOrder::Move { replica, address },
         MemberChange::Remove { replica } => MemberOrder::Remove { replica },
         MemberChange::Replace { old, new } => MemberOrder::Replace { old, new },
     })

@@ -29,7 +29,7 @@ pub(super) use transfer::play as play_transfer;
 pub(super) use unfit::play as play_unfit;
 
 /// The replicas other than `leader`, by id.
-fn others(world: &World, leader: u64) -> Result<[u64; 2]> {
+pub(super) fn others(world: &World, leader: u64) -> Result<[u64; 2]> {
     let ids: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).filter(|id| *id != leader).collect();
     ids.try_into().ok().context("three replicas")
 }

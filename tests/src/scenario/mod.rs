@@ -16,6 +16,7 @@ mod members;
 mod memory;
 mod metrics;
 mod missed;
+mod moved;
 mod official_history;
 mod page;
 mod parent_lost;
@@ -26,6 +27,7 @@ mod random_kills;
 mod refusals;
 mod reorg;
 mod rogue;
+mod rolling;
 mod silent_signer;
 mod slots;
 mod status;
@@ -122,6 +124,8 @@ pub enum Name {
     HungDisk,
     /// A replica too far away for Raft's timers.
     Timers,
+    /// A member at another address, which nobody reaches until `ollin cluster move`.
+    Moved,
     /// All replicas killed at once.
     ColdRestart,
     /// A second holder of the key signs while the cluster is down.
@@ -156,6 +160,8 @@ pub enum Name {
     Duties,
     /// A chain that L1 prunes, since nobody proves it.
     Prune,
+    /// A cluster of the first release, exchanged for today's program one replica at a time.
+    Rolling,
     /// Proven and finalized tips under a prover.
     Tips,
     /// A chain of an official node and wallet: followed, with kills on the way, and then continued.
@@ -188,6 +194,8 @@ impl Name {
             | Self::Cured
             | Self::HungDisk
             | Self::Timers
+            | Self::Rolling
+            | Self::Moved
             | Self::ColdRestart
             | Self::Rogue
             | Self::Refusals
@@ -211,9 +219,15 @@ impl Name {
         self != Self::OfficialHistory
     }
 
+    fn shares_world_with(self, next: Self) -> bool {
+        self.l1() == next.l1() && self.needs_cluster() == next.needs_cluster() && ![self, next].contains(&Self::Rolling)
+    }
+
     async fn world(self, place: &Path) -> Result<World> {
         let (profile, prover) = self.l1();
-        if self.needs_cluster() {
+        if self == Self::Rolling {
+            World::start_with(&rolling::first_release()?, profile, place).await
+        } else if self.needs_cluster() {
             World::start(profile, prover, place).await
         } else {
             World::start_following(profile, prover, place).await
@@ -252,6 +266,7 @@ impl Name {
             Self::Cured => leadership::play_cured(world).await,
             Self::HungDisk => leadership::play_hung_disk(world).await,
             Self::Timers => leadership::play_timers(world).await,
+            Self::Moved => moved::play(world).await,
             Self::ColdRestart => cold_restart::play(world).await,
             Self::Rogue => rogue::play(world).await,
             Self::Refusals => refusals::play(world).await,
@@ -269,6 +284,7 @@ impl Name {
             Self::ParentLost => parent_lost::play(world).await,
             Self::Duties => duties::play(world).await,
             Self::Prune => prune::play(world).await,
+            Self::Rolling => rolling::play(world).await,
             Self::Tips => tips::play(world).await,
         }
     }
@@ -278,7 +294,7 @@ impl Name {
 /// in which everything held are removed.
 pub async fn play_all(names: &[Name], request: Request, directory: &Path) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
-    for group in names.chunk_by(|one, next| one.l1() == next.l1() && one.needs_cluster() == next.needs_cluster()) {
+    for group in names.chunk_by(|one, next| one.shares_world_with(*next)) {
         let place = directory.join(group[0].word());
         let start = Instant::now();
         match group[0].world(&place).await {

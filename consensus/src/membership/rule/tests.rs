@@ -30,6 +30,7 @@ fn four() -> Situation {
         untaken: BTreeSet::new(),
         retired: BTreeMap::new(),
         answers: BTreeMap::new(),
+        occupants: BTreeMap::new(),
     }
 }
 
@@ -308,7 +309,7 @@ prop_compose! {
         let voters = ids.clone().filter(|id| voting[at(*id)] || *id == leader).map(RaftId::new).collect();
         let health = ids.map(|id| (RaftId::new(id), Health { behind: behind[at(id)], silent_ms: silent[at(id)] })).collect();
         let (untaken, retired, answers) = (BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
-        Situation { open: true, configurations: vec![voters], members, committed: true, leader: RaftId::new(leader), health, untaken, retired, answers }
+        Situation { open: true, configurations: vec![voters], members, committed: true, leader: RaftId::new(leader), health, untaken, retired, answers, occupants: BTreeMap::new() }
     }
 }
 
@@ -337,4 +338,25 @@ proptest! {
             prop_assert!(now.health[id].behind.is_some_and(|behind| behind <= LAG_MAX));
         }
     }
+}
+
+#[test]
+fn a_member_moves_only_to_where_its_one_process_answers() {
+    let moved = |address: &str, occupants: &[(&str, u64)]| {
+        let occupants = occupants.iter().map(|(address, boot)| ((*address).to_owned(), *boot)).collect();
+        let order = MemberOrder::Move { replica: name(4), address: address.to_owned() };
+        plan(&order, &Situation { occupants, ..four() }).map_err(|refusal| refusal.code())
+    };
+    let there = Ok(Plan::Moved([(RaftId::new(40), Member { address: "new:1".to_owned(), ..member(4) })].into()));
+    assert_eq!(moved("new:1", &[("new:1", 7)]), there);
+    assert_eq!(moved("new:1", &[("new:1", 7), ("host:7004", 7)]), there, "one host under two names");
+    assert_eq!(moved("new:1", &[("new:1", 7), ("host:7004", 8)]), Err("runs_twice"));
+    assert_eq!(moved("new:1", &[("host:7004", 8)]), Err("not_there"));
+    assert_eq!(moved("host:7002", &[]), Err("shared"));
+    let mut one_down = Situation { occupants: [("new:1".to_owned(), 7)].into(), ..four() };
+    one_down.health.insert(RaftId::new(3), GONE);
+    let order = MemberOrder::Move { replica: name(4), address: "new:1".to_owned() };
+    assert_eq!(plan(&order, &one_down).map_err(|refusal| refusal.code()), Err("lags"), "it would miss the move");
+    assert_eq!(moved("new", &[]), Err("address"));
+    assert_eq!(moved("host:7004", &[]), Ok(Plan::Already(RaftId::new(40))));
 }

@@ -1,4 +1,4 @@
-//! `ollin cluster add | promote | demote | remove | replace | heal | discard`.
+//! `ollin cluster add | promote | demote | remove | replace | move | heal | discard`.
 
 use std::path::PathBuf;
 
@@ -20,6 +20,8 @@ pub enum MembersCommand {
     Remove(OneArgs),
     /// Put a new replica in a voter's place, in one change
     Replace(ReplaceArgs),
+    /// Change the address at which the others reach a member; it must answer there already
+    Move(MoveArgs),
     /// Bring a replica whose store is lost, rolled back or copied back under a new Raft id
     Heal(OneArgs),
     /// On the host of a replica that is healed or removed: lay its old store aside
@@ -64,6 +66,16 @@ pub struct OneArgs {
     pub(crate) replica: ReplicaId,
     #[command(flatten)]
     pub(crate) target: Target,
+}
+
+/// `ollin cluster move`.
+#[derive(Debug, Args)]
+pub struct MoveArgs {
+    #[command(flatten)]
+    pub(crate) member: OneArgs,
+    /// Its new address, as in cluster.json
+    #[arg(value_name = "HOST:PORT")]
+    pub(crate) address: String,
 }
 
 /// `ollin cluster replace`.

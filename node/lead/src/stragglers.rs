@@ -1,0 +1,92 @@
+//! Members that are heard and yet would be missed in the next election: nobody reaches them, or they store nothing. Pure.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use ollin_consensus::{LogIndex, MemberView, RaftId};
+use ollin_protocol::units::ReplicaId;
+
+/// Longer than a start takes, or an entry on its way to a slow disk.
+const PATIENCE: Duration = Duration::from_secs(8);
+
+/// Since when each member falls short.
+#[derive(Debug, Default)]
+pub struct Stragglers {
+    since: BTreeMap<RaftId, (Shortfall, Instant)>,
+}
+
+/// How a member that runs falls short.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shortfall {
+    /// It does not answer at its address.
+    Unreachable,
+    /// It has not stored this committed entry.
+    Lacks(LogIndex),
+}
+
+impl Stragglers {
+    /// Takes one look, and tells what has lasted. A member that is not heard at all is simply down.
+    pub fn look(&mut self, members: &[MemberView], committed: Option<LogIndex>, now: Instant) -> Vec<(ReplicaId, Shortfall)> {
+        let (before, mut lasting) = (std::mem::take(&mut self.since), Vec::new());
+        for member in members.iter().filter(|member| member.last_heard.is_some_and(|ago| ago < MemberView::SILENT)) {
+            let holds = |shortfall: &Shortfall| match shortfall {
+                Shortfall::Unreachable => !member.answers(),
+                Shortfall::Lacks(index) => member.answers() && member.stored < Some(*index),
+            };
+            let fresh =
+                [Shortfall::Unreachable].into_iter().chain(committed.map(Shortfall::Lacks)).map(|shortfall| (shortfall, now));
+            let mut candidates = before.get(&member.raft_id).copied().into_iter().chain(fresh);
+            let Some((shortfall, since)) = candidates.find(|(shortfall, _)| holds(shortfall)) else { continue };
+            self.since.insert(member.raft_id, (shortfall, since));
+            if now.saturating_duration_since(since) >= PATIENCE {
+                lasting.push((member.id, shortfall));
+            }
+        }
+        lasting
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_consensus::MemberKind;
+
+    use super::*;
+
+    const NAME: ReplicaId = ReplicaId::new(3);
+
+    fn storing(stored: u64) -> MemberView {
+        MemberView {
+            id: NAME,
+            raft_id: RaftId::new(57),
+            kind: MemberKind::Full,
+            address: String::new(),
+            voter: true,
+            lag: None,
+            program: None,
+            last_heard: Some(Duration::ZERO),
+            last_answer: Some(Duration::ZERO),
+            round_trip: None,
+            stored: Some(LogIndex::new(stored)),
+        }
+    }
+
+    /// Entry 10 is committed at the first look, entry 20 at the second.
+    fn lasting(first: MemberView, second: MemberView) -> Vec<(ReplicaId, Shortfall)> {
+        let (mut stragglers, start) = (Stragglers::default(), Instant::now());
+        assert_eq!(stragglers.look(&[first], Some(LogIndex::new(10)), start), []);
+        stragglers.look(&[second], Some(LogIndex::new(20)), start + PATIENCE)
+    }
+
+    #[test]
+    fn a_member_straggles_if_it_stores_nothing_and_not_if_it_is_always_one_entry_behind() {
+        assert_eq!(lasting(storing(9), storing(9)), [(NAME, Shortfall::Lacks(LogIndex::new(10)))]);
+        assert_eq!(lasting(storing(9), storing(19)), []);
+    }
+
+    #[test]
+    fn a_member_that_is_heard_and_not_reached_straggles_with_the_whole_log_too() {
+        let deaf = MemberView { last_answer: None, ..storing(20) };
+        assert_eq!(lasting(deaf.clone(), deaf.clone()), [(NAME, Shortfall::Unreachable)]);
+        assert_eq!(lasting(deaf.clone(), MemberView { last_heard: Some(PATIENCE), ..deaf }), [], "it is down");
+    }
+}

@@ -1,0 +1,73 @@
+//! A cluster of the first release, exchanged for today's program one replica at a time while it works.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use ollin_rpc::view::ProtectionWord;
+
+use super::SETTLED;
+use super::members::{COMMAND, status};
+use crate::report::Outcome;
+use crate::wait::until;
+use crate::world::{World, program};
+
+pub(super) fn first_release() -> Result<PathBuf> {
+    let named = std::env::var_os("OLLIN_FIRST_RELEASE");
+    named.map(PathBuf::from).context("set OLLIN_FIRST_RELEASE to what deploy/setup/first-release prints")
+}
+
+pub(super) async fn play(world: &mut World) -> Result<Outcome> {
+    let mut outcome = Outcome::new("rolling", &["exchanged", "leader", "slot on L1, rehearsed by the other release"]);
+    // The leader is the only one of its release, so that whoever executes its draft is of the other one.
+    for (exchanged, leader) in [(1, 1), (2, 3)] {
+        exchange(world, exchanged).await?;
+        for to in [2, leader] {
+            transfer(world, leader, to).await?;
+        }
+        let slot = protected_slot(world, leader).await?;
+        outcome.table.row([exchanged, leader, slot].map(|number| number.to_string()));
+        for id in [1, 3] {
+            let shown = status(world, id).await?;
+            let knows_all = shown.members.iter().all(|member| member.rules.is_some())
+                && shown.leadership.replicas.iter().all(|one| one.class.is_some());
+            outcome.check(format!("{exchanged} exchanged: replica {id} knows rules and fitness of all"), knows_all);
+        }
+    }
+    let (exit, answer) = world.cluster_command(1, &["move", "2", "127.0.0.1:9"], COMMAND).await?;
+    outcome.check(
+        format!("what the first release cannot do names the way: {answer}"),
+        exit == 3 && answer["error"]["code"] == "early_leader",
+    );
+    exchange(world, 3).await?;
+    let leader = world.settled(SETTLED).await?;
+    protected_slot(world, leader).await?;
+    let closed = status(world, leader).await?.closed;
+    outcome.check(format!("no slot was closed on the way: {closed:?}"), closed.is_none());
+    Ok(outcome)
+}
+
+async fn exchange(world: &mut World, id: u64) -> Result<()> {
+    world.kill(id)?;
+    world.replica_mut(id)?.set_program(program("ollin")?);
+    world.restart(id).await
+}
+
+/// Asked again while the successor is still reading L1.
+async fn transfer(world: &World, via: u64, to: u64) -> Result<()> {
+    let ask = || async {
+        let (exit, _) = world.cluster_command(via, &["transfer", "--to", &to.to_string()], COMMAND).await.ok()?;
+        (exit == 0).then_some(())
+    };
+    Ok(until("a transfer between the releases", SETTLED, ask).await?)
+}
+
+/// A coming slot of `leader` that another replica has executed and L1 has taken.
+async fn protected_slot(world: &World, leader: u64) -> Result<u64> {
+    let now = world.clock().slot_now();
+    let look = || async {
+        let released = status(world, leader).await.ok()?.released.into_iter();
+        let protected = released.filter(|row| row.protection == Some(ProtectionWord::Ready) && row.landed_l1_block.is_some());
+        protected.map(|row| row.slot.get()).find(|slot| *slot > now)
+    };
+    Ok(until("a protected slot on L1", world.clock().slots(8), look).await?)
+}
