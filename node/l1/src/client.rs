@@ -1,6 +1,7 @@
 //! The handle to L1.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use alloy::eips::{BlockId, BlockNumberOrTag};
@@ -63,6 +64,8 @@ pub(crate) struct Inner {
     pub(crate) last_head: Mutex<Option<L1Head>>,
     /// Held for a look-up or an insertion.
     pub(crate) committees: Mutex<CommitteeCache>,
+    /// Whether L1 was seen to have Osaka.
+    pub(crate) osaka: Arc<AtomicBool>,
     /// Ends with its last owner.
     pub(crate) prober: Arc<Prober>,
 }
@@ -96,6 +99,7 @@ impl L1 {
             constants,
             last_head: Mutex::default(),
             committees: Mutex::default(),
+            osaka: Arc::default(),
             prober: Arc::new(Prober::start(pool, interval)),
         };
         Ok(Self { inner: Arc::new(inner) })

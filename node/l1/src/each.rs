@@ -58,6 +58,7 @@ impl L1 {
             constants: constants.clone(),
             last_head: Mutex::default(),
             committees: Mutex::default(),
+            osaka: Arc::clone(&self.inner.osaka),
             prober: Arc::clone(prober),
         };
         Self { inner: Arc::new(inner) }

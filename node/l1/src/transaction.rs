@@ -1,5 +1,7 @@
 //! Transactions: nonces, fees, sending, receipts.
 
+use std::sync::atomic::Ordering;
+
 use alloy::eips::{BlockId, BlockNumberOrTag};
 use alloy::primitives::{Address, B256, Bytes, U256};
 use alloy::providers::Provider;
@@ -231,6 +233,17 @@ impl L1 {
             blob_base_fee_wei: answer("eth_blobBaseFee", blob_base_fee_wei)?.max(history.next_block_blob_base_fee().unwrap_or(0)),
             priority_fee_wei: median.max(suggestion).min(limit),
         })
+    }
+
+    /// Whether the fork Osaka is in force, since which pools want blobs with proofs of their cells. It brought `eth_config` (EIP-7910) and
+    /// the precompile `P256VERIFY` (EIP-7951); once it was seen, nobody is asked again.
+    pub async fn has_osaka(&self) -> bool {
+        if !self.inner.osaka.load(Ordering::Relaxed) {
+            let config: Result<serde_json::Value, _> = self.provider().client().request_noparams("eth_config").await;
+            let has_it = config.is_ok_and(|config| config.pointer("/current/precompiles/P256VERIFY").is_some());
+            self.inner.osaka.fetch_or(has_it, Ordering::Relaxed);
+        }
+        self.inner.osaka.load(Ordering::Relaxed)
     }
 
     /// The newest block that L1 will not take back.

@@ -20,7 +20,6 @@ use ollin_guard::{Duty, DutyKind, Refusal};
 use ollin_keystore::{Keystore, SignError, SignedTransaction, TransactionParts};
 use ollin_l1::{L1, L1Error, L1Head, Receipt, SendError, SimulationError};
 use ollin_protocol::payload::{DutyPayload, encode_bundle_calldata};
-use ollin_protocol::propose;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 use tokio::sync::mpsc;
@@ -147,7 +146,7 @@ impl StepError {
             Self::Send(_) | Self::Simulation(_) | Self::Reverted { .. } | Self::Sidecar(_) | Self::Interrupted(_) => {
                 PublishHindrance::Failed
             }
-            Self::Claim(_) | Self::Attempt(_) | Self::Command(_) => PublishHindrance::NoQuorum,
+            Self::Claim(_) | Self::Attempt(_) | Self::Command(_) | Self::Outcome(_) => PublishHindrance::NoQuorum,
             Self::Sign(_) | Self::NoPublisher { .. } => PublishHindrance::SignerFailed,
             Self::PayloadGone { .. } | Self::Refused(_) => PublishHindrance::Refused,
             Self::SlotOver => PublishHindrance::Late,
@@ -374,7 +373,7 @@ impl Publisher {
             return Err(StepError::PayloadGone { duty: checkpoint_duty });
         };
         let publisher = self.publisher_for(&duty).ok_or(StepError::NoPublisher { attester: duty.attester })?;
-        let (proofs, material) = (self.proofs(), self.material(duty).await?);
+        let (proofs, material) = (self.proofs().await, self.material(duty).await?);
         let archiver = self.archiver.clone();
         let make = move || sidecar::of_checkpoint(&checkpoint, archiver.executed(&checkpoint.header)?, proofs);
         // Not on the runtime's threads: the log's heartbeats share them.
@@ -416,8 +415,12 @@ impl Publisher {
         if next.is_some() { Ok(Look::Again) } else { Err(hindered) }
     }
 
-    fn proofs(&self) -> Proofs {
-        Proofs::of_chain(self.l1.constants().chain_id)
+    async fn proofs(&self) -> Proofs {
+        match Proofs::of_chain(self.l1.constants().chain_id) {
+            Some(proofs) => proofs,
+            None if self.l1.has_osaka().await => Proofs::OfCells,
+            None => Proofs::OfBlob,
+        }
     }
 
     /// Signs a claimed bundle under its own grant: the same bytes whoever does it.
@@ -593,15 +596,16 @@ impl Publisher {
     }
 
     async fn send(&mut self, job: &mut Job, head: &L1Head, grant: AttemptGrant) -> Result<(), StepError> {
+        let (nonce, number) = (grant.attempt().request.nonce, grant.attempt().number);
+        let blobs = match grant.attempt().request.content {
+            AttemptContent::Bundle { .. } => Some(job.blobs.clone()),
+            AttemptContent::Cancellation if grant.attempt().holds_blobs => Some(sidecar::of_zeros(self.proofs().await)),
+            AttemptContent::Cancellation => None,
+        };
         // A pause may lie between the record and this line: a transaction of a past slot is never started.
         if ollin_clock::now().as_secs() >= self.schedule.slot_end(job.slot) {
             return Err(StepError::SlotOver);
         }
-        let (nonce, number) = (grant.attempt().request.nonce, grant.attempt().number);
-        let blobs = match grant.attempt().request.content {
-            AttemptContent::Bundle { .. } => Some(job.blobs.clone()),
-            AttemptContent::Cancellation => grant.attempt().holds_blobs.then(|| sidecar::of_zeros(self.proofs())),
-        };
         let transaction = self.sign(Some(&job.material), grant)?;
         let since = waits_since(head.timestamp, ollin_clock::now().as_secs(), self.schedule.ethereum_slot_duration);
         match self.l1.send_raw(&transaction.raw(blobs).map_err(SignError::from)?).await {

@@ -37,13 +37,14 @@ pub(crate) enum Proofs {
 }
 
 impl Proofs {
-    /// What a chain's pools ask for. Development chains take the shorter form.
+    /// What a chain's pools ask for. The development chain takes the shorter form; `None` for one that must be asked.
     ///
     /// Source: npm @aztec/viem 2.38.2, `utils/blob/getBlobVersion.ts`.
-    pub(crate) const fn of_chain(chain_id: u64) -> Self {
+    pub(crate) const fn of_chain(chain_id: u64) -> Option<Self> {
         match chain_id {
-            1 | 17_000 | 560_048 | 11_155_111 => Self::OfCells,
-            _ => Self::OfBlob,
+            1 | 17_000 | 560_048 | 11_155_111 => Some(Self::OfCells),
+            31_337 => Some(Self::OfBlob),
+            _ => None,
         }
     }
 }
@@ -145,7 +146,10 @@ mod tests {
 
     #[test]
     fn a_pool_finds_the_proofs_right_in_both_forms() {
-        assert_eq!([1, 11_155_111, 31_337].map(Proofs::of_chain), [Proofs::OfCells, Proofs::OfCells, Proofs::OfBlob]);
+        assert_eq!(
+            [1, 11_155_111, 31_337, 7].map(Proofs::of_chain),
+            [Some(Proofs::OfCells), Some(Proofs::OfCells), Some(Proofs::OfBlob), None]
+        );
         let mut blob = WireBlob::ZERO;
         blob.0[31] = 7;
         for proofs in [Proofs::OfBlob, Proofs::OfCells] {

@@ -6,12 +6,13 @@ use std::sync::atomic::Ordering;
 use alloy::primitives::{Address, B256};
 use ollin_archiver::keys_at_work;
 use ollin_dev_l1::{DevL1, Profile, Prover};
-use ollin_l1::{L1, L1Config, Scrutiny};
+use ollin_l1::{BeaconEndpoint, BlobError, L1, L1Config, Scrutiny, SendError};
+use ollin_protocol::blob::{BLOB_BYTES, Blob};
 use ollin_protocol::units::{CheckpointNumber, L1BlockNumber, Slot};
 use url::Url;
 
 use crate::proposer::{Manner, Proposer, l1_config, until};
-use crate::provider::{KEY, Limit, in_front_of};
+use crate::provider::{KEY, Limit, in_front_of, serving};
 use crate::{PATIENCE, Running, dev_l1};
 
 /// A message and a checkpoint, some blocks ago.
@@ -29,6 +30,8 @@ async fn a_chain_is_read_whole_through_the_limits_of_providers() {
     chain.pruned_logs_are_not_taken_for_none().await;
     chain.transactions_need_no_index().await;
     chain.refusals_are_quoted_without_the_key().await;
+    chain.sources_of_blobs_say_what_they_lack().await;
+    chain.other_clients_are_understood().await;
 }
 
 impl Chain {
@@ -102,6 +105,37 @@ impl Chain {
         assert_eq!(self.heard(&self.through(&[&pruned]).await).await, (0, true));
         assert_eq!(self.heard(&self.through(&[&pruned, self.direct()]).await).await, (1, false));
         self.is_followed(&self.through(&[&pruned, self.direct()]).await).await;
+    }
+
+    /// Lighthouse without enough data columns, and S3 for whoever may not list the bucket; both want their key in the query.
+    async fn sources_of_blobs_say_what_they_lack(&self) {
+        let (kept, lost) = (Blob::from_bytes(&[0; BLOB_BYTES]).unwrap().versioned_hash().unwrap(), B256::repeat_byte(1));
+        let file =
+            snap::raw::Encoder::new().compress_vec(format!(r#"{{"blob":"0x{}"}}"#, "00".repeat(BLOB_BYTES)).as_bytes()).unwrap();
+        let store =
+            serving(move |asked| if asked.contains(&kept.to_string()) { (200, file.clone()) } else { (403, Vec::new()) }).await;
+        let url =
+            serving(|_| (400, br#"{"code":400,"message":"Insufficient data columns to reconstruct blobs"}"#.to_vec())).await;
+        let consensus_urls = vec![BeaconEndpoint { url, headers: Default::default() }];
+        let l1 =
+            L1::connect(L1Config { consensus_urls, blob_file_store_urls: vec![store], ..l1_config(&self.dev) }).await.unwrap();
+        let error = l1.blobs(&l1.block_at(self.block).await.unwrap().unwrap(), &[lost, kept]).await.unwrap_err();
+        assert!(matches!(&error, BlobError::Missing { missing, .. } if *missing == [lost]), "{error}");
+        let said = error.to_string();
+        assert!(said.contains("Insufficient data columns") && said.contains("--semi-supernode") && !said.contains(KEY), "{said}");
+    }
+
+    async fn other_clients_are_understood(&self) {
+        let client =
+            async |method, answer| self.through(&[&in_front_of(self.direct(), Limit::Answers(method, answer)).await.0]).await;
+        assert!(client("eth_config", r#"{"result":{"current":{"precompiles":{"P256VERIFY":"0x100"}}}}"#).await.has_osaka().await);
+        assert!(!client("eth_config", r#"{"error":{"code":-32601,"message":"no such method"}}"#).await.has_osaka().await);
+        let history = r#"{"result":{"oldestBlock":"0x1","gasUsedRatio":[0.5],"baseFeePerBlobGas":["0x1","0x77"]}}"#;
+        let geth = client("eth_feeHistory", history).await.market_fees().await.unwrap();
+        assert_eq!(geth.blob_base_fee_wei, 0x77, "the next block's, where eth_blobBaseFee tells the head's");
+        let erigon =
+            client("eth_sendRawTransaction", r#"{"error":{"code":-32000,"message":"existing txn with same hash"}}"#).await;
+        assert!(matches!(erigon.send_raw(&[3]).await, Err(SendError::AlreadyKnown)));
     }
 
     async fn transactions_need_no_index(&self) {

@@ -133,7 +133,8 @@ impl Proposer<'_> {
                     continue;
                 }
                 let simulated = simulated.unwrap();
-                assert!((200_000..1_000_000).contains(&simulated.gas), "{simulated:?}");
+                // Only the order of magnitude: a proposal that succeeds may take a little under 200,000.
+                assert!((100_000..1_000_000).contains(&simulated.gas), "{simulated:?}");
             }
             let contracts = self.l1.contracts();
             let to = if manner == Manner::Direct { contracts.rollup } else { contracts.multicall };

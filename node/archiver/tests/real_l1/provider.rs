@@ -21,6 +21,8 @@ pub(crate) enum Limit {
     LogsFrom(u64),
     /// It has no index of transactions.
     NoIndex,
+    /// It answers this method with this JSON, as another client would.
+    Answers(&'static str, &'static str),
 }
 
 #[derive(Default)]
@@ -47,6 +49,24 @@ pub(crate) async fn in_front_of(endpoint: &Url, limit: Limit) -> (Url, Arc<Accou
     (url, account)
 }
 
+/// A beacon node or a store of files, which answers the head of each request with a status and a body.
+pub(crate) async fn serving(answer: impl Fn(&str) -> (u16, Vec<u8>) + Send + 'static) -> Url {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = Url::parse(&format!("http://{}/?key={KEY}", listener.local_addr().unwrap())).unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n") && client.read_buf(&mut request).await.is_ok_and(|read| read > 0) {}
+            let request = String::from_utf8_lossy(&request);
+            let has_key = request.split([' ', '?', '&']).any(|word| word == format!("key={KEY}"));
+            let (status, body) = if has_key { answer(&request) } else { (401, Vec::new()) };
+            let head = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", body.len());
+            drop(client.write_all(&[head.into_bytes(), body].concat()).await);
+        }
+    });
+    url
+}
+
 fn refusal(code: i64, message: &str) -> Value {
     json!({"error": {"code": code, "message": format!("{message} at /v3/{KEY}")}})
 }
@@ -65,6 +85,7 @@ fn impose(limit: Limit, call: &mut Value) -> Option<(u16, Value)> {
             call["params"][0]["fromBlock"] = format!("{:#x}", block("fromBlock").max(first)).into();
             None
         }
+        (Limit::Answers(only, answer), method) if method == only => Some((200, serde_json::from_str(answer).unwrap())),
         _ => None,
     }
 }
