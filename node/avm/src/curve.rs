@@ -1,0 +1,30 @@
+//! Affine addition on Grumpkin, `y² = x³ - 17`.
+
+use alloy_primitives::U256;
+
+use crate::field::{add, div, mul, sub};
+use crate::halt::Halt;
+
+/// A point of the curve.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Point {
+    Infinity,
+    Finite(U256, U256),
+}
+
+impl Point {
+    pub(crate) fn finite(x: U256, y: U256) -> Result<Self, Halt> {
+        if add(mul(y, y), U256::from(17)) == mul(mul(x, x), x) { Ok(Self::Finite(x, y)) } else { Err(Halt::Operand) }
+    }
+
+    pub(crate) fn plus(self, other: Self) -> Self {
+        let Self::Finite(x1, y1) = self else { return other };
+        let Self::Finite(x2, y2) = other else { return self };
+        // For opposite points the divisor is zero.
+        let slope = if x1 == x2 { div(mul(add(add(x1, x1), x1), x1), add(y1, y2)) } else { div(sub(y2, y1), sub(x2, x1)) };
+        slope.map_or(Self::Infinity, |slope| {
+            let x = sub(mul(slope, slope), add(x1, x2));
+            Self::Finite(x, sub(mul(slope, sub(x1, x)), y1))
+        })
+    }
+}

@@ -1,0 +1,45 @@
+//! Arithmetic modulo p on plain integers below p.
+//!
+//! Cells are not kept in Montgomery form: contracts move, compare and cast them far more often than they multiply them.
+
+use alloy_primitives::U256;
+use ark_bn254::Fr as Montgomery;
+use ark_ff::{BigInt, PrimeField};
+
+pub(crate) const MODULUS: U256 = U256::from_limbs(Montgomery::MODULUS.0);
+
+#[inline]
+pub(crate) fn add(left: U256, right: U256) -> U256 {
+    raw(unconverted(left) + unconverted(right))
+}
+
+#[inline]
+pub(crate) fn sub(left: U256, right: U256) -> U256 {
+    raw(unconverted(left) - unconverted(right))
+}
+
+/// A Montgomery product divides by R once, so that converting one factor is enough.
+pub(crate) fn mul(left: U256, right: U256) -> U256 {
+    raw(unconverted(left) * to_montgomery(right))
+}
+
+/// `None` for a divisor of zero. Nothing here is secret, so that Lehmer's algorithm can stand in for an exponentiation.
+pub(crate) fn div(left: U256, right: U256) -> Option<U256> {
+    Some(mul(left, right.inv_mod(MODULUS)?))
+}
+
+pub(crate) fn to_montgomery(element: U256) -> Montgomery {
+    unconverted(element) * Montgomery::new_unchecked(Montgomery::R2)
+}
+
+pub(crate) fn from_montgomery(element: Montgomery) -> U256 {
+    U256::from_limbs(element.into_bigint().0)
+}
+
+const fn unconverted(element: U256) -> Montgomery {
+    Montgomery::new_unchecked(BigInt::new(element.into_limbs()))
+}
+
+const fn raw(element: Montgomery) -> U256 {
+    U256::from_limbs(element.0.0)
+}

@@ -1,0 +1,334 @@
+//! One call's registers and memory, and the loop over its instructions. What needs the host is handed back as a request.
+//!
+//! Source: npm @aztec/simulator 4.1.2, `src/public/avm/opcodes`.
+
+use alloy_primitives::U256;
+use ollin_protocol::field::Fr;
+use ollin_protocol::header::GasFees;
+use ollin_protocol::tx::Gas;
+use ollin_protocol::units::BlockNumber;
+
+use crate::field;
+use crate::gadget::{self, Radix};
+use crate::halt::Halt;
+use crate::memory::{Memory, Slice, Span};
+use crate::opcode::{Opcode, UNIT_GAS};
+use crate::program::{Instruction, Program};
+use crate::value::{Tag, Value};
+
+/// Instructions between two questions whether to go on: some milliseconds if all are permutations.
+const STRIDE: usize = 256;
+
+/// Data gas for each field that goes into a blob.
+const FIELD_GAS: u32 = 32;
+
+/// What is the same for a call and all below it.
+#[derive(Clone, Copy, Debug)]
+pub struct Globals {
+    /// L1 chain id.
+    pub chain_id: Fr,
+    /// The rollup's version.
+    pub version: Fr,
+    /// The block's number.
+    pub block: BlockNumber,
+    /// Its time, in seconds.
+    pub timestamp: u64,
+    /// Its prices, without priority fees.
+    pub gas_fees: GasFees,
+    /// Zero before the teardown.
+    pub transaction_fee: Fr,
+}
+
+/// Who calls whom.
+#[derive(Clone, Copy, Debug)]
+pub struct Context {
+    /// The called contract.
+    pub address: Fr,
+    /// The caller.
+    pub sender: Fr,
+    /// Whether side effects are forbidden.
+    pub is_static: bool,
+    /// What the call may still spend.
+    pub gas: Gas,
+}
+
+#[derive(Debug)]
+pub(crate) struct Frame {
+    pub(crate) context: Context,
+    pub(crate) memory: Memory,
+    pub(crate) last_call: Returned,
+    /// The place in the program to go on at.
+    place: u32,
+    internal_calls: Vec<u32>,
+}
+
+/// What a call has left. Its output stays in its memory: naming four billion cells costs 9 gas.
+#[derive(Debug, Default)]
+pub(crate) struct Returned {
+    pub(crate) is_success: bool,
+    pub(crate) memory: Memory,
+    pub(crate) output: Span,
+}
+
+/// Why a frame stands still. Addresses are resolved, in the order of the opcode's.
+#[derive(Debug)]
+pub(crate) enum Exit {
+    Stride,
+    Read(Read),
+    Effect(Effect),
+    Call([u32; 5]),
+    StaticCall([u32; 5]),
+    Return(Span),
+    Revert(Span),
+}
+
+#[derive(Debug)]
+pub(crate) enum Read {
+    Storage([u32; 3]),
+    NoteHash([u32; 3]),
+    Nullifier([u32; 2]),
+    Message([u32; 3]),
+    Instance { addresses: [u32; 2], member: u32 },
+}
+
+#[derive(Debug)]
+pub(crate) enum Effect {
+    Storage([u32; 2]),
+    NoteHash([u32; 1]),
+    Nullifier([u32; 1]),
+    Message([u32; 2]),
+    Log(Span),
+}
+
+impl Frame {
+    pub(crate) fn new(context: Context) -> Self {
+        Self { context, memory: Memory::default(), last_call: Returned::default(), place: 0, internal_calls: Vec::new() }
+    }
+
+    pub(crate) fn run(&mut self, program: &Program, calldata: Slice<'_>, globals: &Globals) -> Result<Exit, Halt> {
+        for _ in 0..STRIDE {
+            let at = program.instructions[self.place as usize].as_ref().ok_or(Halt::Fetch)?;
+            spend(&mut self.context.gas.l2_gas, at.gas, 1)?;
+            self.place = at.next;
+            match at.opcode {
+                Opcode::Add => self.arithmetic(at, u128::wrapping_add, field::add)?,
+                Opcode::Sub => self.arithmetic(at, u128::wrapping_sub, field::sub)?,
+                Opcode::Mul => self.arithmetic(at, u128::wrapping_mul, field::mul)?,
+                Opcode::Div => self.integral(at, u128::checked_div)?,
+                Opcode::FieldDiv => {
+                    self.binary(at, |a, b| field::div(a.element()?, b.number).map(Value::field).ok_or(Halt::Operand))?
+                }
+                Opcode::Eq => self.binary(at, |a, b| Ok((a.number == b.number).into()))?,
+                Opcode::Lt => self.binary(at, |a, b| Ok((a.number < b.number).into()))?,
+                Opcode::Lte => self.binary(at, |a, b| Ok((a.number <= b.number).into()))?,
+                Opcode::And => self.bitwise(at, |a, b| a & b)?,
+                Opcode::Or => self.bitwise(at, |a, b| a | b)?,
+                Opcode::Xor => self.bitwise(at, |a, b| a ^ b)?,
+                Opcode::Shl => self.integral(at, |a, bits| Some(if bits < 128 { a << bits } else { 0 }))?,
+                Opcode::Shr => self.integral(at, |a, bits| Some(if bits < 128 { a >> bits } else { 0 }))?,
+                Opcode::Not => self.unary(at, |a| Ok(Value::wrapping(a.tag, !a.integer()?)))?,
+                Opcode::Cast => self.unary(at, |a| Ok(a.cast(at.tag)))?,
+                Opcode::Mov => self.unary(at, |a| Ok(*a))?,
+                Opcode::Set => self.put(at, program.constants[at.immediate as usize])?,
+                Opcode::GetEnvVar => self.put(at, self.variable(at.immediate, globals)?)?,
+                Opcode::SuccessCopy => self.put(at, self.last_call.is_success.into())?,
+                Opcode::ReturndataSize => self.put(at, Value::wrapping(Tag::U32, self.last_call.output.size))?,
+                Opcode::CalldataCopy => {
+                    let (part, to) = self.paid_copy(at)?;
+                    self.memory.copy(to, calldata, part)?;
+                }
+                Opcode::ReturndataCopy => {
+                    let (part, to) = self.paid_copy(at)?;
+                    self.memory.copy(to, Slice { memory: &self.last_call.memory, span: self.last_call.output }, part)?;
+                }
+                Opcode::Jump => self.place = at.immediate,
+                Opcode::JumpIf => {
+                    let [condition] = self.resolve(at)?;
+                    if self.memory.get(condition).bit()? {
+                        self.place = at.immediate;
+                    }
+                }
+                Opcode::InternalCall => self.internal_calls.push(std::mem::replace(&mut self.place, at.immediate)),
+                Opcode::InternalReturn => self.place = self.internal_calls.pop().ok_or(Halt::InternalReturn)?,
+                // No block holds a debug log, but its addressing can fail.
+                Opcode::DebugLog => self.resolve::<4>(at).map(drop)?,
+                Opcode::Poseidon2 => self.gadget(at, gadget::poseidon2)?,
+                Opcode::Sha256Compression => self.gadget(at, gadget::sha256_compression)?,
+                Opcode::KeccakF1600 => self.gadget(at, gadget::keccak_f1600)?,
+                Opcode::EcAdd => self.gadget(at, gadget::ec_add)?,
+                Opcode::ToRadixBe => self.decompose(at)?,
+                Opcode::Sload => return Ok(Exit::Read(Read::Storage(self.resolve(at)?))),
+                Opcode::NoteHashExists => return Ok(Exit::Read(Read::NoteHash(self.resolve(at)?))),
+                Opcode::NullifierExists => return Ok(Exit::Read(Read::Nullifier(self.resolve(at)?))),
+                Opcode::L1ToL2MessageExists => return Ok(Exit::Read(Read::Message(self.resolve(at)?))),
+                Opcode::GetContractInstance => {
+                    return Ok(Exit::Read(Read::Instance { addresses: self.resolve(at)?, member: at.immediate }));
+                }
+                Opcode::Sstore => return Ok(Exit::Effect(Effect::Storage(self.resolve(at)?))),
+                Opcode::EmitNoteHash => return Ok(Exit::Effect(Effect::NoteHash(self.resolve(at)?))),
+                Opcode::EmitNullifier => return Ok(Exit::Effect(Effect::Nullifier(self.resolve(at)?))),
+                Opcode::SendL2ToL1Message => return Ok(Exit::Effect(Effect::Message(self.resolve(at)?))),
+                Opcode::EmitPublicLog => return Ok(Exit::Effect(Effect::Log(self.span(at)?))),
+                Opcode::Call => return self.resolve(at).map(Exit::Call),
+                Opcode::StaticCall => return self.resolve(at).map(Exit::StaticCall),
+                Opcode::Return => return self.span(at).map(Exit::Return),
+                Opcode::Revert => return self.span(at).map(Exit::Revert),
+            }
+        }
+        Ok(Exit::Stride)
+    }
+
+    /// The context and the calldata of a nested call. Its gas is taken from this one's.
+    pub(crate) fn nest(&mut self, [l2_gas, da_gas, address, size, start]: [u32; 5]) -> Result<(Context, Span), Halt> {
+        let Self { context, memory, .. } = self;
+        let gas = Gas {
+            da_gas: memory.get(da_gas).u32()?.min(context.gas.da_gas),
+            l2_gas: memory.get(l2_gas).u32()?.min(context.gas.l2_gas),
+        };
+        context.gas.da_gas -= gas.da_gas;
+        context.gas.l2_gas -= gas.l2_gas;
+        let nested = Context { address: memory.get(address).fr()?, sender: context.address, is_static: context.is_static, gas };
+        Ok((nested, Span { start, size: memory.get(size).u32()? }))
+    }
+
+    /// The fields of a log, read only once they are paid for.
+    pub(crate) fn paid_log(&mut self, span: Span) -> Result<Vec<Fr>, Halt> {
+        self.pay_units(span.size)?;
+        // Its length and its contract go into the blob too.
+        self.pay_fields(span.size.saturating_add(2))?;
+        span.check()?;
+        span.addresses().map(|address| self.memory.get(address).fr()).collect()
+    }
+
+    pub(crate) fn pay_fields(&mut self, fields: u32) -> Result<(), Halt> {
+        spend(&mut self.context.gas.da_gas, FIELD_GAS, fields)
+    }
+
+    fn pay_units(&mut self, units: u32) -> Result<(), Halt> {
+        spend(&mut self.context.gas.l2_gas, UNIT_GAS, units)
+    }
+
+    /// A relative address counts from the one in cell 0; an indirect one is then read from memory.
+    #[inline(always)]
+    fn resolve<const N: usize>(&self, at: &Instruction) -> Result<[u32; N], Halt> {
+        let mut addresses: [u32; N] = std::array::from_fn(|index| at.addresses[index].into());
+        if at.mode == 0 {
+            return Ok(addresses);
+        }
+        let base = self.memory.get(0).u32().ok();
+        for (index, address) in addresses.iter_mut().enumerate() {
+            if at.mode & (2 << (2 * index)) != 0 {
+                *address = base.and_then(|base| base.checked_add(*address)).ok_or(Halt::Addressing)?;
+            }
+            if at.mode & (1 << (2 * index)) != 0 {
+                *address = self.memory.get(*address).u32().map_err(|_| Halt::Addressing)?;
+            }
+        }
+        Ok(addresses)
+    }
+
+    #[inline(always)]
+    fn put(&mut self, at: &Instruction, value: Value) -> Result<(), Halt> {
+        let [result] = self.resolve(at)?;
+        self.memory.set(result, value);
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn unary(&mut self, at: &Instruction, operation: impl FnOnce(&Value) -> Result<Value, Halt>) -> Result<(), Halt> {
+        let [source, result] = self.resolve(at)?;
+        self.memory.set(result, operation(self.memory.get(source))?);
+        Ok(())
+    }
+
+    /// Both operands have the same tag.
+    #[inline(always)]
+    fn binary(&mut self, at: &Instruction, operation: impl FnOnce(&Value, &Value) -> Result<Value, Halt>) -> Result<(), Halt> {
+        let [left, right, result] = self.resolve(at)?;
+        let left = self.memory.get(left);
+        self.memory.set(result, operation(left, self.memory.get(right).tagged(left.tag)?)?);
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn arithmetic(
+        &mut self,
+        at: &Instruction,
+        integers: impl FnOnce(u128, u128) -> u128,
+        elements: impl FnOnce(U256, U256) -> U256,
+    ) -> Result<(), Halt> {
+        self.binary(at, |a, b| {
+            Ok(if a.tag == Tag::Field {
+                Value::field(elements(a.number, b.number))
+            } else {
+                Value::wrapping(a.tag, integers(a.low(), b.low()))
+            })
+        })
+    }
+
+    #[inline(always)]
+    fn integral(&mut self, at: &Instruction, operation: impl FnOnce(u128, u128) -> Option<u128>) -> Result<(), Halt> {
+        self.binary(at, |a, b| Ok(Value::wrapping(a.tag, operation(a.integer()?, b.low()).ok_or(Halt::Operand)?)))
+    }
+
+    #[inline(always)]
+    fn bitwise(&mut self, at: &Instruction, operation: impl FnOnce(u128, u128) -> u128) -> Result<(), Halt> {
+        let [left] = self.resolve(at)?;
+        self.pay_units(self.memory.get(left).tag.bytes())?;
+        self.integral(at, |a, b| Some(operation(a, b)))
+    }
+
+    fn gadget<const N: usize>(
+        &mut self,
+        at: &Instruction,
+        gadget: fn(&mut Memory, [u32; N]) -> Result<(), Halt>,
+    ) -> Result<(), Halt> {
+        let addresses = self.resolve(at)?;
+        gadget(&mut self.memory, addresses)
+    }
+
+    fn decompose(&mut self, at: &Instruction) -> Result<(), Halt> {
+        let [number, radix, count, as_bits, output] = self.resolve(at)?;
+        let (radix, count) = (Radix::of(self.memory.get(radix).u32()?)?, self.memory.get(count).u32()?);
+        self.pay_units(count.max(radix.modulus_digits))?;
+        let tag = if self.memory.get(as_bits).bit()? { Tag::U1 } else { Tag::U8 };
+        self.memory.write(output, radix.digits(self.memory.get(number).element()?, count, tag)?)
+    }
+
+    /// Which part is to be copied, and where to.
+    fn paid_copy(&mut self, at: &Instruction) -> Result<(Span, u32), Halt> {
+        let [size, start, to] = self.resolve(at)?;
+        let part = Span { start: self.memory.get(start).u32()?, size: self.memory.get(size).u32()? };
+        self.pay_units(part.size)?;
+        Ok((part, to))
+    }
+
+    fn span(&self, at: &Instruction) -> Result<Span, Halt> {
+        let [size, start] = self.resolve(at)?;
+        Ok(Span { start, size: self.memory.get(size).u32()? })
+    }
+
+    fn variable(&self, number: u32, globals: &Globals) -> Result<Value, Halt> {
+        Ok(match number {
+            0 => self.context.address.into(),
+            1 => self.context.sender.into(),
+            2 => globals.transaction_fee.into(),
+            3 => globals.chain_id.into(),
+            4 => globals.version.into(),
+            5 => Value::wrapping(Tag::U32, globals.block.get()),
+            6 => Value::wrapping(Tag::U64, globals.timestamp),
+            7 => Value::wrapping(Tag::U128, globals.gas_fees.fee_per_l2_gas),
+            8 => Value::wrapping(Tag::U128, globals.gas_fees.fee_per_da_gas),
+            9 => self.context.is_static.into(),
+            10 => Value::wrapping(Tag::U32, self.context.gas.l2_gas),
+            11 => Value::wrapping(Tag::U32, self.context.gas.da_gas),
+            _ => return Err(Halt::Operand),
+        })
+    }
+}
+
+#[inline(always)]
+fn spend(left: &mut u32, price: u32, times: u32) -> Result<(), Halt> {
+    *left = price.checked_mul(times).and_then(|cost| left.checked_sub(cost)).ok_or(Halt::OutOfGas)?;
+    Ok(())
+}

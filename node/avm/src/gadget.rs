@@ -1,0 +1,88 @@
+//! Instructions that work on rows of cells: hashes, the curve, digits.
+
+use std::num::NonZeroU64;
+use std::sync::LazyLock;
+
+use alloy_primitives::U256;
+
+use crate::curve::Point;
+use crate::field::{MODULUS, from_montgomery, to_montgomery};
+use crate::halt::Halt;
+use crate::memory::Memory;
+use crate::value::{Tag, Value};
+
+/// The radices from 2 to 256.
+static RADICES: LazyLock<Vec<Radix>> = LazyLock::new(|| (2..=256).filter_map(NonZeroU64::new).map(Radix::new).collect());
+
+/// A base of `TORADIXBE`.
+#[derive(Debug)]
+pub(crate) struct Radix {
+    base: NonZeroU64,
+    /// Digits of p. So many are paid for at least.
+    pub(crate) modulus_digits: u32,
+    /// Digits that fit a machine word: one long division gives them all.
+    word_digits: u32,
+}
+
+impl Radix {
+    pub(crate) fn of(base: u32) -> Result<&'static Self, Halt> {
+        base.checked_sub(2).and_then(|index| RADICES.get(index as usize)).ok_or(Halt::Operand)
+    }
+
+    /// Exactly `count` digits of a number, the most significant first.
+    pub(crate) fn digits(&self, mut number: U256, count: u32, tag: Tag) -> Result<impl ExactSizeIterator<Item = Value>, Halt> {
+        let (base, mut digits) = (self.base, [0; 256 + 64]);
+        let (divisor, shift) = (U256::from(base.get().pow(self.word_digits)), base.is_power_of_two().then(|| base.ilog2()));
+        for chunk in digits.chunks_mut(self.word_digits as usize) {
+            if number.is_zero() {
+                break;
+            }
+            let (quotient, remainder) = number.div_rem(divisor);
+            let mut word = remainder.as_limbs()[0];
+            for digit in chunk {
+                let higher = shift.map_or_else(|| word / base, |shift| word >> shift);
+                (*digit, word) = ((word - higher * base.get()).to_le_bytes()[0], higher);
+            }
+            number = quotient;
+        }
+        let left_out = digits.iter().skip(count as usize).fold(0, |any, digit| any | digit);
+        if left_out != 0 || (tag == Tag::U1 && base.get() != 2) {
+            return Err(Halt::Operand);
+        }
+        Ok((0..count as usize).rev().map(move |place| Value::wrapping(tag, digits.get(place).copied().unwrap_or(0))))
+    }
+
+    fn new(base: NonZeroU64) -> Self {
+        Self { base, modulus_digits: MODULUS.to_base_le(base.get()).map(|_| 1).sum(), word_digits: u64::MAX.ilog(base.get()) }
+    }
+}
+
+pub(crate) fn poseidon2(memory: &mut Memory, [input, output]: [u32; 2]) -> Result<(), Halt> {
+    let mut state = memory.array(input, Value::element)?.map(to_montgomery);
+    taceo_poseidon2::bn254::t4::permutation_in_place(&mut state);
+    memory.write(output, state.map(from_montgomery).map(Value::field))
+}
+
+pub(crate) fn sha256_compression(memory: &mut Memory, [output, state, input]: [u32; 3]) -> Result<(), Halt> {
+    let (mut state, input): (_, [u32; 16]) = (memory.array(state, Value::u32)?, memory.array(input, Value::u32)?);
+    sha2_block::block_api::compress256(&mut state, input.map(u32::to_be_bytes).as_flattened().as_chunks().0);
+    memory.write(output, state.map(|word| Value::wrapping(Tag::U32, word)))
+}
+
+pub(crate) fn keccak_f1600(memory: &mut Memory, [output, input]: [u32; 2]) -> Result<(), Halt> {
+    let mut state = memory.array(input, Value::u64)?;
+    keccak::f1600(&mut state);
+    memory.write(output, state.map(|lane| Value::wrapping(Tag::U64, lane)))
+}
+
+pub(crate) fn ec_add(memory: &mut Memory, [x1, y1, infinite1, x2, y2, infinite2, output]: [u32; 7]) -> Result<(), Halt> {
+    let point = |x, y, infinite| {
+        let (x, y) = (memory.get(x).element()?, memory.get(y).element()?);
+        if memory.get(infinite).bit()? { Ok(Point::Infinity) } else { Point::finite(x, y) }
+    };
+    let sum = match point(x1, y1, infinite1)?.plus(point(x2, y2, infinite2)?) {
+        Point::Infinity => [Value::default(), Value::default(), true.into()],
+        Point::Finite(x, y) => [Value::field(x), Value::field(y), false.into()],
+    };
+    memory.write(output, sum)
+}

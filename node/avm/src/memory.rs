@@ -1,0 +1,151 @@
+//! The 2³² cells of one call.
+//!
+//! The two constants keep what a program can make us hold to some 14 bytes for a unit of gas, whichever way it tries: a copied cell
+//! (40 bytes) costs 3 gas, a scattered write (a page) 12, a call (a table of near pages) 9,936.
+
+use std::collections::HashMap;
+
+use crate::halt::Halt;
+use crate::value::Value;
+
+const PAGE_CELLS: usize = 4;
+/// Pages that are found without hashing. Compiled Noir has its stack from cell 0 and its heap from about 2¹⁵.
+const NEAR_PAGES: usize = 1 << 15;
+/// The place in `pages` that stands for all pages without a write.
+const BLANK: u32 = 0;
+
+/// Only pages that were written exist.
+#[derive(Debug)]
+pub(crate) struct Memory {
+    pages: Vec<[Value; PAGE_CELLS]>,
+    /// Places in `pages`, by page number.
+    near: Vec<u32>,
+    far: HashMap<usize, u32>,
+}
+
+/// Cells that a program has named. They may reach beyond memory, which matters only once they are read.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Span {
+    pub(crate) start: u32,
+    pub(crate) size: u32,
+}
+
+/// Calldata or return data, where its owner has left it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Slice<'a> {
+    pub(crate) memory: &'a Memory,
+    pub(crate) span: Span,
+}
+
+impl Default for Memory {
+    fn default() -> Self {
+        Self { pages: vec![Default::default()], near: Vec::new(), far: HashMap::new() }
+    }
+}
+
+impl Memory {
+    #[inline(always)]
+    pub(crate) fn get(&self, address: u32) -> &Value {
+        let (page, cell) = split(address);
+        let place = match self.near.get(page) {
+            Some(place) => *place,
+            None => self.find_far(page),
+        };
+        &self.pages[place as usize][cell]
+    }
+
+    #[inline(always)]
+    pub(crate) fn set(&mut self, address: u32, value: Value) {
+        let (page, cell) = split(address);
+        self.page_mut(page)[cell] = value;
+    }
+
+    /// `N` cells in a row, each through `read`.
+    pub(crate) fn array<T: Copy + Default, const N: usize>(
+        &self,
+        start: u32,
+        read: impl Fn(&Value) -> Result<T, Halt>,
+    ) -> Result<[T; N], Halt> {
+        let mut items = [T::default(); N];
+        for (item, offset) in items.iter_mut().zip(0..) {
+            *item = read(self.get(start.checked_add(offset).ok_or(Halt::Range)?))?;
+        }
+        Ok(items)
+    }
+
+    /// Writes cells in a row.
+    pub(crate) fn write(
+        &mut self,
+        start: u32,
+        values: impl IntoIterator<Item = Value, IntoIter: ExactSizeIterator>,
+    ) -> Result<(), Halt> {
+        let mut values = values.into_iter();
+        Span { start, size: values.len().try_into().map_err(|_| Halt::Range)? }.check()?;
+        let (mut page, mut first) = split(start);
+        while values.len() > 0 {
+            for (cell, value) in self.page_mut(page)[first..].iter_mut().zip(&mut values) {
+                *cell = value;
+            }
+            (page, first) = (page + 1, 0);
+        }
+        Ok(())
+    }
+
+    /// Copies a part of `source` as field elements, with zeros for what it does not have.
+    pub(crate) fn copy(&mut self, to: u32, source: Slice<'_>, part: Span) -> Result<(), Halt> {
+        let end = part.start.saturating_add(part.size).min(source.span.size);
+        // All up to the part's end must lie in memory, even if the part is empty.
+        Span { size: end, ..source.span }.check()?;
+        let cell = |index: u32| match part.start.saturating_add(index) {
+            offset if offset < end => Value::field(source.memory.get(source.span.start + offset).number),
+            _ => Value::default(),
+        };
+        self.write(to, (0..part.size).map(cell))
+    }
+
+    #[inline(always)]
+    fn page_mut(&mut self, page: usize) -> &mut [Value; PAGE_CELLS] {
+        let place = match self.near.get(page) {
+            Some(&place) if place != BLANK => place,
+            _ => self.find_or_add(page),
+        };
+        &mut self.pages[place as usize]
+    }
+
+    #[cold]
+    fn find_far(&self, page: usize) -> u32 {
+        self.far.get(&page).copied().unwrap_or(BLANK)
+    }
+
+    #[cold]
+    fn find_or_add(&mut self, page: usize) -> u32 {
+        let place = if page < NEAR_PAGES {
+            self.near.resize(self.near.len().max((page + 1).next_power_of_two()), BLANK);
+            &mut self.near[page]
+        } else {
+            self.far.entry(page).or_insert(BLANK)
+        };
+        if *place == BLANK {
+            *place = self.pages.len().try_into().expect("there are fewer pages than addresses");
+            self.pages.push(Default::default());
+        }
+        *place
+    }
+}
+
+impl Span {
+    /// Whether all of it lies in memory.
+    pub(crate) fn check(self) -> Result<(), Halt> {
+        self.start.checked_add(self.size.saturating_sub(1)).map(drop).ok_or(Halt::Range)
+    }
+
+    /// Its addresses, which go on at 0 behind the last one.
+    pub(crate) fn addresses(self) -> impl Iterator<Item = u32> {
+        (0..self.size).map(move |offset| self.start.wrapping_add(offset))
+    }
+}
+
+#[inline(always)]
+const fn split(address: u32) -> (usize, usize) {
+    (address as usize / PAGE_CELLS, address as usize % PAGE_CELLS)
+}

@@ -1,0 +1,127 @@
+//! What a cell of memory holds.
+
+use alloy_primitives::U256;
+use ollin_protocol::field::Fr;
+
+use crate::halt::Halt;
+
+/// The type of a value, numbered as in bytecode.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Tag {
+    /// An element of the BN254 scalar field.
+    #[default]
+    Field,
+    /// A bit: conditions and verdicts.
+    U1,
+    /// A byte.
+    U8,
+    /// 16 bits.
+    U16,
+    /// 32 bits: addresses, sizes and gas.
+    U32,
+    /// 64 bits: times and leaf indices.
+    U64,
+    /// 128 bits.
+    U128,
+}
+
+/// A number below the modulus of its tag. The default is what a cell holds before it is written.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Value {
+    pub(crate) number: U256,
+    pub(crate) tag: Tag,
+}
+
+impl Tag {
+    /// By their numbers.
+    pub const ALL: [Self; 7] = [Self::Field, Self::U1, Self::U8, Self::U16, Self::U32, Self::U64, Self::U128];
+
+    pub(crate) const fn bytes(self) -> u32 {
+        [32, 1, 1, 2, 4, 8, 16][self as usize]
+    }
+
+    /// The bits of a `u128` that it keeps.
+    const fn mask(self) -> u128 {
+        const MASKS: &[u128; 7] = &[u128::MAX, 1, 0xff, 0xffff, 0xffff_ffff, 0xffff_ffff_ffff_ffff, u128::MAX];
+        MASKS[self as usize]
+    }
+}
+
+#[allow(clippy::cast_possible_truncation, reason = "numbers are cut into limbs, or are as narrow as their tags say")]
+impl Value {
+    /// `number` must be below p.
+    #[inline]
+    pub(crate) const fn field(number: U256) -> Self {
+        Self { number, tag: Tag::Field }
+    }
+
+    /// As many of the low bits as the tag has.
+    #[inline]
+    pub(crate) fn wrapping(tag: Tag, number: impl Into<u128>) -> Self {
+        let number = number.into() & tag.mask();
+        Self { number: U256::from_limbs([number as u64, (number >> 64) as u64, 0, 0]), tag }
+    }
+
+    #[inline]
+    pub(crate) fn cast(&self, tag: Tag) -> Self {
+        if tag == Tag::Field { Self::field(self.number) } else { Self::wrapping(tag, self.low()) }
+    }
+
+    /// The low 128 bits: all of an integer.
+    #[inline]
+    pub(crate) fn low(&self) -> u128 {
+        let limbs = self.number.as_limbs();
+        u128::from(limbs[1]) << 64 | u128::from(limbs[0])
+    }
+
+    #[inline]
+    pub(crate) fn integer(&self) -> Result<u128, Halt> {
+        if self.tag == Tag::Field { Err(Halt::Tag) } else { Ok(self.low()) }
+    }
+
+    #[inline]
+    pub(crate) fn tagged(&self, tag: Tag) -> Result<&Self, Halt> {
+        if self.tag == tag { Ok(self) } else { Err(Halt::Tag) }
+    }
+
+    #[inline]
+    pub(crate) fn bit(&self) -> Result<bool, Halt> {
+        Ok(self.tagged(Tag::U1)?.low() as u8 != 0)
+    }
+
+    #[inline]
+    pub(crate) fn u32(&self) -> Result<u32, Halt> {
+        Ok(self.tagged(Tag::U32)?.low() as u32)
+    }
+
+    #[inline]
+    pub(crate) fn u64(&self) -> Result<u64, Halt> {
+        Ok(self.tagged(Tag::U64)?.low() as u64)
+    }
+
+    #[inline]
+    pub(crate) fn element(&self) -> Result<U256, Halt> {
+        Ok(self.tagged(Tag::Field)?.number)
+    }
+
+    pub(crate) fn fr(&self) -> Result<Fr, Halt> {
+        Ok(self.tagged(Tag::Field)?.untagged())
+    }
+
+    pub(crate) fn untagged(&self) -> Fr {
+        Fr::from_u256(self.number).expect("no tag's modulus is above the field's")
+    }
+}
+
+impl From<bool> for Value {
+    #[inline]
+    fn from(bit: bool) -> Self {
+        Self::wrapping(Tag::U1, bit)
+    }
+}
+
+impl From<Fr> for Value {
+    fn from(element: Fr) -> Self {
+        Self::field(element.to_u256())
+    }
+}
