@@ -10,7 +10,7 @@ use ollin_protocol::header::CheckpointHeader;
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::tx::{ContractClass, ContractInstance, ContractUpdate, TxHash};
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
-use ollin_world_state::WorldState;
+use ollin_world_state::{Contracts, ReadError, WorldState};
 use tokio::sync::{Notify, watch};
 
 use crate::error::ArchiverError;
@@ -202,5 +202,32 @@ impl ArchiverHandle {
     /// [`ArchiverError`] if the store fails.
     pub fn executed(&self, header: &CheckpointHeader) -> Result<Option<Vec<Fr>>, ArchiverError> {
         self.store.executed(header)
+    }
+}
+
+impl Contracts for ArchiverHandle {
+    fn instance(&self, address: Fr) -> Result<Option<ContractInstance>, ReadError> {
+        self.store.contract_instance(address).map_err(|error| unread(error, address))
+    }
+
+    fn class(&self, id: Fr) -> Result<Option<ContractClass>, ReadError> {
+        self.store.contract_class(id).map_err(|error| unread(error, id))
+    }
+
+    fn has_class(&self, id: Fr) -> Result<bool, ReadError> {
+        self.store.has_contract_class(id).map_err(|error| unread(error, id))
+    }
+}
+
+/// Contracts and trees share a database, and to an execution both are state.
+fn unread(error: ArchiverError, name: Fr) -> ReadError {
+    match error {
+        ArchiverError::Store { source, .. } => source.into(),
+        ArchiverError::State(error) => error,
+        ArchiverError::Corrupt { .. } | ArchiverError::OtherRollup { .. } => ReadError::Damaged {
+            what: "a contract that cannot be read",
+            family: rocksdb::DEFAULT_COLUMN_FAMILY_NAME,
+            key: alloy_primitives::hex::encode(name.to_be_bytes()),
+        },
     }
 }

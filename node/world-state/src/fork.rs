@@ -120,6 +120,11 @@ impl Fork {
         self.appended(Tree::NoteHash, self.pending.note_hashes(), index)
     }
 
+    /// The place that the next note hash will take.
+    pub fn next_note_hash_index(&self) -> u64 {
+        u64::from(self.parent.state().of(Tree::NoteHash).next_available_leaf_index) + self.pending.note_hashes().len() as u64
+    }
+
     /// The message from L1 at a place, zero where there is none.
     ///
     /// # Errors

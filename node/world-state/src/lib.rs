@@ -14,6 +14,7 @@
 
 mod block;
 mod change;
+mod contracts;
 mod edit;
 mod error;
 mod fork;
@@ -28,6 +29,7 @@ mod view;
 mod world_state;
 
 pub use block::{Closed, Sealed};
+pub use contracts::Contracts;
 pub use error::{ApplyError, CommitError, OpenError, ReadError, SealError};
 pub use fork::Fork;
 pub use pending::Mark;

@@ -14,6 +14,10 @@ impl Store {
         self.published(Table::CLASS, id, |log| ContractClass::from_log(CONTRACT_CLASS_REGISTRY, log).ok()?)
     }
 
+    pub(crate) fn has_contract_class(&self, id: Fr) -> Result<bool, ArchiverError> {
+        Ok(self.find(Table::CLASS, id, IteratorMode::Start)?.is_some())
+    }
+
     pub(crate) fn contract_instance(&self, address: Fr) -> Result<Option<ContractInstance>, ArchiverError> {
         self.published(Table::INSTANCE, address, |log| ContractInstance::from_log(log).ok()?)
     }
