@@ -2,17 +2,25 @@
 //!
 //! Source: npm @aztec/simulator 4.1.2, `src/public/public_processor/public_processor.ts`.
 
-use ollin_protocol::blob::{FIELDS_PER_BLOB, MAX_BLOBS, PublicDataWrite, TxEffect};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use ollin_protocol::blob::{FIELDS_PER_BLOB, MAX_BLOBS, TxEffect};
 use ollin_protocol::chain::BlockContent;
 use ollin_protocol::field::Fr;
-use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::tx::{Gas, Tx};
 use ollin_protocol::units::BlockNumber;
-use ollin_world_state::{ApplyError, Fork, ReadError, SealError};
+use ollin_world_state::{Fork, ReadError, SealError};
 
-use crate::invalid::{Invalid, Reasons};
-use crate::private::{private_effect, unprovable};
-use crate::validation::{Conditions, MAX_GAS, validate};
+use crate::invalid::Reasons;
+use crate::left::Left;
+use crate::phase::{Executed, execute};
+use crate::private::{Private, blob_fields};
+use crate::published::Published;
+use crate::runtime::Runtime;
+use crate::state::{Conditions, State};
+use crate::validation::{MAX_GAS, validate};
 
 /// The most transactions of a block, whatever the rollup's mana allows: whoever repeats it holds all their bodies in memory.
 pub const MAX_TRANSACTIONS: usize = 1024;
@@ -20,48 +28,62 @@ pub const MAX_TRANSACTIONS: usize = 1024;
 /// Blob fields for transactions: all but the seven of the block's end and the one of the checkpoint's.
 const MAX_FIELDS: usize = MAX_BLOBS * FIELDS_PER_BLOB - 8;
 
+/// Bytes of code that one permutation takes into a class id.
+const CODE_BYTES_PER_HASH: usize = 3 * 31;
+
 /// A block under construction.
 #[derive(Debug)]
 pub struct Block {
-    fork: Fork,
-    conditions: Conditions,
+    state: State,
     effects: Vec<TxEffect>,
+    /// Billed L2 gas. Official nodes bound the used one, which is less; but this goes into the header, and L1 bounds it.
     mana: u64,
+    /// Used data gas.
     da_gas: u64,
     fields: usize,
-}
-
-/// Why a transaction was left out. The block is as it was.
-#[derive(Debug, thiserror::Error)]
-pub enum Left {
-    /// It may fit another block.
-    #[error("the block has no room for it")]
-    NoRoom,
-    /// It fits no block on this chain, unless it was only [`Reasons::is_skipped`].
-    #[error("{0}")]
-    Invalid(Reasons),
-    /// The state cannot be read.
-    #[error(transparent)]
-    State(#[from] ReadError),
+    /// The classes whose code was run, with its length.
+    classes: BTreeMap<Fr, usize>,
 }
 
 impl Block {
-    /// Begins the block in `fork`.
-    pub const fn new(fork: Fork, conditions: Conditions) -> Self {
-        Self { fork, conditions, effects: Vec::new(), mana: 0, da_gas: 0, fields: 0 }
+    /// Begins the block in `fork`, which must have the checkpoint's messages from L1: public calls read them.
+    pub fn new(fork: Fork, conditions: Conditions, runtime: Arc<Runtime>) -> Self {
+        let state = State { fork, published: Published::default(), conditions, runtime };
+        Self { state, effects: Vec::new(), mana: 0, da_gas: 0, fields: 0, classes: BTreeMap::new() }
     }
 
     /// Its number.
     pub const fn number(&self) -> BlockNumber {
-        self.conditions.block
+        self.state.conditions.block
     }
 
-    /// Adds a transaction as a proposer does: only if there is room for all the gas that it allows itself.
+    /// What keeps a transaction from being the next one, as far as is known without running it.
+    ///
+    /// # Errors
+    /// [`ReadError`], which says nothing of the transaction.
+    pub fn validate(&self, tx: &Tx) -> Result<Reasons, ReadError> {
+        validate(tx, &self.state)
+    }
+
+    /// What a transaction would do as the next one, without validators and whether or not there is room.
     ///
     /// # Errors
     /// [`Left`].
-    pub fn offer(&mut self, tx: &Tx) -> Result<(), Left> {
-        if self.has_room(tx.data.constants.gas_settings.gas_limits) { self.add(tx) } else { Err(Left::NoRoom) }
+    pub fn simulate(&self, tx: &Tx) -> Result<Executed, Left> {
+        execute(&self.state, tx, Private::of(tx)?, None)
+    }
+
+    /// Adds a transaction as a proposer does: only if there is room for all the gas that it allows itself, and if its public calls end
+    /// before the deadline.
+    ///
+    /// # Errors
+    /// [`Left`].
+    pub fn offer(&mut self, tx: &Tx, deadline: Option<Instant>) -> Result<(), Left> {
+        let allowed = tx.data.constants.gas_settings.gas_limits;
+        self.check_room(allowed, 0)?;
+        let private = self.admit(tx)?;
+        self.check_room(allowed, private.fields)?;
+        self.push(execute(&self.state, tx, private, deadline)?)
     }
 
     /// Adds a transaction as whoever repeats the block does: by the gas that it has used. Its form must have been checked.
@@ -69,29 +91,16 @@ impl Block {
     /// # Errors
     /// [`Left`].
     pub fn add(&mut self, tx: &Tx) -> Result<(), Left> {
-        let reasons = validate(&tx.data, &self.fork, &self.conditions)?;
-        if !reasons.is_empty() {
-            return Err(Left::Invalid(reasons));
-        }
-        let effect = self.with_fee(tx, private_effect(tx)?)?;
-        let fields = self.fields + effect.to_fields().map_err(unprovable)?.to_fields().len();
-        if fields > MAX_FIELDS || !self.has_room(tx.data.gas_used) {
-            return Err(Left::NoRoom);
-        }
-        self.fork.apply(&effect)?;
-        self.effects.push(effect);
-        self.fields = fields;
-        self.mana += u64::from(tx.data.gas_used.l2_gas);
-        self.da_gas += u64::from(tx.data.gas_used.da_gas);
-        Ok(())
+        self.push(execute(&self.state, tx, self.admit(tx)?, None)?)
     }
 
-    /// Roughly how many permutations the block will cost from here to its header. Nothing is hashed before it is sealed, so that a
-    /// proposer's clock alone does not tell when to stop.
+    /// Roughly how many permutations the block costs that a proposer's clock has not seen: nothing is hashed before it is sealed, and
+    /// whoever repeats it may have to check code that was cached here.
     pub fn hashes_ahead(&self) -> usize {
-        // A nullifier changes the path of its low leaf, of which some 16 levels are shared with no other.
-        let in_trees = self.effects.iter().map(|effect| 32 + 2 * effect.note_hashes.len() + 18 * effect.nullifiers.len());
-        in_trees.sum::<usize>() + self.fields
+        // A nullifier or a slot changes the path of an old leaf, of which some 16 levels are shared with no other.
+        let paths = |effect: &TxEffect| effect.nullifiers.len() + effect.public_data_writes.len();
+        let in_trees = self.effects.iter().map(|effect| 14 + 2 * effect.note_hashes.len() + 18 * paths(effect));
+        in_trees.sum::<usize>() + self.fields + self.classes.values().sum::<usize>() / CODE_BYTES_PER_HASH
     }
 
     /// Hashes the trees.
@@ -99,36 +108,33 @@ impl Block {
     /// # Errors
     /// [`SealError`].
     pub fn seal(self) -> Result<BlockContent, SealError> {
-        Ok(BlockContent { state: self.fork.seal()?.state().partial, effects: self.effects, mana: self.mana })
+        Ok(BlockContent { state: self.state.fork.seal()?.state().partial, effects: self.effects, mana: self.mana })
     }
 
-    fn has_room(&self, gas: Gas) -> bool {
-        self.effects.len() < MAX_TRANSACTIONS
-            && u128::from(self.mana + u64::from(gas.l2_gas)) <= self.conditions.mana_limit
-            && self.da_gas + u64::from(gas.da_gas) <= u64::from(MAX_GAS.da_gas)
+    fn admit(&self, tx: &Tx) -> Result<Private, Left> {
+        let reasons = self.validate(tx)?;
+        if reasons.is_empty() { Ok(Private::of(tx)?) } else { Err(Left::Invalid(reasons)) }
     }
 
-    fn with_fee(&self, tx: &Tx, effect: TxEffect) -> Result<TxEffect, Left> {
-        let prices = tx.data.constants.gas_settings.effective_fees(&self.conditions.gas_fees).map_err(|_| Invalid::FeePerGas)?;
-        let (transaction_fee, leaf_slot) = (tx.data.gas_used.fee(&prices), fee_juice_balance_slot(tx.data.fee_payer));
-        let rest = self.fork.public_data(leaf_slot)?.to_u256().checked_sub(transaction_fee.to_u256());
-        let value = rest.and_then(|rest| Fr::from_u256(rest).ok()).ok_or(Invalid::Balance)?;
-        Ok(TxEffect { transaction_fee, public_data_writes: vec![PublicDataWrite { leaf_slot, value }], ..effect })
+    fn push(&mut self, executed: Executed) -> Result<(), Left> {
+        let gas = Gas { da_gas: executed.total_gas.da_gas, l2_gas: executed.billed_gas.l2_gas };
+        let fields = blob_fields(&executed.effect)?;
+        self.check_room(gas, fields)?;
+        self.state.fork.apply(&executed.effect)?;
+        self.state.published.extend(executed.published);
+        self.classes.extend(executed.classes);
+        self.effects.push(executed.effect);
+        self.fields += fields;
+        self.mana += u64::from(gas.l2_gas);
+        self.da_gas += u64::from(gas.da_gas);
+        Ok(())
     }
-}
 
-impl From<Invalid> for Left {
-    fn from(reason: Invalid) -> Self {
-        Self::Invalid(reason.into())
-    }
-}
-
-impl From<ApplyError> for Left {
-    fn from(error: ApplyError) -> Self {
-        match error {
-            ApplyError::DuplicateNullifier(_) => Invalid::ExistingNullifier.into(),
-            ApplyError::TooMany(_) => unprovable(error).into(),
-            ApplyError::Read(error) => error.into(),
-        }
+    fn check_room(&self, gas: Gas, fields: usize) -> Result<(), Left> {
+        let fits = self.effects.len() < MAX_TRANSACTIONS
+            && self.fields + fields <= MAX_FIELDS
+            && u128::from(self.mana + u64::from(gas.l2_gas)) <= self.state.conditions.mana_limit
+            && self.da_gas + u64::from(gas.da_gas) <= u64::from(MAX_GAS.da_gas);
+        if fits { Ok(()) } else { Err(Left::NoRoom) }
     }
 }

@@ -28,15 +28,27 @@ pub enum Invalid {
     /// Of other protocol contracts.
     #[error("Incorrect protocol contracts hash")]
     ProtocolContracts,
-    /// It needs the AVM. Ours.
-    #[error("Public calls are not supported by this version of Ollin: send private-only transactions")]
-    PublicCalls,
     /// It broadcasts a single function of a class. Ours.
     #[error("Broadcasts of functions are not supported by this version of Ollin")]
     FunctionBroadcast,
-    /// It publishes a class or an instance that cannot be read. Officially the validator of phases stumbles over it.
+    /// A class, an instance or the selector of a setup call cannot be read. Officially the validator of phases stumbles over it.
     #[error("Unexpected error during validation")]
-    Publication,
+    Unreadable,
+    /// Its setup calls a function that is not trusted.
+    #[error("Setup function not on allow list")]
+    SetupFunction,
+    /// Its setup calls a contract whose class is not known.
+    #[error("Setup function targets unknown contract")]
+    SetupContract,
+    /// Its setup gives a trusted function too many or too few arguments.
+    #[error("Setup function called with wrong calldata length")]
+    SetupCalldata,
+    /// Its setup calls from outside what only the contract itself may.
+    #[error("Setup only_self function called with incorrect msg_sender")]
+    SetupSender,
+    /// Its setup hides a caller that the function needs.
+    #[error("Setup function called with null msg sender")]
+    SetupNullSender,
     /// It read the state of a block that is not in the chain.
     #[error("Block header not found")]
     UnknownAnchor,
@@ -146,4 +158,8 @@ impl fmt::Display for Reasons {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.iter().map(Invalid::to_string).collect::<Vec<_>>().join(", "))
     }
+}
+
+pub(crate) fn unprovable(reason: impl ToString) -> Invalid {
+    Invalid::Unprovable(reason.to_string())
 }

@@ -1,17 +1,41 @@
 //! From transactions and a fork of the world state to the effects of a block. Synchronous, and without IO of its own.
 //!
-//! - [`validate`]: the official validators that read state. They run at admission, and again before each transaction of a block.
 //! - [`Block`]: takes one transaction after the other. The same code builds and repeats, so that what one replica builds no other refuses.
+//! - [`Block::validate`]: the official validators that read state. They run at admission, and again before each transaction of a block.
+//! - [`Runtime`]: what outlasts a block: the chain's contracts, their decoded code, the functions that may run in setup.
 //!
-//! Transactions with public calls are refused: there is no AVM here. Left to others: the validators of form, proofs, which transactions
-//! to try and for how long, headers and blobs.
+//! A transaction runs on a journal of its own. The fork gets its effect whole or not at all, and no result depends on what is cached.
+//!
+//! Left to others: instructions (`ollin-avm`), the validators of form, proofs, which transactions to try, headers and blobs.
 
+// The fuzz targets share helpers with the tests outside, which know the crate by its name.
+#[cfg(test)]
+extern crate self as ollin_execution;
+
+mod allow_list;
 mod block;
+#[cfg(test)]
+mod fuzz;
 mod invalid;
+mod journal;
+mod left;
+mod phase;
 mod private;
+mod protocol_contract;
+mod published;
+mod runtime;
+mod silo;
+mod state;
 mod validation;
 
-pub use block::{Block, Left, MAX_TRANSACTIONS};
+pub use allow_list::{AllowList, AllowListError};
+pub use block::{Block, MAX_TRANSACTIONS};
 pub use invalid::{Invalid, Reasons};
-pub use private::private_effect;
-pub use validation::{Conditions, validate};
+pub use left::{Failure, Left};
+pub use phase::Executed;
+pub use private::check_provable;
+pub use published::Published;
+pub use runtime::Runtime;
+pub use silo::deployment_nullifier;
+pub use state::Conditions;
+pub use validation::claimed_fee_juice;

@@ -1,4 +1,4 @@
-//! What a transaction without public calls does: all of it but the fee is in the kernel's output.
+//! What the private functions of a transaction have done: all of it is in the kernel's output.
 //!
 //! Source: npm @aztec/stdlib 4.1.2, `src/tx/processed_tx.ts`.
 
@@ -6,74 +6,156 @@ use ollin_protocol::blob::{ContractClassLog, TxEffect};
 use ollin_protocol::field::Fr;
 use ollin_protocol::message::OutboxMessage;
 use ollin_protocol::tx::{
-    CONTRACT_CLASS_REGISTRY, ContractClass, ContractClassLogFields, ContractClassLogHash, ContractInstance, KernelEnd,
-    L2ToL1Message, PrivateLog, Tx, TxConstants,
+    CONTRACT_CLASS_REGISTRY, ContractClass, ContractClassLogFields, ContractClassLogHash, ContractInstance, Gas, KernelEnd,
+    L2ToL1Message, PrivateLog, PublicPart, SideEffects, Tx, TxConstants,
 };
 
-use crate::invalid::Invalid;
-use crate::validation::FIXED_GAS;
+use crate::invalid::{Invalid, unprovable};
+use crate::published::Published;
+use crate::validation::fixed_gas;
 
 const DA_GAS_PER_FIELD: u32 = 32;
 /// By so many fields the kernels' count may exceed ours: it is their word, and only a gross lie does harm.
 const SPARE_FIELDS: usize = 64;
 
-/// The effect of a transaction, before its fee is paid.
-///
-/// # Errors
-/// [`Invalid::PublicCalls`]; [`Invalid::Unprovable`] for what a proof would rule out, and what would harm the chain without one.
-pub fn private_effect(tx: &Tx) -> Result<TxEffect, Invalid> {
-    let KernelEnd::Rollup(end) = &tx.data.end else { return Err(Invalid::PublicCalls) };
-    let (constants, gas_used) = (&tx.data.constants, &tx.data.gas_used);
-    if FIXED_GAS.exceeds(gas_used) || gas_used.exceeds(&constants.gas_settings.gas_limits) {
-        return Err(unprovable("it has used less gas than the fixed cost or more than its limit"));
-    }
-    // Nothing else keeps it from being included again.
-    if end.nullifiers().next().is_none() {
-        return Err(unprovable("it has no nullifier"));
-    }
-    // The validators read a log at its full width, the chain gets what is emitted: both must publish the same instance.
-    let emitted = |log: &PrivateLog| {
-        log.emitted()
-            .filter(|emitted| ContractInstance::from_log(emitted) == ContractInstance::from_log(&log.fields))
-            .map(<[Fr]>::to_vec)
-    };
-    let private_logs: Option<Vec<_>> = end.private_logs().map(emitted).collect();
-    let class_logs = end.contract_class_logs().zip(&tx.contract_class_logs).map(|(hash, fields)| class_log(hash, fields));
-    let effect = TxEffect {
-        tx_hash: tx.hash.get(),
-        note_hashes: end.note_hashes().collect(),
-        nullifiers: end.nullifiers().collect(),
-        l2_to_l1_messages: end.l2_to_l1_messages().map(|message| message_hash(message, constants)).collect::<Result<_, _>>()?,
-        private_logs: private_logs.ok_or_else(|| unprovable("a private log is not as long as it says"))?,
-        contract_class_logs: class_logs.collect::<Result<_, _>>()?,
-        ..TxEffect::default()
-    };
-    // Data gas is free, and a block has only so much of it.
-    let fields = effect.to_fields().map_err(unprovable)?.to_fields().len();
-    if !usize::try_from(gas_used.da_gas / DA_GAS_PER_FIELD).is_ok_and(|billed| billed <= fields + SPARE_FIELDS) {
-        return Err(unprovable("it has used more data gas than its effects take"));
-    }
-    Ok(effect)
+/// The private effects of a transaction. Without public calls nothing is revertible.
+#[derive(Debug)]
+pub(crate) struct Private {
+    pub(crate) non_revertible: Half,
+    pub(crate) revertible: Half,
+    /// The blob fields of both.
+    pub(crate) fields: usize,
 }
 
-fn message_hash(message: &L2ToL1Message, constants: &TxConstants) -> Result<Fr, Invalid> {
+/// Effects that stand or fall together.
+#[derive(Debug, Default)]
+pub(crate) struct Half {
+    pub(crate) effect: TxEffect,
+    pub(crate) published: Published,
+}
+
+/// Refuses what a proof would rule out, and what would harm the chain without one.
+///
+/// # Errors
+/// [`Invalid::Unprovable`], [`Invalid::FunctionBroadcast`].
+pub fn check_provable(tx: &Tx) -> Result<(), Invalid> {
+    Private::of(tx).map(drop)
+}
+
+impl Private {
+    pub(crate) fn of(tx: &Tx) -> Result<Self, Invalid> {
+        let (spent, mut class_logs) = (spent_gas(tx)?, tx.contract_class_logs.iter());
+        let mut half = |effects| Half::of(effects, &mut class_logs, &tx.data.constants);
+        let (non_revertible, revertible) = match &tx.data.end {
+            KernelEnd::Rollup(end) => (half(&**end)?, Half::default()),
+            KernelEnd::Public(part) => {
+                check_public(part)?;
+                (half(&part.non_revertible.side_effects)?, half(&part.revertible.side_effects)?)
+            }
+        };
+        // Nothing else keeps it from being included again.
+        if non_revertible.effect.nullifiers.is_empty() {
+            return Err(unprovable("it has no nullifier"));
+        }
+        // Data gas is free, and a block has only so much of it.
+        let fields = blob_fields(&joined(&non_revertible.effect, &revertible.effect))?;
+        if !usize::try_from(spent.da_gas / DA_GAS_PER_FIELD).is_ok_and(|billed| billed <= fields + SPARE_FIELDS) {
+            return Err(unprovable("it has used more data gas than its effects take"));
+        }
+        Ok(Self { non_revertible, revertible, fields })
+    }
+}
+
+impl Half {
+    fn of<'a>(
+        effects: &SideEffects,
+        class_logs: impl Iterator<Item = &'a ContractClassLogFields>,
+        constants: &TxConstants,
+    ) -> Result<Self, Invalid> {
+        let effect = TxEffect {
+            note_hashes: effects.note_hashes().collect(),
+            nullifiers: effects.nullifiers().collect(),
+            l2_to_l1_messages: effects
+                .l2_to_l1_messages()
+                .map(|message| message_hash(message, constants))
+                .collect::<Result<_, _>>()?,
+            ..TxEffect::default()
+        };
+        let mut half = Self { effect, published: Published::default() };
+        effects.private_logs().try_for_each(|log| half.add_private_log(log))?;
+        effects.contract_class_logs().zip(class_logs).try_for_each(|(hash, fields)| half.add_class_log(hash, fields))?;
+        Ok(half)
+    }
+
+    fn add_private_log(&mut self, log: &PrivateLog) -> Result<(), Invalid> {
+        // The validators read a log at its full width, the chain gets what is emitted: both must publish the same instance.
+        let instance = ContractInstance::from_log(&log.fields);
+        let emitted = log.emitted().filter(|emitted| ContractInstance::from_log(emitted) == instance);
+        self.effect.private_logs.push(emitted.ok_or_else(|| unprovable("a private log is not as long as it says"))?.to_vec());
+        self.published.instances.extend(instance.map_err(unprovable)?.map(|instance| (instance.address, instance)));
+        Ok(())
+    }
+
+    fn add_class_log(&mut self, hash: &ContractClassLogHash, fields: &ContractClassLogFields) -> Result<(), Invalid> {
+        let emitted = usize::try_from(hash.length).ok().and_then(|length| fields.first(length));
+        let fields = emitted.ok_or_else(|| unprovable("a contract class log emits more fields than it has"))?;
+        // An official archiver stops for good at a log of the registry that it cannot read, and only publications are checked here.
+        let class = ContractClass::from_log(hash.contract_address, &fields).map_err(unprovable)?;
+        if class.is_none() && hash.contract_address == CONTRACT_CLASS_REGISTRY {
+            return Err(Invalid::FunctionBroadcast);
+        }
+        self.effect.contract_class_logs.push(ContractClassLog { contract_address: hash.contract_address, fields });
+        self.published.classes.extend(class.map(|class| (class.id, class)));
+        Ok(())
+    }
+}
+
+pub(crate) fn message_hash(message: &L2ToL1Message, constants: &TxConstants) -> Result<Fr, Invalid> {
     let L2ToL1Message { recipient, content, contract_address: sender } = *message;
     let chain_id = constants.chain_id.to_u64().ok_or(Invalid::ChainId)?;
     let version = constants.rollup_version.to_u64().ok_or(Invalid::RollupVersion)?;
     Ok(OutboxMessage { sender, version, recipient, chain_id, content }.hash())
 }
 
-fn class_log(hash: &ContractClassLogHash, fields: &ContractClassLogFields) -> Result<ContractClassLog, Invalid> {
-    let emitted = usize::try_from(hash.length).ok().and_then(|length| fields.first(length));
-    let fields = emitted.ok_or_else(|| unprovable("a contract class log emits more fields than it has"))?;
-    // An official archiver stops for good at a log of the registry that it cannot read, and only publications are checked here.
-    let class = ContractClass::from_log(hash.contract_address, &fields).map_err(unprovable)?;
-    if class.is_none() && hash.contract_address == CONTRACT_CLASS_REGISTRY {
-        return Err(Invalid::FunctionBroadcast);
-    }
-    Ok(ContractClassLog { contract_address: hash.contract_address, fields })
+pub(crate) fn blob_fields(effect: &TxEffect) -> Result<usize, Invalid> {
+    Ok(effect.to_fields().map_err(unprovable)?.to_fields().len())
 }
 
-pub(crate) fn unprovable(reason: impl ToString) -> Invalid {
-    Invalid::Unprovable(reason.to_string())
+/// In each dimension, down to zero.
+pub(crate) const fn less(gas: Gas, by: Gas) -> Gas {
+    Gas { da_gas: gas.da_gas.saturating_sub(by.da_gas), l2_gas: gas.l2_gas.saturating_sub(by.l2_gas) }
+}
+
+/// The kernels' count without what they have set aside for a teardown. That it covers the teardown's limit is all that bounds it.
+fn spent_gas(tx: &Tx) -> Result<Gas, Invalid> {
+    let (settings, counted) = (&tx.data.constants.gas_settings, tx.data.gas_used);
+    let has_teardown = matches!(&tx.data.end, KernelEnd::Public(part) if !part.teardown.is_empty());
+    let spent = if has_teardown { less(counted, settings.teardown_gas_limits) } else { counted };
+    if fixed_gas(&tx.data.end).exceeds(&spent) || counted.exceeds(&settings.gas_limits) {
+        return Err(unprovable("it has used less gas than the fixed cost or more than its limit"));
+    }
+    Ok(spent)
+}
+
+fn check_public(part: &PublicPart) -> Result<(), Invalid> {
+    if part.calls().next().is_none() {
+        return Err(unprovable("it has a public part and no public call"));
+    }
+    // The official simulator would count it towards the limit and then leave it out.
+    let mut messages =
+        [&part.non_revertible, &part.revertible].into_iter().flat_map(|phase| phase.side_effects.l2_to_l1_messages.items());
+    if messages.any(|message| message.contract_address.is_zero()) {
+        return Err(unprovable("a message to L1 has no sender"));
+    }
+    Ok(())
+}
+
+fn joined(first: &TxEffect, second: &TxEffect) -> TxEffect {
+    let mut both = first.clone();
+    both.note_hashes.extend(&second.note_hashes);
+    both.nullifiers.extend(&second.nullifiers);
+    both.l2_to_l1_messages.extend(&second.l2_to_l1_messages);
+    both.private_logs.extend_from_slice(&second.private_logs);
+    both.contract_class_logs.extend_from_slice(&second.contract_class_logs);
+    both
 }

@@ -4,53 +4,68 @@
 
 use std::collections::BTreeSet;
 
+use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::fee_juice_balance_slot;
-use ollin_protocol::header::GasFees;
-use ollin_protocol::tx::{Expiry, Gas, KernelEnd, KernelOutput};
-use ollin_protocol::units::BlockNumber;
+use ollin_protocol::tx::{ContractInstance, Gas, KernelEnd, KernelOutput, PublicCallRequest, Tx};
 use ollin_world_state::{Fork, ReadError, Tree};
 
 use crate::invalid::{Invalid, Reasons};
+use crate::protocol_contract::{self, FEE_JUICE, INCREASE_PUBLIC_BALANCE};
+use crate::state::State;
 
 /// What every transaction without public calls costs.
-pub(crate) const FIXED_GAS: Gas = Gas { da_gas: 96, l2_gas: 440_000 };
+const FIXED_GAS: Gas = Gas { da_gas: 96, l2_gas: 440_000 };
 /// What every one with them costs.
 const FIXED_PUBLIC_GAS: Gas = Gas { da_gas: 96, l2_gas: 540_000 };
 /// The most that one may ask for. Its data gas is that of a whole checkpoint.
 pub(crate) const MAX_GAS: Gas = Gas { da_gas: 786_432, l2_gas: 6_540_000 };
 
-/// The block that a transaction is judged for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Conditions {
-    /// Its number.
-    pub block: BlockNumber,
-    /// Its time, in seconds.
-    pub timestamp: u64,
-    /// Its prices.
-    pub gas_fees: GasFees,
-    /// The most mana of a checkpoint.
-    pub mana_limit: u128,
+/// The fee juice that a transaction's setup brings from L1 for its own payer. It counts as the payer's already.
+pub fn claimed_fee_juice(tx: &Tx) -> Fr {
+    let is_own = |call: &&PublicCallRequest| [call.contract_address, call.msg_sender] == [FEE_JUICE; 2] && !call.is_static_call;
+    let head = [Fr::from_u64(INCREASE_PUBLIC_BALANCE.into()), tx.data.fee_payer];
+    let amount = setup_calls(tx).filter(is_own).find_map(|call| tx.calldata_of(call.calldata_hash).strip_prefix(&head)?.first());
+    amount.copied().unwrap_or_default()
 }
 
-impl Conditions {
-    /// Whether the block comes too late. The first never does: its transactions count their time from the genesis header's, which is 0.
-    pub fn has_expired(&self, expiry: Expiry) -> bool {
-        self.block != BlockNumber::new(1) && expiry.is_past(self.timestamp)
+pub(crate) fn validate(tx: &Tx, state: &State) -> Result<Reasons, ReadError> {
+    let reasons = [
+        state.conditions.has_expired(tx.data.expiry).then_some(Invalid::Expired),
+        setup(tx, state)?,
+        state.fork.parent().find(Tree::Archive, tx.data.constants.anchor.hash())?.is_none().then_some(Invalid::UnknownAnchor),
+        double_spend(&tx.data, &state.fork)?,
+        gas(tx, state)?,
+    ];
+    Ok(reasons.into_iter().flatten().collect())
+}
+
+pub(crate) const fn fixed_gas(end: &KernelEnd) -> Gas {
+    match end {
+        KernelEnd::Rollup(_) => FIXED_GAS,
+        KernelEnd::Public(_) => FIXED_PUBLIC_GAS,
     }
 }
 
-/// What keeps a transaction out of the block under construction in `fork`.
-///
-/// # Errors
-/// [`ReadError`], which says nothing of the transaction.
-pub fn validate(tx: &KernelOutput, fork: &Fork, conditions: &Conditions) -> Result<Reasons, ReadError> {
-    let reasons = [
-        conditions.has_expired(tx.expiry).then_some(Invalid::Expired),
-        fork.parent().find(Tree::Archive, tx.constants.anchor.hash())?.is_none().then_some(Invalid::UnknownAnchor),
-        double_spend(tx, fork)?,
-        gas(tx, fork, conditions)?,
-    ];
-    Ok(reasons.into_iter().flatten().collect())
+fn setup_calls(tx: &Tx) -> impl Iterator<Item = &PublicCallRequest> {
+    let part = if let KernelEnd::Public(part) = &tx.data.end { Some(part) } else { None };
+    part.into_iter().flat_map(|part| part.non_revertible.calls())
+}
+
+fn setup(tx: &Tx, state: &State) -> Result<Option<Invalid>, ReadError> {
+    let judge = |call: &PublicCallRequest| {
+        state.runtime.allow_list.judge(call, tx.calldata_of(call.calldata_hash), || class_of(call.contract_address, tx, state))
+    };
+    setup_calls(tx).map(judge).find_map(Result::transpose).transpose()
+}
+
+/// The transaction may publish the contract itself.
+fn class_of(address: Fr, tx: &Tx, state: &State) -> Result<Option<Fr>, ReadError> {
+    if let Some(instance) = protocol_contract::instance(address) {
+        return Ok(Some(instance.class_id));
+    }
+    let mut own = tx.data.private_logs().filter_map(|log| ContractInstance::from_log(&log.fields).ok()?);
+    let instance = state.instance(address)?.or_else(|| own.find(|instance| instance.address == address));
+    instance.map(|instance| state.current_class(&instance)).transpose()
 }
 
 fn double_spend(tx: &KernelOutput, fork: &Fork) -> Result<Option<Invalid>, ReadError> {
@@ -66,19 +81,16 @@ fn double_spend(tx: &KernelOutput, fork: &Fork) -> Result<Option<Invalid>, ReadE
     Ok(None)
 }
 
-fn gas(tx: &KernelOutput, fork: &Fork, conditions: &Conditions) -> Result<Option<Invalid>, ReadError> {
-    let settings = &tx.constants.gas_settings;
-    let fixed = match tx.end {
-        KernelEnd::Rollup(_) => FIXED_GAS,
-        KernelEnd::Public(_) => FIXED_PUBLIC_GAS,
-    };
-    Ok(if fixed.exceeds(&settings.gas_limits) {
+fn gas(tx: &Tx, State { fork, conditions, .. }: &State) -> Result<Option<Invalid>, ReadError> {
+    let settings = &tx.data.constants.gas_settings;
+    Ok(if fixed_gas(&tx.data.end).exceeds(&settings.gas_limits) {
         Some(Invalid::GasLimitTooLow)
     } else if settings.gas_limits.exceeds(&MAX_GAS) || u128::from(settings.gas_limits.l2_gas) > conditions.mana_limit {
         Some(Invalid::GasLimitTooHigh)
     } else if settings.effective_fees(&conditions.gas_fees).is_err() {
         Some(Invalid::FeePerGas)
     } else {
-        (fork.public_data(fee_juice_balance_slot(tx.fee_payer))? < settings.fee_limit()).then_some(Invalid::Balance)
+        let balance = fork.public_data(fee_juice_balance_slot(tx.data.fee_payer))?;
+        (balance.to_u256() + claimed_fee_juice(tx).to_u256() < settings.fee_limit().to_u256()).then_some(Invalid::Balance)
     })
 }

@@ -14,7 +14,7 @@ use compact::spelled_out;
 use database::Database;
 use fixture::{Fixture, bytes, frs, genesis_settings, list};
 use ollin_dev_l1::{Funded, test_transaction};
-use ollin_execution::{Block, Conditions, Invalid, Left};
+use ollin_execution::{AllowList, Block, Conditions, Left, Published, Runtime};
 use ollin_protocol::chain::{ChainState, CheckpointBuilder, CheckpointInputs};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
@@ -23,6 +23,7 @@ use ollin_protocol::tx::{
     CONTRACT_CLASS_REGISTRY, ContractClassLogHash, Expiry, KernelEnd, KernelOutput, Padded, PrivateLog, SideEffects, Tx,
 };
 use ollin_protocol::units::{BlockNumber, CheckpointNumber};
+use ollin_world_state::Fork;
 
 const CONDITIONS: Conditions = Conditions {
     block: BlockNumber::new(2),
@@ -31,9 +32,13 @@ const CONDITIONS: Conditions = Conditions {
     mana_limit: 200_000_000,
 };
 
+fn on(fork: Fork, conditions: Conditions) -> Block {
+    Block::new(fork, conditions, Runtime::new(Published::default(), AllowList::default()))
+}
+
 fn begin(conditions: Conditions) -> (Block, Database) {
     let database = Database::begin(&Funded::TestAccounts.genesis());
-    (Block::new(database.state().fork().unwrap(), conditions), database)
+    (on(database.state().fork().unwrap(), conditions), database)
 }
 
 fn changed(seed: u64, change: impl FnOnce(&mut KernelOutput)) -> Tx {
@@ -60,14 +65,11 @@ fn the_transactions_of_an_official_network_have_its_effects_and_roots() {
         let (globals, mut fork) = (header.global_variables, database.state().fork().unwrap());
         let conditions =
             Conditions { block: globals.block_number, timestamp: globals.timestamp, gas_fees: globals.gas_fees, ..CONDITIONS };
-        let (mut block, mut effects) = (Block::new(fork.clone(), conditions), Vec::new());
+        let (mut block, mut effects) = (on(fork.clone(), conditions), Vec::new());
         for entry in list(&expected["txs"]) {
             let body = list(&bodies).iter().find(|body| body["name"] == entry["name"]).unwrap();
-            match (block.offer(&Tx::from_bytes(&spelled_out(&body["bytes"])).unwrap()), entry.get("effect")) {
-                (Ok(()), Some(effect)) => effects.push(spelled_out(effect)),
-                (Err(Left::Invalid(reasons)), None) => return assert_eq!(reasons.all(), [Invalid::PublicCalls]),
-                other => panic!("{other:?}"),
-            }
+            block.offer(&Tx::from_bytes(&spelled_out(&body["bytes"])).unwrap(), None).unwrap();
+            effects.push(spelled_out(&entry["effect"]));
         }
         let content = block.seal().unwrap();
         assert_eq!(content.effects.iter().map(|effect| effect.to_bytes()).collect::<Vec<_>>(), effects);
@@ -75,7 +77,7 @@ fn the_transactions_of_an_official_network_have_its_effects_and_roots() {
         content.effects.iter().for_each(|effect| fork.apply(effect).unwrap());
         database.commit(&[fork.seal().unwrap().close(header.hash()).unwrap()]);
     });
-    assert_eq!(database.state().tip().unwrap().block(), BlockNumber::new(3));
+    assert_eq!(database.state().tip().unwrap().block(), BlockNumber::new(4));
     vectors.finish(&["fundedAddresses"]);
 }
 
@@ -83,7 +85,7 @@ fn the_transactions_of_an_official_network_have_its_effects_and_roots() {
 fn what_is_left_out_says_why_and_leaves_no_trace() {
     let ((mut block, _one), (mut clean, _other)) = (begin(CONDITIONS), begin(CONDITIONS));
     let first = test_transaction(7, 0);
-    block.offer(&first).and_then(|()| clean.add(&first)).unwrap();
+    block.offer(&first, None).and_then(|()| clean.add(&first)).unwrap();
     let of_registry = ContractClassLogHash { value: Fr::from_u64(1), length: 1, contract_address: CONTRACT_CLASS_REGISTRY };
     let mut broadcast = changed(1, |tx| end(tx).contract_class_logs = Padded::new(vec![of_registry]).unwrap());
     broadcast.contract_class_logs.push(Padded::default());
@@ -104,11 +106,11 @@ fn what_is_left_out_says_why_and_leaves_no_trace() {
         (changed(1, |tx| end(tx).private_logs = logs(1, 17)), "not as long as it says"),
     ];
     for (tx, words) in cases {
-        let left = block.offer(&tx).unwrap_err().to_string();
+        let left = block.offer(&tx, None).unwrap_err().to_string();
         assert!(left.contains(words), "{left}");
     }
     let in_time = changed(1, |tx| tx.expiry = Expiry::new(1_000));
-    block.offer(&in_time).and_then(|()| clean.add(&in_time)).unwrap();
+    block.offer(&in_time, None).and_then(|()| clean.add(&in_time)).unwrap();
     assert_eq!(block.seal().unwrap(), clean.seal().unwrap());
 }
 
@@ -116,8 +118,8 @@ fn what_is_left_out_says_why_and_leaves_no_trace() {
 fn a_proposer_goes_by_the_gas_that_is_allowed_and_whoever_repeats_by_the_gas_that_is_used() {
     let (mut block, _database) = begin(Conditions { mana_limit: 1_200_000, ..CONDITIONS });
     let generous = |seed| changed(seed, |tx| tx.constants.gas_settings.gas_limits.l2_gas = 1_000_000);
-    block.offer(&generous(1)).unwrap();
-    assert!(matches!(block.offer(&generous(2)), Err(Left::NoRoom)));
+    block.offer(&generous(1), None).unwrap();
+    assert!(matches!(block.offer(&generous(2), None), Err(Left::NoRoom)));
     block.add(&generous(2)).unwrap();
     assert!(matches!(block.add(&generous(3)), Err(Left::NoRoom)));
 }
@@ -125,12 +127,13 @@ fn a_proposer_goes_by_the_gas_that_is_allowed_and_whoever_repeats_by_the_gas_tha
 #[test]
 fn a_block_ends_where_the_blobs_do_whatever_gas_its_transactions_admit_to() {
     let (mut block, _database) = begin(CONDITIONS);
-    let taken = (0..30).filter(|seed| block.offer(&changed(*seed, |tx| end(tx).private_logs = logs(64, 16))).is_ok()).count();
+    let taken =
+        (0..30).filter(|seed| block.offer(&changed(*seed, |tx| end(tx).private_logs = logs(64, 16)), None).is_ok()).count();
     assert_eq!(taken, 22, "1,098 fields each");
     // 412 fields are left, of which 10 go to all but the logs.
-    assert!(matches!(block.offer(&changed(30, |tx| end(tx).private_logs = logs(31, 12))), Err(Left::NoRoom)));
-    block.offer(&changed(31, |tx| end(tx).private_logs = logs(39, 9))).unwrap();
-    block.offer(&changed(32, |tx| end(tx).private_logs = logs(1, 1))).unwrap();
+    assert!(matches!(block.offer(&changed(30, |tx| end(tx).private_logs = logs(31, 12)), None), Err(Left::NoRoom)));
+    block.offer(&changed(31, |tx| end(tx).private_logs = logs(39, 9)), None).unwrap();
+    block.offer(&changed(32, |tx| end(tx).private_logs = logs(1, 1)), None).unwrap();
     let inputs = CheckpointInputs {
         checkpoint: CheckpointNumber::new(1),
         first_block: BlockNumber::new(1),

@@ -1,5 +1,6 @@
 //! What the pool's rules need to know of a transaction. Its body, a thousand times larger, stays on disk.
 
+use ollin_execution::claimed_fee_juice;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{Expiry, Tx, TxHash};
 use ollin_protocol::units::Slot;
@@ -23,6 +24,9 @@ pub(crate) struct Entry {
     pub(crate) bytes: usize,
     /// When it came here, in milliseconds since the Unix epoch.
     pub(crate) received_ms: u64,
+    /// The fee juice that it brings its payer from L1. Stored behind the rest, where records without it end.
+    #[serde(skip)]
+    pub(crate) claimed: Fr,
 }
 
 impl Entry {
@@ -40,11 +44,35 @@ impl Entry {
             expiry: tx.data.expiry,
             bytes: tx.size(),
             received_ms,
+            claimed: claimed_fee_juice(tx),
         }
+    }
+
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        postcard::to_stdvec(&(self, self.claimed)).expect("numbers can be written")
+    }
+
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (entry, rest) = postcard::take_from_bytes(bytes).ok()?;
+        Some(if rest.is_empty() { entry } else { Self { claimed: Fr::try_from_slice(rest).ok()?, ..entry } })
     }
 
     /// The greater comes first. The hash makes the order the same on every replica.
     pub(crate) const fn priority(&self) -> (u128, TxHash) {
         (self.priority_fee, self.hash)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_is_read_with_its_claim_and_without() {
+        let entry = Entry { received_ms: 5, claimed: Fr::from_u64(7), ..Entry::default() };
+        let bytes = entry.to_bytes();
+        assert_eq!(Entry::from_bytes(&bytes).as_ref(), Some(&entry));
+        assert_eq!(Entry::from_bytes(&bytes[..bytes.len() - 1]), None);
+        assert_eq!(Entry::from_bytes(&bytes[..bytes.len() - 32]), Some(Entry { claimed: Fr::ZERO, ..entry }));
     }
 }

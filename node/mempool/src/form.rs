@@ -2,7 +2,7 @@
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/msg_validators/tx_validator`.
 
-use ollin_execution::{Invalid, Reasons, private_effect};
+use ollin_execution::{Invalid, Reasons, check_provable};
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{
     Calldata, ContractClass, ContractInstance, KernelEnd, MAX_TX_BYTES, PROTOCOL_CONTRACTS_HASH, Tx, TxError, VK_TREE_ROOT,
@@ -37,8 +37,7 @@ impl Form {
             (constants.rollup_version != Fr::from_u64(self.rollup_version)).then_some(Invalid::RollupVersion),
             (constants.vk_tree_root.to_word() != VK_TREE_ROOT).then_some(Invalid::VkTreeRoot),
             (constants.protocol_contracts_hash.to_word() != PROTOCOL_CONTRACTS_HASH).then_some(Invalid::ProtocolContracts),
-            matches!(tx.data.end, KernelEnd::Public(_)).then_some(Invalid::PublicCalls),
-            publishes_unreadable(tx).then_some(Invalid::Publication),
+            publishes_unreadable(tx).then_some(Invalid::Unreadable),
             calldata(tx).or_else(|| class_logs(tx)),
             tx.data.private_logs().find_map(|log| instance(&log.fields)),
         ];
@@ -59,7 +58,7 @@ impl Form {
         if !reasons.is_empty() {
             return Err(BadBody::Invalid(reasons));
         }
-        private_effect(&tx).map_err(invalid)?;
+        check_provable(&tx).map_err(invalid)?;
         Ok(tx)
     }
 }

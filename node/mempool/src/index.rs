@@ -138,11 +138,11 @@ impl Index {
         let mut left: U256 = balance.to_u256();
         let mut uncovered = Vec::new();
         for entry in entries {
-            let required = entry.fee_limit.to_u256();
-            if required <= left || self.is_protected(entry.hash) {
-                left = left.saturating_sub(required);
+            let (available, required) = (left.saturating_add(entry.claimed.to_u256()), entry.fee_limit.to_u256());
+            if required <= available || self.is_protected(entry.hash) {
+                left = available.saturating_sub(required);
             } else {
-                uncovered.push((entry.hash, Refusal::Balance { payer: entry.payer, left, required }));
+                uncovered.push((entry.hash, Refusal::Balance { payer: entry.payer, left: available, required }));
             }
         }
         uncovered

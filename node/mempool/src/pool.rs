@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ollin_archiver::ArchiverHandle;
-use ollin_execution::{Conditions, Invalid, Reasons, private_effect, validate};
+use ollin_execution::{Block, Conditions, Invalid, Reasons, Runtime, check_provable};
 use ollin_l1::L1;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::fee_juice_balance_slot;
@@ -31,6 +32,7 @@ pub struct Pool {
     followed: Mutex<Option<(Fr, Slot)>>,
     store: Store,
     config: PoolConfig,
+    runtime: Arc<Runtime>,
     pub(crate) form: Form,
     pub(crate) archiver: ArchiverHandle,
     pub(crate) l1: L1,
@@ -61,7 +63,13 @@ impl Pool {
                 index.apply(Change::Mined(hash, block));
             }
         }
-        Ok(Self { index: RwLock::new(index), followed: Mutex::default(), store, config, form, archiver, l1 })
+        let runtime = Runtime::new(archiver.clone(), Default::default());
+        Ok(Self { index: RwLock::new(index), followed: Mutex::default(), store, config, runtime, form, archiver, l1 })
+    }
+
+    /// What transactions are judged by here, and are to be executed with.
+    pub fn runtime(&self) -> Arc<Runtime> {
+        Arc::clone(&self.runtime)
     }
 
     /// What waits.
@@ -164,7 +172,7 @@ impl Pool {
     /// Takes a wallet's transaction.
     pub(crate) fn submit(&self, tx: &Tx, gas_fees: GasFees) -> Result<Result<(), Refusal>, PoolError> {
         let reasons = self.check(tx, gas_fees)?;
-        let reasons = if reasons.is_empty() { private_effect(tx).err().into_iter().collect() } else { reasons };
+        let reasons = if reasons.is_empty() { check_provable(tx).err().into_iter().collect() } else { reasons };
         if reasons.is_empty() {
             return self.add(tx, Source::Wallet);
         }
@@ -202,7 +210,7 @@ impl Pool {
 
     fn validate(&self, tx: &Tx, present: &Present) -> Result<Reasons, PoolError> {
         let closed = (!self.config.is_open).then_some(Invalid::NotPermitted);
-        Ok(validate(&tx.data, &present.state.fork(), &present.conditions)?.and(closed.into_iter().collect()))
+        Ok(Block::new(present.state.fork(), present.conditions, self.runtime()).validate(tx)?.and(closed.into_iter().collect()))
     }
 
     /// What the chain has made of a transaction; `None` if it can still be mined.

@@ -57,7 +57,7 @@ impl Store {
         for change in changes {
             match change {
                 Change::Pending(entry) => {
-                    batch.put(key(ENTRY, entry.hash), sealed(postcard::to_stdvec(entry).expect("numbers can be written")));
+                    batch.put(key(ENTRY, entry.hash), sealed(entry.to_bytes()));
                 }
                 // After a start the chain tells it again.
                 Change::Mined(..) => {}
@@ -100,7 +100,7 @@ fn entries(db: &DB, binding: &[u8]) -> Result<Option<Vec<Entry>>, rocksdb::Error
     let mut options = ReadOptions::default();
     options.set_iterate_range(PrefixRange([ENTRY]));
     let rows = db.iterator_opt(IteratorMode::Start, options);
-    rows.map(|row| Ok(unsealed(&row?.1).and_then(|bytes| postcard::from_bytes::<Entry>(bytes).ok()))).collect()
+    rows.map(|row| Ok(unsealed(&row?.1).and_then(Entry::from_bytes))).collect()
 }
 
 fn key(kind: u8, hash: TxHash) -> Vec<u8> {

@@ -11,6 +11,7 @@ use ollin_protocol::chain::BlockContent;
 use ollin_protocol::payload::CheckpointPayload;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::{BlockNumber, ReplicaId, Slot};
+use ollin_world_state::{SealError, Tree};
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 
@@ -146,15 +147,20 @@ impl Executor {
         let (mut included, mut failed, mut is_full) = (Vec::new(), Vec::new(), false);
         for tx in pool.eligible(inputs.fee_per_l2_gas).into_iter().filter_map(|hash| pool.body(hash)) {
             let ahead = HASH.saturating_mul(u32::try_from(block.hashes_ahead()).unwrap_or(u32::MAX));
-            let is_late = started.elapsed() + ahead >= self.policy.time && included.len() >= self.policy.min_transactions.max(1);
+            let deadline = started + self.policy.time.saturating_sub(ahead);
+            // What fails takes time too, and pays nothing for it.
+            let is_late = Instant::now() >= deadline && included.len() + failed.len() > 0;
             if is_late || included.len() >= self.policy.max_transactions {
+                is_full = !included.is_empty();
                 break;
             }
-            match block.offer(&tx) {
+            // Only gas bounds the first: one that is slower than a whole block would else stand before all others for ever.
+            match block.offer(&tx, (!included.is_empty()).then_some(deadline)) {
                 Ok(()) => included.push(tx),
                 Err(Left::Invalid(reasons)) if !reasons.is_skipped() => failed.push((tx.hash, reasons.to_string())),
                 Err(Left::Invalid(_)) => {}
-                Err(Left::NoRoom) => is_full = !included.is_empty(),
+                Err(Left::Failed(failure)) => failed.push((tx.hash, failure.to_string())),
+                Err(Left::NoRoom | Left::NoTime) => is_full = !included.is_empty(),
                 Err(Left::State(error)) => return Err(Retry::State(error.into())),
             }
         }
@@ -177,14 +183,15 @@ impl Executor {
         Ok(self.seal(slot, block, bodies, started)?)
     }
 
-    /// No private transaction reads the checkpoint's messages, so that the fork goes without them.
     fn begin(&self, inputs: &L1Inputs) -> Result<Block, Retry> {
         let tip = self.archiver.state().tip().map_err(|error| Retry::State(error.into()))?;
         // The archiver may have moved since the inputs were read.
         if tip.state().archive != inputs.parent.archive() {
             return Err(Retry::NotSynced);
         }
-        Ok(Block::new(tip.fork(), inputs.conditions()))
+        let mut fork = tip.fork();
+        fork.begin_checkpoint(&inputs.messages).map_err(|_| SealError::Full(Tree::L1ToL2Message))?;
+        Ok(Block::new(fork, inputs.conditions(), self.mempool.pool().runtime()))
     }
 
     fn seal(&self, slot: Slot, block: Block, bodies: &[Tx], started: Instant) -> Result<BlockContent, Retry> {

@@ -35,8 +35,6 @@ pub(super) async fn play(world: &mut World, seed: u64, points: usize) -> Result<
     let accepted = wallet.order("checkBalances").await?;
     outcome.figure("transfers, after which every balance is right", (accepted.len() - before).to_string());
     traffic::exactly_once(world, &accepted, &mut outcome).await?;
-    let refusal = wallet.order("deployPublicToken").await.err().map(|error| format!("{error:#}")).unwrap_or_default();
-    outcome.check("the wallet hears why a public call is refused", refusal.contains("Public calls are not supported"));
     agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
     Ok(outcome)
 }

@@ -107,3 +107,13 @@ fn pools_that_compare_come_to_hold_the_same_whatever_wallets_sent_to_whom() {
         assert!(first == second && second == third && (1..=ROOM).contains(&first.len()), "seed {seed}");
     }
 }
+
+#[test]
+fn claimed_fee_juice_pays_for_its_own_transaction_and_for_worse_ones() {
+    let dear =
+        |number, priority_fee| Entry { payer: Fr::ZERO, fee_limit: Fr::from_u64(BALANCE + 1), ..entry(number, priority_fee) };
+    let mut index = pool([Entry { claimed: Fr::from_u64(BALANCE + 2), ..dear(1, 50) }]);
+    assert!(matches!(add(&mut index, dear(2, 60), Source::Wallet), Err(Refusal::Balance { .. })));
+    assert_eq!(add(&mut index, dear(3, 40), Source::Wallet), Ok(()));
+    assert!(matches!(add(&mut index, dear(4, 30), Source::Wallet), Err(Refusal::Balance { .. })));
+}

@@ -1,0 +1,97 @@
+//! Hostile programs on the real state, and hostile allow lists.
+
+#![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
+#![allow(dead_code, unreachable_pub, reason = "helpers of other tests, of which not all is needed")]
+
+#[path = "../../world-state/tests/database/mod.rs"]
+mod database;
+#[path = "../tests/made/mod.rs"]
+mod made;
+
+use alloy_primitives::hex;
+use ollin_avm::{Assembler, End, Halt, Opcode, Tag};
+use ollin_dev_l1::Funded;
+use ollin_fuzz::Fuzz;
+use ollin_protocol::field::Fr;
+use serde_json::Value;
+
+use self::database::Database;
+use self::made::{CONDITIONS, call, deploy_at, endless, transaction};
+use crate::{AllowList, Block, Failure, Left, Published, Runtime, deployment_nullifier};
+
+const CONTRACT: Fr = Fr::from_u64(100);
+
+/// What a transaction may hold at once, with the spare room of growing lists.
+const MAX_BYTES: usize = 200 << 20;
+
+/// Runs bytecode with all the gas of a transaction. Whatever effect it has, a blob can hold it.
+fn runner() -> impl Fn(&[u8]) -> End {
+    let database = Database::begin(&Funded::TestAccounts.genesis());
+    let tx = transaction(1, &[], &[call(CONTRACT, &[1, 2, 3].map(Fr::from_u64))], None);
+    move |bytecode| {
+        let (mut contracts, mut fork) = (Published::default(), database.state().fork().unwrap());
+        deploy_at(&mut contracts, CONTRACT, CONTRACT, bytecode);
+        fork.insert_nullifier(deployment_nullifier(CONTRACT)).unwrap();
+        let executed = match Block::new(fork, CONDITIONS, Runtime::new(contracts, AllowList::default())).simulate(&tx) {
+            Err(Left::Failed(Failure::Writes(_))) => return End::Returned,
+            other => other.unwrap(),
+        };
+        let (end, fields) = (executed.calls[0].end, executed.effect.to_fields().unwrap().to_fields().len());
+        assert!(end == End::Returned || fields == 6, "a revert leaves marker, hash, fee, nullifier and the fee's write");
+        end
+    }
+}
+
+/// Each buys as much memory or depth as gas allows.
+fn bombs() -> Vec<Vec<u8>> {
+    let [zero, most, own, pointer, step, size] = [1, 2, 3, 4, 5, 6];
+    let start = |first: u32, stride: u32| {
+        let mut code = Assembler::default();
+        code.set(zero, Tag::U32, 0).set(most, Tag::U32, u32::MAX).with(Opcode::GetEnvVar, &[own], 0);
+        code.set(pointer, Tag::U32, first).set(step, Tag::U32, stride).set(size, Tag::U32, 1_999_000);
+        code
+    };
+    let (far, recursion) = (start(1 << 31, 4_000), [most, most, own, most, 0]);
+    vec![
+        endless(&far, |code| code),
+        endless(&far, |code| code.with(Opcode::InternalCall, &[], far.bytecode.len())),
+        endless(&far, |code| code.mode(1 << 2).op(Opcode::Mov, &[own, pointer]).op(Opcode::Add, &[pointer, step, pointer])),
+        endless(&far, |code| code.mode(1 << 4).op(Opcode::CalldataCopy, &[size, zero, pointer])),
+        endless(&far, |code| code.op(Opcode::CalldataCopy, &[most, zero, 0])),
+        endless(&far, |code| code.op(Opcode::EmitPublicLog, &[most, 0])),
+        endless(&start(1 << 31, 2), |code| {
+            code.set(7, Tag::U1, 1).mode(1 << 8).op(Opcode::ToRadixBe, &[own, step, size, 7, pointer])
+        }),
+        endless(&start((1 << 17) - 1, 0), |code| code.mode(1 << 2).op(Opcode::Mov, &[own, pointer]).op(Opcode::Call, &recursion)),
+        // One page more than a power of two in each of the nested calls.
+        endless(&start(1 << 31, 1 << 16), |code| {
+            code.mode(1 << 4).op(Opcode::CalldataCopy, &[step, zero, pointer]).op(Opcode::Call, &recursion)
+        }),
+    ]
+}
+
+#[test]
+fn a_bomb_runs_out_of_gas() {
+    let run = runner();
+    for (index, bomb) in bombs().iter().enumerate() {
+        assert_eq!(run(bomb), End::Halted(Halt::OutOfGas), "bomb {index}");
+    }
+}
+
+#[test]
+fn any_bytecode_ends_in_bounded_memory_and_time() {
+    let vectors: Value = serde_json::from_str(include_str!("../../protocol/fixtures/avm-micro.json")).unwrap();
+    let programs =
+        vectors["programs"].as_array().unwrap().iter().map(|program| hex::decode(program["bytecode"].as_str().unwrap()).unwrap());
+    let run = runner();
+    Fuzz::new("bytecode").seeds(programs.chain(bombs())).free_bytes(MAX_BYTES).run(|bytecode| _ = run(bytecode));
+}
+
+#[test]
+fn an_allow_list_is_read_whole_or_refused() {
+    let seed = format!("I:{CONTRACT}:0x01020304:os+rn+cl=4, C:{CONTRACT}:0x01020304");
+    Fuzz::new("allow-list").seeds([seed.into_bytes()]).words(&[":os", "+rn", "+cl=", ",C:"]).run(|bytes| {
+        let (text, is_read) = (String::from_utf8_lossy(bytes), |text: &str| text.parse::<AllowList>().is_ok());
+        assert_eq!(is_read(&text), text.split(',').all(is_read));
+    });
+}

@@ -1,0 +1,145 @@
+//! One transaction from its private effects to its fee: setup, application, teardown.
+//!
+//! Source: npm @aztec/simulator 4.1.2, `src/public/public_tx_simulator`.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use ollin_avm::{Context, End, Globals, Host, Outcome, Trap};
+use ollin_protocol::blob::TxEffect;
+use ollin_protocol::field::Fr;
+use ollin_protocol::header::GasFees;
+use ollin_protocol::tx::{Gas, KernelEnd, PhaseInput, PublicCallRequest, PublicPart, Tx};
+
+use crate::invalid::Invalid;
+use crate::journal::Journal;
+use crate::left::{Failure, Left};
+use crate::private::{Half, Private, less};
+use crate::published::Published;
+use crate::state::{Conditions, State};
+
+/// Bits of a revert code.
+const APPLICATION_REVERTED: u8 = 1;
+const TEARDOWN_REVERTED: u8 = 2;
+
+/// What a transaction comes to.
+#[derive(Debug)]
+pub struct Executed {
+    /// What the chain gets.
+    pub effect: TxEffect,
+    /// What is paid for and counts as mana: with the whole limit of a teardown, whose code is told the fee.
+    pub billed_gas: Gas,
+    /// With only as much as the teardown has used.
+    pub total_gas: Gas,
+    /// Of the calls that private functions have asked for, as far as they were run.
+    pub calls: Vec<Outcome>,
+    pub(crate) published: Published,
+    /// The classes whose code was run, with its length.
+    pub(crate) classes: BTreeMap<Fr, usize>,
+}
+
+struct Phases<'a> {
+    tx: &'a Tx,
+    journal: Journal<'a>,
+    globals: Globals,
+    prices: GasFees,
+    /// Setup and application share it.
+    gas_left: Gas,
+    teardown_gas_left: Gas,
+    calls: Vec<Outcome>,
+}
+
+pub(crate) fn execute(state: &State, tx: &Tx, private: Private, deadline: Option<Instant>) -> Result<Executed, Left> {
+    let mut phases = Phases::new(tx, Journal::begin(state, tx, &private.non_revertible, deadline), &state.conditions)?;
+    let revert_code = match &tx.data.end {
+        KernelEnd::Rollup(_) => 0,
+        KernelEnd::Public(part) => phases.run(part, &private.revertible)?,
+    };
+    let billed_gas = phases.billed_gas();
+    let Phases { journal, prices, teardown_gas_left, calls, .. } = phases;
+    let classes = journal.programs.iter().map(|(id, program)| (*id, program.bytecode_length())).collect();
+    let effect = journal.finish(revert_code, billed_gas.fee(&prices))?;
+    let mut published = private.non_revertible.published;
+    if revert_code == 0 {
+        published.extend(private.revertible.published);
+    }
+    Ok(Executed { effect, billed_gas, total_gas: less(billed_gas, teardown_gas_left), calls, published, classes })
+}
+
+impl<'a> Phases<'a> {
+    fn new(tx: &'a Tx, journal: Journal<'a>, conditions: &Conditions) -> Result<Self, Invalid> {
+        let (constants, &Conditions { block, timestamp, gas_fees, .. }) = (&tx.data.constants, conditions);
+        // The validators of form have compared them with the chain's.
+        let (chain_id, version) = (constants.chain_id, constants.rollup_version);
+        Ok(Self {
+            tx,
+            journal,
+            globals: Globals { chain_id, version, block, timestamp, gas_fees, transaction_fee: Fr::ZERO },
+            prices: constants.gas_settings.effective_fees(&gas_fees).map_err(|_| Invalid::FeePerGas)?,
+            gas_left: less(constants.gas_settings.gas_limits, tx.data.gas_used),
+            teardown_gas_left: Gas::default(),
+            calls: Vec::new(),
+        })
+    }
+
+    /// Gives the revert code. Either revert goes back to the end of the setup: the teardown's takes the application with it.
+    fn run(&mut self, part: &PublicPart, revertible: &'a Half) -> Result<u8, Left> {
+        if self.tx.data.fee_payer.is_zero() {
+            return Err(Failure::NoPayer.into());
+        }
+        if let Some(contract) = self.first_revert(&part.non_revertible)? {
+            return Err(Failure::Setup(contract).into());
+        }
+        let (after_setup, mut revert_code) = (self.journal.mark(), 0);
+        if !self.application(&part.revertible, revertible)? {
+            revert_code |= APPLICATION_REVERTED;
+            self.journal.undo(after_setup);
+        }
+        if !part.teardown.is_empty() && self.teardown(&part.teardown)? != End::Returned {
+            revert_code |= TEARDOWN_REVERTED;
+            self.journal.undo(after_setup);
+        }
+        Ok(revert_code)
+    }
+
+    /// Whether it went through.
+    fn application(&mut self, phase: &PhaseInput, revertible: &'a Half) -> Result<bool, Left> {
+        match self.journal.insert_revertible(revertible) {
+            Ok(()) => Ok(self.first_revert(phase)?.is_none()),
+            Err(Trap::Halt(_)) => Ok(false),
+            Err(Trap::Host(left)) => Err(left),
+        }
+    }
+
+    fn teardown(&mut self, request: &PublicCallRequest) -> Result<End, Left> {
+        self.globals.transaction_fee = self.billed_gas().fee(&self.prices);
+        let (end, gas_left) = self.call(request, self.tx.data.constants.gas_settings.teardown_gas_limits)?;
+        self.teardown_gas_left = gas_left;
+        Ok(end)
+    }
+
+    /// Runs the calls of a phase until one does not return, and names its contract.
+    fn first_revert(&mut self, phase: &PhaseInput) -> Result<Option<Fr>, Left> {
+        for request in phase.calls() {
+            let (end, gas_left) = self.call(request, self.gas_left)?;
+            self.gas_left = gas_left;
+            if end != End::Returned {
+                return Ok(Some(request.contract_address));
+            }
+        }
+        Ok(None)
+    }
+
+    fn call(&mut self, request: &PublicCallRequest, gas: Gas) -> Result<(End, Gas), Left> {
+        let context =
+            Context { address: request.contract_address, sender: request.msg_sender, is_static: request.is_static_call, gas };
+        let outcome = ollin_avm::call(&mut self.journal, &self.globals, context, self.tx.calldata_of(request.calldata_hash))?;
+        let ended = (outcome.end, outcome.gas_left);
+        self.calls.push(outcome);
+        Ok(ended)
+    }
+
+    const fn billed_gas(&self) -> Gas {
+        less(self.tx.data.constants.gas_settings.gas_limits, self.gas_left)
+    }
+}

@@ -1,0 +1,37 @@
+//! The hashes that keep one contract's leaves apart from another's.
+//!
+//! Source: npm @aztec/stdlib 4.1.2, `src/hash`; the separators are those of npm @aztec/constants 4.1.2.
+
+use ollin_protocol::field::Fr;
+use ollin_protocol::hash::poseidon2_hash_with_separator as hash;
+
+use crate::protocol_contract::INSTANCE_REGISTRY;
+
+const SILOED_NULLIFIER: u32 = 57_496_191;
+const SILOED_NOTE_HASH: u32 = 3_361_878_420;
+const NOTE_HASH_NONCE: u32 = 1_721_808_740;
+const UNIQUE_NOTE_HASH: u32 = 226_850_429;
+const PUBLIC_STORAGE_MAP_SLOT: u32 = 4_015_149_901;
+
+/// The nullifier that the publication of an instance emits. For public code a contract exists exactly if this does.
+pub fn deployment_nullifier(address: Fr) -> Fr {
+    nullifier(INSTANCE_REGISTRY, address)
+}
+
+pub(crate) fn nullifier(contract: Fr, inner: Fr) -> Fr {
+    hash(&[contract, inner], SILOED_NULLIFIER)
+}
+
+pub(crate) fn note_hash(contract: Fr, inner: Fr) -> Fr {
+    hash(&[contract, inner], SILOED_NOTE_HASH)
+}
+
+/// The leaf of a transaction's note hash number `index`.
+pub(crate) fn unique_note_hash(first_nullifier: Fr, index: usize, siloed: Fr) -> Fr {
+    hash(&[hash(&[first_nullifier, Fr::from_u64(index as u64)], NOTE_HASH_NONCE), siloed], UNIQUE_NOTE_HASH)
+}
+
+/// The first storage slot of an entry of a map.
+pub(crate) fn map_slot(map: Fr, key: Fr) -> Fr {
+    hash(&[map, key], PUBLIC_STORAGE_MAP_SLOT)
+}

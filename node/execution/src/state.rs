@@ -1,0 +1,76 @@
+//! What the next transaction of a block finds.
+
+use std::sync::Arc;
+
+use ollin_avm::Program;
+use ollin_protocol::field::Fr;
+use ollin_protocol::genesis::public_data_slot;
+use ollin_protocol::header::GasFees;
+use ollin_protocol::tx::{ContractInstance, Expiry};
+use ollin_protocol::units::BlockNumber;
+use ollin_world_state::{Fork, ReadError};
+
+use crate::protocol_contract::INSTANCE_REGISTRY;
+use crate::published::Published;
+use crate::runtime::Runtime;
+use crate::silo;
+
+/// The instance registry's map of upgrades. An entry is the times, the class before, the class after, and their hash.
+const UPGRADES: Fr = Fr::from_u64(1);
+
+/// The chain with the block's transactions so far.
+#[derive(Debug)]
+pub(crate) struct State {
+    pub(crate) fork: Fork,
+    pub(crate) published: Published,
+    pub(crate) conditions: Conditions,
+    pub(crate) runtime: Arc<Runtime>,
+}
+
+impl State {
+    pub(crate) fn instance(&self, address: Fr) -> Result<Option<ContractInstance>, ReadError> {
+        self.published.instances.get(&address).map_or_else(|| self.runtime.contracts.instance(address), |own| Ok(Some(*own)))
+    }
+
+    pub(crate) fn program(&self, class_id: Fr) -> Result<Option<Arc<Program>>, ReadError> {
+        match self.published.classes.get(&class_id) {
+            Some(class) => Ok(Some(self.runtime.decoded(class_id, &class.packed_bytecode))),
+            None => self.runtime.program(class_id),
+        }
+    }
+
+    /// The class of a contract at the block's time. An upgrade has a delay, so that no write of the running transaction changes it.
+    ///
+    /// Source: npm @aztec/stdlib 4.1.2, `src/delayed_public_mutable`.
+    pub(crate) fn current_class(&self, instance: &ContractInstance) -> Result<Fr, ReadError> {
+        let entry = silo::map_slot(UPGRADES, instance.address);
+        let read =
+            |offset| self.fork.public_data(public_data_slot(INSTANCE_REGISTRY, [entry, Fr::from_u64(offset)].into_iter().sum()));
+        if read(3)?.is_zero() {
+            return Ok(instance.original_class_id);
+        }
+        let changes_at: u32 = read(0)?.to_u256().wrapping_to();
+        let class_id = read(if self.conditions.timestamp < changes_at.into() { 1 } else { 2 })?;
+        Ok(if class_id.is_zero() { instance.original_class_id } else { class_id })
+    }
+}
+
+/// The block that a transaction is judged for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Conditions {
+    /// Its number.
+    pub block: BlockNumber,
+    /// Its time, in seconds.
+    pub timestamp: u64,
+    /// Its prices.
+    pub gas_fees: GasFees,
+    /// The most mana of a checkpoint.
+    pub mana_limit: u128,
+}
+
+impl Conditions {
+    /// Whether the block comes too late. The first never does: its transactions count their time from the genesis header's, which is 0.
+    pub fn has_expired(&self, expiry: Expiry) -> bool {
+        self.block != BlockNumber::new(1) && expiry.is_past(self.timestamp)
+    }
+}

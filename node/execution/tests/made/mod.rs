@@ -1,0 +1,127 @@
+//! Contracts and transactions with public calls, made without a wallet.
+
+use ollin_avm::{Assembler, Opcode, Tag};
+use ollin_dev_l1::test_transaction;
+use ollin_execution::{Conditions, Published, deployment_nullifier};
+use ollin_protocol::field::Fr;
+use ollin_protocol::header::GasFees;
+use ollin_protocol::tx::{
+    Calldata, ContractClass, ContractInstance, Gas, KernelEnd, MAX_NULLIFIERS, Padded, PublicCallRequest, PublicKeys, PublicPart,
+    SideEffects, Tx,
+};
+use ollin_protocol::units::BlockNumber;
+
+/// The block that they are made for, on a chain whose test accounts are funded.
+pub const CONDITIONS: Conditions = Conditions {
+    block: BlockNumber::new(2),
+    timestamp: 1_000,
+    gas_fees: GasFees { fee_per_da_gas: 2, fee_per_l2_gas: 10 },
+    mana_limit: 200_000_000,
+};
+
+/// The rollup's version.
+pub const VERSION: u64 = 7;
+
+/// The limit of every teardown.
+pub const TEARDOWN_GAS: Gas = Gas { da_gas: 10_000, l2_gas: 800_000 };
+
+/// A call that private functions ask for.
+#[derive(Clone, Debug, Default)]
+pub struct Call {
+    /// Who is called.
+    pub contract: Fr,
+    /// Who calls.
+    pub sender: Fr,
+    /// Whether it may not change state.
+    pub is_static: bool,
+    /// With what.
+    pub calldata: Vec<Fr>,
+}
+
+/// A call by somebody.
+pub fn call(contract: Fr, calldata: &[Fr]) -> Call {
+    Call { contract, sender: Fr::from_u64(42), is_static: false, calldata: calldata.to_vec() }
+}
+
+/// A transaction with all the L2 gas that one can have. Its only nullifier follows from `seed`; its hash does not cover it.
+pub fn transaction(seed: u64, setup: &[Call], application: &[Call], teardown: Option<&Call>) -> Tx {
+    let (mut tx, mut part) = (test_transaction(VERSION, seed), PublicPart::default());
+    let mut request = |call: &Call| {
+        let calldata = Calldata::new(call.calldata.clone());
+        let calldata_hash = calldata.hash;
+        tx.calldata.push(calldata);
+        PublicCallRequest {
+            msg_sender: call.sender,
+            contract_address: call.contract,
+            is_static_call: call.is_static,
+            calldata_hash,
+        }
+    };
+    part.non_revertible.calls = padded(setup.iter().map(&mut request));
+    part.revertible.calls = padded(application.iter().map(&mut request));
+    part.teardown = teardown.map(request).unwrap_or_default();
+    part.non_revertible.side_effects.nullifiers = padded(tx.data.nullifiers().take(1));
+    let (settings, set_aside) = (&mut tx.data.constants.gas_settings, teardown.map_or_else(Gas::default, |_| TEARDOWN_GAS));
+    settings.gas_limits = Gas { da_gas: 196_608, l2_gas: 6_540_000 };
+    settings.teardown_gas_limits = TEARDOWN_GAS;
+    settings.max_fees_per_gas.fee_per_da_gas = 10;
+    tx.data.gas_used = Gas { da_gas: 96 + set_aside.da_gas, l2_gas: 540_000 + set_aside.l2_gas };
+    tx.data.end = KernelEnd::Public(Box::new(part));
+    tx
+}
+
+/// The public part of a [`transaction`].
+pub fn part(tx: &mut Tx) -> &mut PublicPart {
+    let KernelEnd::Public(part) = &mut tx.data.end else { panic!("it has no public calls") };
+    part
+}
+
+/// Adds a contract of a class of its own, at the next address from 100 on. Neither address nor id is derived from anything.
+pub fn deploy(contracts: &mut Published, bytecode: &[u8]) -> Fr {
+    let number = 100 + contracts.instances.len() as u64;
+    deploy_at(contracts, Fr::from_u64(number), Fr::from_u64(number << 32), bytecode).address
+}
+
+/// Adds a contract of the class `id`.
+pub fn deploy_at<'a>(contracts: &'a mut Published, address: Fr, id: Fr, bytecode: &[u8]) -> &'a mut ContractInstance {
+    let class =
+        ContractClass { id, artifact_hash: Fr::ZERO, private_functions_root: Fr::ZERO, packed_bytecode: bytecode.to_vec() };
+    contracts.classes.insert(id, class);
+    contracts.instances.entry(address).or_insert(ContractInstance {
+        address,
+        salt: Fr::ZERO,
+        original_class_id: id,
+        initialization_hash: Fr::ZERO,
+        public_keys: PublicKeys::default(),
+        deployer: Fr::from_u64(42),
+    })
+}
+
+/// Private transactions that emit the contracts' nullifiers.
+pub fn deployments(contracts: &Published) -> Vec<Tx> {
+    let nullifiers: Vec<Fr> = contracts.instances.keys().copied().map(deployment_nullifier).collect();
+    let emitting = |nullifiers: &[Fr]| {
+        let mut tx = transaction(0, &[], &[], None);
+        tx.data.end =
+            KernelEnd::Rollup(Box::new(SideEffects { nullifiers: padded(nullifiers.to_vec()), ..SideEffects::default() }));
+        tx
+    };
+    nullifiers.chunks(MAX_NULLIFIERS).map(emitting).collect()
+}
+
+/// Code that runs `body` and returns cell 1.
+pub fn returning(body: impl FnOnce(&mut Assembler) -> &mut Assembler) -> Vec<u8> {
+    body(&mut Assembler::default()).set(2, Tag::U32, 1).op(Opcode::Return, &[2, 1]).bytecode.clone()
+}
+
+/// Code that goes on from `start` by repeating `body` until the gas is gone.
+pub fn endless(start: &Assembler, body: impl Fn(&mut Assembler) -> &mut Assembler) -> Vec<u8> {
+    let mut code = start.clone();
+    (0..100).fold(&mut code, |code, _| body(code)).with(Opcode::Jump, &[], start.bytecode.len());
+    code.bytecode
+}
+
+/// A list of the kernels.
+pub fn padded<T: Default + PartialEq, const N: usize>(items: impl IntoIterator<Item = T>) -> Padded<T, N> {
+    Padded::new(items.into_iter().collect()).expect("tests keep to the kernels' widths")
+}

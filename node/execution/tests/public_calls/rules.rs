@@ -1,0 +1,230 @@
+//! What no vector shows: validators, the limits of a block, publications and upgrades.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ollin_avm::{Assembler, End, Halt, Limit, Opcode, Tag};
+use ollin_dev_l1::Funded;
+use ollin_execution::{
+    AllowList, Block, Conditions, Failure, Invalid, Left, Published, Runtime, check_provable, deployment_nullifier,
+};
+use ollin_protocol::field::Fr;
+use ollin_protocol::hash::{poseidon2_hash_bytes, poseidon2_hash_with_separator};
+use ollin_protocol::tx::{CONTRACT_CLASS_REGISTRY, ContractClass, ContractClassLogHash, ContractUpdate, PrivateLog, Tx};
+use ollin_world_state::Fork;
+
+use crate::database::Database;
+use crate::made::{CONDITIONS, Call, TEARDOWN_GAS, call, deploy, endless, padded, part, returning, transaction};
+
+const ONE: Fr = Fr::from_u64(1);
+const FEE_JUICE: Fr = Fr::from_u64(5);
+const NOBODY: Fr = Fr::from_u64(99);
+
+struct Chain {
+    fork: Fork,
+    runtime: Arc<Runtime>,
+    _database: Database,
+}
+
+impl Chain {
+    fn with<const N: usize>(programs: [Vec<u8>; N], allow_list: &str) -> (Self, [Fr; N]) {
+        let (database, mut contracts) = (Database::begin(&Funded::TestAccounts.genesis()), Published::default());
+        let (mut fork, addresses) = (database.state().fork().unwrap(), programs.map(|code| deploy(&mut contracts, &code)));
+        addresses.iter().for_each(|address| fork.insert_nullifier(deployment_nullifier(*address)).unwrap());
+        fork.end_transaction();
+        (Self { fork, runtime: Runtime::new(contracts, allow_list.parse().unwrap()), _database: database }, addresses)
+    }
+
+    fn block(&self, conditions: Conditions) -> Block {
+        Block::new(self.fork.clone(), conditions, Arc::clone(&self.runtime))
+    }
+}
+
+fn constant(value: u64) -> Vec<u8> {
+    returning(|code| code.set(1, Tag::Field, value))
+}
+
+fn calling(seed: u64, contract: Fr) -> Tx {
+    transaction(seed, &[], &[call(contract, &[])], None)
+}
+
+fn answer(block: &Block, contract: Fr) -> u64 {
+    block.simulate(&calling(999, contract)).unwrap().calls[0].output[0].to_u64().unwrap()
+}
+
+fn class_of(contract: u64) -> Fr {
+    Fr::from_u64(contract << 32)
+}
+
+fn selector(signature: &str) -> Fr {
+    Fr::from_u64(poseidon2_hash_bytes(signature.as_bytes()).to_u256().wrapping_to::<u32>().into())
+}
+
+/// Revertibly, a class of at most 31 bytes.
+fn publish_class(tx: &mut Tx, bytecode: &[u8]) -> Fr {
+    let class = ContractClass { id: ONE, artifact_hash: ONE, private_functions_root: ONE, packed_bytecode: bytecode.to_vec() };
+    let (id, mut chunk) = (class.compute_id().unwrap(), [0; 32]);
+    chunk[1..=bytecode.len()].copy_from_slice(bytecode);
+    let tag = "0x20f5895a4e837356c2d551743df6bf642756dcd93cd31cbd37c556c90bf7f244".parse().unwrap();
+    tx.contract_class_logs.push(padded([
+        tag,
+        id,
+        ONE,
+        ONE,
+        ONE,
+        Fr::from_u64(bytecode.len() as u64),
+        Fr::from_be_bytes(&chunk).unwrap(),
+    ]));
+    let hash = ContractClassLogHash { value: ONE, length: 7, contract_address: CONTRACT_CLASS_REGISTRY };
+    part(tx).revertible.side_effects.contract_class_logs = padded([hash]);
+    id
+}
+
+/// Revertibly.
+fn publish_instance(tx: &mut Tx, address: Fr, class_id: Fr) {
+    let (mut fields, effects) = ([ONE; 16], &mut part(tx).revertible.side_effects);
+    fields[0] = "0x1a7e1badb79abdd38c684b3c8306ffe7ecb33c69e3380d9855730aaaa83a21a8".parse().unwrap();
+    (fields[1], fields[4]) = (address, class_id);
+    effects.private_logs = padded([PrivateLog { fields, emitted_length: 16 }]);
+    effects.nullifiers = padded([deployment_nullifier(address)]);
+}
+
+#[test]
+fn a_publication_that_was_reverted_is_gone_although_its_code_is_cached() {
+    let ((chain, []), contract) = (Chain::with([], ""), Fr::from_u64(200));
+    let (mut block, mut reverting) =
+        (chain.block(CONDITIONS), transaction(1, &[], &[call(contract, &[]), call(NOBODY, &[])], None));
+    let class = publish_class(&mut reverting, &constant(7));
+    publish_instance(&mut reverting, contract, class);
+    assert_eq!(block.simulate(&reverting).unwrap().calls[0].output, [Fr::from_u64(7)]);
+    block.add(&reverting).unwrap();
+
+    let mut again = calling(2, contract);
+    assert_eq!(block.simulate(&again).unwrap().calls[0].end, End::Halted(Halt::NoContract));
+    publish_instance(&mut again, contract, class);
+    assert!(matches!(block.add(&again), Err(Left::Failed(Failure::Unpublished(_)))));
+    publish_class(&mut again, &constant(7));
+    block.add(&again).unwrap();
+    assert_eq!(answer(&block, contract), 7);
+    let effects = block.seal().unwrap().effects;
+    let logs: Vec<_> = effects.iter().map(|effect| (effect.private_logs.len(), effect.contract_class_logs.len())).collect();
+    assert_eq!(logs, [(0, 0), (1, 1)]);
+}
+
+#[test]
+fn an_upgrade_takes_effect_at_the_second_that_the_registry_announces() {
+    let (mut chain, [contract, _]) = Chain::with([constant(1), constant(2)], "");
+    let update = Call { sender: contract, ..call(Fr::from_u64(2), &[selector("update((Field))"), class_of(101)]) };
+    let class_nullifier = poseidon2_hash_with_separator(&[CONTRACT_CLASS_REGISTRY, class_of(101)], 57_496_191);
+    chain.fork.insert_nullifier(class_nullifier).unwrap();
+    let effect = chain.block(CONDITIONS).simulate(&transaction(1, &[], &[update], None)).unwrap().effect;
+    chain.fork.apply(&effect).unwrap();
+    let announced = ContractUpdate::from_log(&effect.public_logs[0]).unwrap().timestamp;
+    let at = |timestamp| answer(&chain.block(Conditions { timestamp, ..CONDITIONS }), contract);
+    assert_eq!([announced - 1, announced].map(at), [1, 2]);
+}
+
+#[test]
+fn fee_juice_that_the_setup_claims_pays_for_the_transaction() {
+    let (chain, []) = Chain::with([], "");
+    let claiming = |owner, amount| {
+        let calldata = [selector("_increase_public_balance((Field),u128)"), owner, Fr::from_u128(amount)];
+        let mut tx = transaction(1, &[Call { sender: FEE_JUICE, ..call(FEE_JUICE, &calldata) }], &[], None);
+        tx.data.fee_payer = NOBODY;
+        tx
+    };
+    let (mut block, limit) = (chain.block(CONDITIONS), claiming(NOBODY, 0).data.constants.gas_settings.fee_limit());
+    let enough: u128 = limit.to_u256().to();
+    for short in [claiming(NOBODY, enough - 1), claiming(ONE, enough)] {
+        assert_eq!(block.validate(&short).unwrap().all(), [Invalid::Balance]);
+    }
+    block.offer(&claiming(NOBODY, enough), None).unwrap();
+    let effect = block.seal().unwrap().effects.remove(0);
+    assert_eq!(effect.public_data_writes.iter().map(|write| write.value).chain([effect.transaction_fee]).sum::<Fr>(), limit);
+}
+
+#[test]
+fn the_setup_runs_only_what_is_on_the_list() {
+    let list = format!("I:{}:0x00000001:os+cl=1, C:{}:0x00000001:rn", Fr::from_u64(100), class_of(101));
+    let (chain, [by_address, by_class, unlisted]) = Chain::with([1, 2, 3].map(constant), &list);
+    let null = "0x30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000000".parse().unwrap();
+    for (setup, verdict) in [
+        (Call { sender: by_address, ..call(by_address, &[ONE]) }, None),
+        (call(by_class, &[ONE, ONE]), None),
+        (call(by_address, &[ONE]), Some(Invalid::SetupSender)),
+        (call(by_address, &[ONE, ONE]), Some(Invalid::SetupCalldata)),
+        (Call { sender: null, ..call(by_class, &[ONE]) }, Some(Invalid::SetupNullSender)),
+        (call(by_class, &[NOBODY]), Some(Invalid::SetupFunction)),
+        (call(unlisted, &[ONE]), Some(Invalid::SetupFunction)),
+        (call(NOBODY, &[ONE]), Some(Invalid::SetupContract)),
+        (call(by_class, &[]), Some(Invalid::Unreadable)),
+    ] {
+        assert_eq!(chain.block(CONDITIONS).validate(&transaction(1, &[setup], &[], None)).unwrap().all(), verdict.as_slice());
+    }
+    for wrong in [format!("I:{ONE}"), format!("X:{ONE}:0x00000001"), format!("I:{ONE}:0x01"), format!("C:{ONE}:0x00000001:cl=-1")]
+    {
+        assert!(format!("{list},{wrong}").parse::<AllowList>().unwrap_err().to_string().contains("entry 3"));
+    }
+}
+
+#[test]
+fn a_deadline_inside_a_transaction_takes_back_that_one_alone() {
+    let slow = endless(Assembler::default().op(Opcode::Sstore, &[1, 1]), |code| code.op(Opcode::Poseidon2, &[1, 1]));
+    let (chain, [quick, slow]) = Chain::with([constant(1), slow], "");
+    let (mut built, mut repeated, late) = (chain.block(CONDITIONS), chain.block(CONDITIONS), calling(2, slow));
+    built.offer(&calling(1, quick), None).unwrap();
+    assert!(matches!(built.offer(&late, Some(Instant::now() + Duration::from_millis(5))), Err(Left::NoTime)));
+    repeated.add(&calling(1, quick)).unwrap();
+    assert_eq!(built.seal().unwrap(), repeated.seal().unwrap());
+}
+
+#[test]
+fn teardown_gas_that_is_not_used_counts_as_mana() {
+    let (chain, [contract]) = Chain::with([constant(1)], "");
+    let (mut block, teardown) = (chain.block(Conditions { mana_limit: 6_540_000, ..CONDITIONS }), call(contract, &[]));
+    assert_eq!((0..6).filter(|seed| block.add(&transaction(*seed, &[], &[], Some(&teardown))).is_ok()).count(), 4);
+    assert_eq!(block.seal().unwrap().mana, 4 * u64::from(540_000 + TEARDOWN_GAS.l2_gas));
+}
+
+#[test]
+fn a_teardown_gets_no_gas_that_is_not_billed() {
+    let mut tx = transaction(1, &[], &[], Some(&call(NOBODY, &[])));
+    assert_eq!(check_provable(&tx), Ok(()));
+    tx.data.constants.gas_settings.teardown_gas_limits.l2_gas += 1;
+    assert!(matches!(check_provable(&tx), Err(Invalid::Unprovable(_))));
+}
+
+#[test]
+fn classes_count_beyond_a_revert() {
+    let (chain, contracts) = Chain::with([1; 22].map(constant), "");
+    let calls = contracts.map(|contract| call(contract, &[]));
+    let ends = |teardown| {
+        let executed = chain.block(CONDITIONS).simulate(&transaction(1, &[], &calls, Some(teardown))).unwrap();
+        [20, 21, 22].map(|index| executed.calls[index].end)
+    };
+    let over = End::Halted(Halt::Limit(Limit::Classes));
+    assert_eq!(ends(&calls[0]), [End::Returned, over, End::Returned]);
+    assert_eq!(ends(&calls[21]), [End::Returned, over, over]);
+}
+
+#[test]
+fn return_data_of_four_billion_cells_is_not_copied() {
+    let callee = Assembler::default().set(1, Tag::U32, u32::MAX).op(Opcode::Return, &[1, 0]).bytecode.clone();
+    let caller = returning(|code| {
+        code.set(2, Tag::U32, u32::MAX).set(3, Tag::Field, 100);
+        (0..500).fold(code, |code, _| code.op(Opcode::Call, &[2, 2, 3, 2, 0])).op(Opcode::ReturndataSize, &[1])
+    });
+    let (chain, contracts) = Chain::with([callee, caller], "");
+    assert_eq!(contracts.map(|contract| answer(&chain.block(CONDITIONS), contract)), [0, u32::MAX.into()]);
+}
+
+#[test]
+fn a_note_exists_at_its_place_for_its_own_transaction_and_the_next() {
+    let exists = returning(|code| code.set(2, Tag::Field, 1).set(3, Tag::U64, 64).op(Opcode::NoteHashExists, &[2, 3, 1]));
+    let (chain, [contract]) = Chain::with([exists], "");
+    let (mut block, mut tx) = (chain.block(CONDITIONS), calling(1, contract));
+    part(&mut tx).non_revertible.side_effects.note_hashes = padded([ONE]);
+    assert_eq!((answer(&block, contract), block.simulate(&tx).unwrap().calls[0].output[0]), (0, ONE));
+    block.add(&tx).unwrap();
+    assert_eq!(answer(&block, contract), 1);
+}
