@@ -28,7 +28,7 @@ pub(crate) struct Transactions {
 impl Transactions {
     pub(crate) fn open(chain: &Chain, log: &SigningLog, config: &NodeConfig) -> anyhow::Result<(Self, Exchange)> {
         let (archiver, schedule, sequencer) = (chain.archiver.clone(), chain.l1.schedule(), &config.sequencer);
-        let pool = Pool::open(&config.data_directory.join("pool"), chain.l1.clone(), archiver.clone(), config.pool)
+        let pool = Pool::open(&config.data_directory.join("pool"), chain.l1.clone(), archiver.clone(), config.pool.clone())
             .context("the pool")?;
         let (mempool, exchange) = Mempool::new(pool, log);
         let least = if sequencer.build_checkpoint_if_empty { 0 } else { sequencer.min_txs_per_block };

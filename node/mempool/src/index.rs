@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use alloy_primitives::U256;
+use ollin_execution::AllowList;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::{BlockNumber, Slot};
@@ -22,7 +23,7 @@ const MAX_MINED: usize = 4_096;
 const MAX_DROPPED: usize = 4_096;
 
 /// The pool's settings. Replicas should agree on them, or they keep different transactions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolConfig {
     /// Whether transactions are taken at all.
     pub is_open: bool,
@@ -32,6 +33,8 @@ pub struct PoolConfig {
     pub min_age: Duration,
     /// By how many percent a wallet must outbid a transaction to replace it.
     pub price_bump_percent: u64,
+    /// The functions that may run in setup.
+    pub allow_list: AllowList,
 }
 
 /// What waits.
@@ -89,7 +92,13 @@ pub(crate) struct Index {
 impl Default for PoolConfig {
     /// The official defaults.
     fn default() -> Self {
-        Self { is_open: true, max_pending: 1_000, min_age: Duration::from_secs(2), price_bump_percent: 10 }
+        Self {
+            is_open: true,
+            max_pending: 1_000,
+            min_age: Duration::from_secs(2),
+            price_bump_percent: 10,
+            allow_list: AllowList::default(),
+        }
     }
 }
 

@@ -26,4 +26,5 @@ pub use error::{PoolError, Refusal};
 pub use exchange::Exchange;
 pub use index::{MAX_PENDING, PoolConfig, PoolSummary, Standing};
 pub use mempool::Mempool;
+pub use ollin_execution::AllowList;
 pub use pool::Pool;

@@ -63,7 +63,7 @@ impl Pool {
                 index.apply(Change::Mined(hash, block));
             }
         }
-        let runtime = Runtime::new(archiver.clone(), Default::default());
+        let runtime = Runtime::new(archiver.clone(), config.allow_list.clone());
         Ok(Self { index: RwLock::new(index), followed: Mutex::default(), store, config, runtime, form, archiver, l1 })
     }
 

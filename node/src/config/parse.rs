@@ -65,6 +65,11 @@ pub(crate) fn count(text: &str) -> Result<usize, Expected> {
     number(0, u64::MAX)(text).map(|count| usize::try_from(count).unwrap_or(usize::MAX))
 }
 
+/// Functions that may run in a transaction's setup.
+pub(crate) fn allow_list(text: &str) -> Result<ollin_mempool::AllowList, Expected> {
+    ollin_mempool::AllowList::from_str(text).map_err(|error| Expected::rule(error.to_string()))
+}
+
 /// A comma list of addresses on L2.
 pub(crate) fn l2_addresses(text: &str) -> Result<Vec<ollin_protocol::field::Fr>, Expected> {
     let addresses = text.split(',').map(str::trim).filter(|address| !address.is_empty()).map(str::parse);

@@ -230,12 +230,13 @@ pub(super) fn pool(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<P
     let asked = reader.required("pool.max_pending", parse::count);
     let min_age = reader.required("pool.min_age_ms", parse::milliseconds(0, DAY_S * 1000));
     let price_bump = reader.required("pool.price_bump_percent", parse::number(0, u64::from(u32::MAX)));
+    let allow_list = reader.optional("pool.setup_allow_list", parse::allow_list).unwrap_or_default();
     // To an official node 0 is no limit.
     let max_pending = Some(asked?).filter(|asked| (1..=MAX_PENDING).contains(asked)).unwrap_or_else(|| {
         notes.push(format!("P2P_MAX_PENDING_TX_COUNT asks for more than the {MAX_PENDING} transactions that a pool holds"));
         MAX_PENDING
     });
-    Some(PoolConfig { is_open: !disabled?, max_pending, min_age: min_age?, price_bump_percent: price_bump? })
+    Some(PoolConfig { is_open: !disabled?, max_pending, min_age: min_age?, price_bump_percent: price_bump?, allow_list })
 }
 
 /// What L1 transactions may cost, and when they are raised.

@@ -142,6 +142,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     text("pool.price_bump_percent", "P2P_RPC_PRICE_BUMP_PERCENTAGE", "How much more priority fee replaces one")
         .number()
         .default("10"),
+    text("pool.setup_allow_list", "TX_PUBLIC_SETUP_ALLOWLIST", "Further functions that may run in a transaction's setup"),
     text("sequencer.build_checkpoint_if_empty", "SEQ_BUILD_CHECKPOINT_IF_EMPTY", "Make a checkpoint without transactions")
         .switch()
         .flag("sequencer.buildCheckpointIfEmpty")

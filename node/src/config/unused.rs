@@ -24,7 +24,7 @@ const PREFIXES: [&str; 15] = [
 ];
 
 /// Further variables of the official node. Source: npm @aztec/foundation 4.1.2, `src/config/env_var.ts`.
-const NAMES: [&str; 18] = [
+const NAMES: [&str; 17] = [
     "BOOTSTRAP_NODES",
     "COINBASE",
     "ENABLE_VERSION_CHECK",
@@ -37,7 +37,6 @@ const NAMES: [&str; 18] = [
     "SYNC_MODE",
     "SYNC_SNAPSHOTS_URL",
     "SYNC_SNAPSHOTS_URLS",
-    "TX_PUBLIC_SETUP_ALLOWLIST",
     "WEB3_SIGNER_URL",
     "MAX_ALLOWED_ETH_CLIENT_DRIFT_SECONDS",
     "DATA_STORE_MAP_SIZE_KB",
