@@ -31,4 +31,5 @@ pub mod scenario;
 pub mod traffic;
 pub mod wait;
 pub mod wallet;
+pub mod workload;
 pub mod world;

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use ollin_dev_l1::test_transaction;
 use ollin_protocol::blob::{Blob, decode_checkpoint, fields_from_blobs};
+use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{KernelEnd, SideEffects, Tx, TxHash};
 use serde_json::{Value, json};
 
 use crate::report::Outcome;
 use crate::rpc::Rpc;
 use crate::wait::until;
+use crate::workload::made::{Call, call, transaction};
 use crate::world::World;
 
 /// A new transaction of the test account, changed by `change`.
@@ -18,6 +20,18 @@ pub fn made(world: &World, change: impl FnOnce(&mut Tx)) -> Tx {
     let mut tx = test_transaction(world.facts().rollup_version, rand::random());
     change(&mut tx);
     Tx { hash: tx.data.tx_hash(), ..tx }
+}
+
+/// A new one with public calls.
+pub fn made_public(world: &World, setup: &[Call], application: &[Call]) -> Tx {
+    let mut tx = transaction(rand::random(), setup, application, None);
+    tx.data.constants.rollup_version = Fr::from_u64(world.facts().rollup_version);
+    Tx { hash: tx.data.tx_hash(), ..tx }
+}
+
+/// `set_authorized` of the protocol's registry: it writes a slot, and may run in setup.
+pub fn authorization() -> Call {
+    call(Fr::from_u64(1), &[0xb839_de91, 7, 1].map(Fr::from_u64))
 }
 
 /// What a transaction does whatever becomes of its public calls.

@@ -10,6 +10,7 @@ import { Fr } from '@aztec/aztec.js/fields';
 import { deriveKeys } from '@aztec/aztec.js/keys';
 import { createAztecNodeClient } from '@aztec/aztec.js/node';
 import { retryUntil } from '@aztec/foundation/retry';
+import { AMMContract } from '@aztec/noir-contracts.js/AMM';
 import { PrivateTokenContract } from '@aztec/noir-contracts.js/PrivateToken';
 import { TokenContract } from '@aztec/noir-contracts.js/Token';
 import { EmbeddedWallet } from '@aztec/wallets/embedded';
@@ -62,15 +63,21 @@ for (const { secret, salt, signingKey } of await getInitialTestAccountsData()) {
 const owners = accounts.map(account => account.address);
 const [admin, ...others] = owners;
 const balances = owners.map(() => SHARE);
-let token, transfers;
+let token, transfers, exchange, sold, bought;
+// What the exchange holds of the two tokens.
+const reserves = [100n * SHARE, 100n * SHARE];
 
-const deployPublicToken = () => TokenContract.deploy(wallet, admin, 'Test', 'TST', 18).send({ from: admin, wait });
+const deployPublicToken = async () => (await TokenContract.deploy(wallet, admin, 'Test', 'TST', 18).send({ from: admin, wait })).contract;
+const batch = calls => new BatchCall(wallet, calls).send({ from: admin, wait });
+const allowExchange = action => wallet.createAuthWit(admin, { caller: exchange.address, action });
 const unlessFailed = (condition, what) => Promise.race([transfers, retryUntil(condition, what, wait.timeout, 0.05)]);
 
 const orders = {
   accepted() {},
 
   async deployAccounts() {
+    // Scenarios share a chain.
+    if (await inTurn('getContract', admin)) return;
     const deploy = async (account, index) =>
       (await account.getDeployMethod()).send({ from: AztecAddress.ZERO, skipClassPublication: index > 0, skipInstancePublication: index > 0, wait });
     await Promise.all(accounts.map(deploy));
@@ -84,14 +91,58 @@ const orders = {
     await wallet.registerContract(instance, PrivateTokenContract.artifact, secret);
     const unpublished = { skipClassPublication: true, skipInstancePublication: true };
     token = (await deployment.send({ from: admin, additionalScopes: [instance.address], ...unpublished, wait })).contract;
-    await new BatchCall(wallet, others.map(owner => token.methods.transfer(SHARE, admin, owner))).send({ from: admin, wait });
+    await batch(others.map(owner => token.methods.transfer(SHARE, admin, owner)));
   },
 
-  deployPublicToken,
-
   async usePublicToken() {
-    const { contract } = await deployPublicToken();
+    const contract = await deployPublicToken();
     await contract.methods.mint_to_public(admin, SHARE).send({ from: admin, wait });
+  },
+
+  async deployExchange() {
+    // The first publishes the class.
+    const shares = await deployPublicToken();
+    [sold, bought] = await Promise.all([deployPublicToken(), deployPublicToken()]);
+    exchange = (await AMMContract.deploy(wallet, sold.address, bought.address, shares.address).send({ from: admin, wait })).contract;
+    await batch([shares.methods.set_minter(exchange.address, true)]);
+  },
+
+  mint: () => batch([
+    ...[sold, bought].map(({ methods }) => methods.mint_to_private(admin, 200n * SHARE)),
+    sold.methods.mint_to_public(admin, 3n * SHARE),
+    sold.methods.transfer_in_public(admin, others[0], SHARE, 0),
+  ]),
+
+  async addLiquidity() {
+    const nonce = Fr.random();
+    const deposit = ({ methods }, index) =>
+      allowExchange(methods.transfer_to_public_and_prepare_private_balance_increase(admin, exchange.address, reserves[index], nonce));
+    const authWitnesses = await Promise.all([sold, bought].map(deposit));
+    await exchange.methods.add_liquidity(...reserves, ...reserves, nonce).send({ from: admin, authWitnesses, wait });
+  },
+
+  async prepareSwap() {
+    const nonce = Fr.random();
+    const authWitnesses = [await allowExchange(sold.methods.transfer_to_public(admin, exchange.address, SHARE, nonce))];
+    // A constant product, after a fee of 0.3 %.
+    reserves[1] -= (997n * SHARE * reserves[1]) / (1000n * reserves[0] + 997n * SHARE);
+    reserves[0] += SHARE;
+    gate = [];
+    transfers = exchange.methods.swap_exact_tokens_for_tokens(sold.address, bought.address, SHARE, 1, nonce).send({ from: admin, authWitnesses, wait });
+    await unlessFailed(() => gate.length === 1, 'the swap');
+  },
+
+  async checkExchange() {
+    const expected = [
+      [sold.methods.balance_of_public(others[0]), SHARE],
+      [sold.methods.balance_of_public(exchange.address), reserves[0]],
+      [bought.methods.balance_of_public(exchange.address), reserves[1]],
+      [bought.methods.balance_of_private(admin), 200n * SHARE - reserves[1]],
+    ];
+    for (const [index, [call, balance]] of expected.entries()) {
+      const { result } = await call.simulate({ from: admin });
+      if (result !== balance) throw new Error(`balance ${index} is ${result}, expected ${balance}`);
+    }
   },
 
   // Each account pays the next one.

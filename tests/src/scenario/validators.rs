@@ -4,13 +4,14 @@ use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ollin_protocol::field::Fr;
-use ollin_protocol::tx::{Calldata, ContractClassLogFields, ContractClassLogHash, Expiry, KernelEnd, Padded, PrivateLog, Tx};
+use ollin_protocol::tx::{Calldata, ContractClassLogFields, ContractClassLogHash, Expiry, Padded, PrivateLog, Tx};
 use serde_json::{Value, json};
 
 use crate::agreement;
 use crate::official::Official;
 use crate::report::Outcome;
 use crate::traffic::{self, side_effects};
+use crate::workload::made::Call;
 use crate::world::World;
 
 const ONE: Fr = Fr::from_u64(1);
@@ -47,18 +48,33 @@ pub(super) async fn play(world: &World, official: &Official, outcome: &mut Outco
     outcome.check("a test transaction is valid for all", verdict(json!([good])).await?["result"] == "valid");
     verdict(json!([worst, { "skipFeeEnforcement": true }])).await?;
     let large = traffic::made(world, |tx| tx.calldata = vec![Calldata { values: vec![ONE; 13_245], hash: ONE }]);
-    for tx in FAULTS.map(|fault| traffic::made(world, fault)).into_iter().chain([worst, large]) {
+    let setups = bad_setups()?.map(|call| traffic::made_public(world, &[call], &[]));
+    for tx in FAULTS.map(|fault| traffic::made(world, fault)).into_iter().chain([worst, large]).chain(setups) {
         let reasons: Vec<String> = serde_json::from_value(verdict(json!([tx])).await?["reason"].take()).context("it is valid")?;
         let words = format!("Invalid tx: {}", reasons.join(", "));
         outcome.check(format!("as by an official node: {words:.90}"), says(traffic::send(&replica, &tx).await, &words));
     }
-    let public = traffic::made(world, |tx| tx.data.end = KernelEnd::Public(Box::default()));
-    outcome.check("public calls are refused", says(traffic::send(&replica, &public).await, "Public calls are not supported"));
+    let public = traffic::made_public(world, &[traffic::authorization()], &[]);
+    outcome.check("one with an allowed setup is valid for all", verdict(json!([public])).await?["result"] == "valid");
     for (what, params) in malformed(&good) {
         outcome.check(format!("refused: {what}"), says(replica.call::<()>("node_sendTx", params).await, "-32701"));
     }
     agreement::answer(world, official, "node_getTxReceipt", json!([good.hash])).await?;
     Ok(())
+}
+
+/// One for each way in which the allow list refuses.
+fn bad_setups() -> Result<[Call; 5]> {
+    let with =
+        |calldata: &[u64]| Call { calldata: calldata.iter().copied().map(Fr::from_u64).collect(), ..traffic::authorization() };
+    let sender = "0x30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000000".parse()?;
+    Ok([
+        with(&[1]),
+        with(&[1 << 32]),
+        with(&[0xb839_de91]),
+        with(&[0x6196_6b7c, 1, 1, 1]),
+        Call { sender, ..traffic::authorization() },
+    ])
 }
 
 fn says<T>(answer: Result<T>, words: &str) -> bool {

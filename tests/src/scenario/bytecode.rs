@@ -1,0 +1,29 @@
+//! Random programs have the official simulator's effects and gas. An official follower takes effects on trust, and could not tell.
+
+use anyhow::Result;
+use ollin_protocol::field::Fr;
+
+use crate::report::Outcome;
+use crate::workload::{Workload, compare};
+use crate::world::World;
+
+pub(super) async fn play(world: &World, seed: u64, transactions: u64) -> Result<Outcome> {
+    let directory = world.directory().join("bytecode");
+    tokio::task::spawn_blocking(move || {
+        let (mut outcome, workload) = (Outcome::new("bytecode", &[]), Workload::random(seed, transactions));
+        let ours = workload.ours(&directory.join("ours"))?;
+        compare(&ours, &workload.official(&directory.join("official"))?)?;
+        let effects = || ours.iter().filter_map(|run| Some(&run.result.as_ref()?.effect));
+        let codes = [0, 1, 2, 3].map(|code| effects().filter(|effect| effect.revert_code == code).count());
+        outcome.figure("transactions by revert code", format!("{codes:?}, {} failed", ours.len() - effects().count()));
+        let logs = effects().flat_map(|effect| &effect.public_logs);
+        let returned = logs.filter(|log| log.fields.len() > 8 && log.fields[0] == Fr::from_u64(1)).count();
+        let programs = workload.contracts.instances.len();
+        outcome.check(
+            format!("the official simulator agrees on {programs} programs, {returned} of them seen to return"),
+            returned > programs / 10,
+        );
+        Ok(outcome)
+    })
+    .await?
+}
