@@ -1,5 +1,6 @@
 //! The scenarios, and the order in which they share worlds.
 
+mod bytecode;
 mod cold_restart;
 mod commands;
 mod dead_endpoint;
@@ -34,6 +35,7 @@ mod status;
 mod stores;
 mod strike;
 mod survivor;
+mod swap;
 mod tips;
 mod upgrade;
 mod validators;
@@ -142,6 +144,10 @@ pub enum Name {
     Pool,
     /// Official wallet software transfers through three replicas while leaders are killed.
     Wallet,
+    /// Official wallet software deploys tokens and an exchange, mints, transfers and swaps.
+    Swap,
+    /// Random programs, here and in the official simulator.
+    Bytecode,
     /// An official node that follows L1 only, from empty.
     Follower,
     /// Stores that were rolled back and exchanged, and a replica that is gone for good while the other machines restart.
@@ -203,6 +209,8 @@ impl Name {
             | Self::Follower
             | Self::Pool
             | Self::Wallet
+            | Self::Swap
+            | Self::Bytecode
             | Self::OfficialHistory
             | Self::Stores
             | Self::Members
@@ -274,6 +282,8 @@ impl Name {
             Self::Follower => follow::play(world, request.form.pick(1, 10)).await,
             Self::Pool => pool::play(world).await,
             Self::Wallet => wallet::play(world, request.seed, request.form.pick(1, Point::ALL.len())).await,
+            Self::Swap => swap::play(world).await,
+            Self::Bytecode => bytecode::play(world, request.seed, request.form.pick(100, 500)).await,
             Self::OfficialHistory => official_history::play(world, request.form.pick(5, 20), request.form.pick(2, 10)).await,
             Self::Stores => stores::play(world).await,
             Self::Members => members::play(world).await,
