@@ -1,5 +1,6 @@
 //! The questions: one file each.
 
+mod avm;
 mod bytes;
 mod claims;
 mod failover;
@@ -39,6 +40,8 @@ pub(crate) enum Question {
     State,
     /// A chain with transactions read from L1, beside an official node.
     History,
+    /// A token's public calls and each opcode, beside the official simulator.
+    Avm,
 }
 
 impl Question {
@@ -54,6 +57,7 @@ impl Question {
             Self::Start => start::answer(setting),
             Self::State => state::answer(setting),
             Self::History => history::answer(setting),
+            Self::Avm => avm::answer(setting),
         }
     }
 }

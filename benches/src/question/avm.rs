@@ -1,0 +1,162 @@
+//! Public calls beside the official simulator: those of a token, and each opcode until the gas of a transaction is gone.
+
+use alloy_primitives::{U256, hex};
+use anyhow::{Context, Result, ensure};
+use ollin_avm::{Assembler, End, Halt, Opcode, Tag};
+use ollin_protocol::field::Fr;
+use ollin_protocol::hash::sha256_pair;
+use ollin_tests::workload::made::{Call, call, deploy, deploy_at, endless, returning, transaction};
+use ollin_tests::workload::{GENERATOR_Y, Run, Workload, compare};
+use serde_json::Value;
+
+use crate::report::{Section, met, ms, ratio};
+use crate::sample::median;
+use crate::setting::Setting;
+
+/// The goal for a token's call.
+const CALL_US: u64 = 1_000;
+
+/// The cells of [`operands`]. Those in the plural are 25 in a row.
+const ZERO: u16 = 1;
+const TWO: u16 = 2;
+const SIZE: u16 = 3;
+const ALL_GAS: u16 = 4;
+const FALSE: u16 = 5;
+const INDEX: u16 = 6;
+const CALLEE: u16 = 7;
+const ONE: u16 = 8;
+const Y: u16 = 9;
+const SUM: u16 = 10;
+const FIELDS: u16 = 25;
+const WORDS: u16 = 50;
+const LANES: u16 = 75;
+const INTEGERS: u16 = 100;
+const OUT: u16 = 200;
+
+pub(super) fn answer(setting: &Setting) -> Result<Section> {
+    let mut workload = Workload::default();
+    let empty = deploy(&mut workload.contracts, &returning(|code| code));
+    let [constructor, mint, transfer] = token(&mut workload)?;
+    let mut calls = vec![call(empty, &[]), mint, transfer];
+    let names = ["nothing", "a token's mint", "a token's transfer"];
+    calls.extend(Opcode::all().map(|opcode| call(repeating(&mut workload, opcode, empty), &[])));
+    let rounds = std::iter::repeat_n(&calls, setting.rounds()).flatten();
+    let all = (0..).zip(std::iter::once(&constructor).chain(rounds));
+    workload.transactions = all.map(|(seed, call)| transaction(seed, &[], std::slice::from_ref(call), None)).collect();
+
+    let ours = workload.ours(&setting.at("ours"))?;
+    for (index, run) in ours.iter().take(1 + calls.len()).enumerate() {
+        let expected = if index <= names.len() { End::Returned } else { End::Halted(Halt::OutOfGas) };
+        ensure!(run.ends == [expected], "call {index} does not measure what it should: {run:?}");
+    }
+    let official = setting.peers.as_ref().map(|_| workload.official(&setting.at("official"))).transpose()?;
+    official.iter().try_for_each(|official| compare(&ours, official))?;
+    let spent = |runs: &[Run], row: usize| {
+        median(runs[1 + row..].iter().step_by(calls.len()).map(|run| run.processor_us).collect()).unwrap_or(0)
+    };
+
+    let mut section = Section::new("avm");
+    section.head(["a transaction of", "Ollin, ms", "official with its tree work, ms", "goal: 1 ms"]);
+    for (row, name) in names.into_iter().enumerate() {
+        let (own, theirs) = (spent(&ours, row), official.as_ref().map_or_else(|| "-".to_owned(), |runs| ms(spent(runs, row))));
+        section.row([name.to_owned(), ms(own), theirs, met(own <= CALL_US)]);
+    }
+    section.head(["6 million gas of", "Ollin, ms", "official, ms", "times faster", "goal: not slower"]);
+    for (row, opcode) in (names.len()..).zip(Opcode::all()) {
+        let net = |runs: &[Run]| spent(runs, row).saturating_sub(spent(runs, 0));
+        let own = net(&ours);
+        let beside = |show: &dyn Fn(u64) -> String| official.as_deref().map(net).map_or_else(|| "-".to_owned(), show);
+        section.row([
+            format!("{opcode:?}"),
+            ms(own),
+            beside(&ms),
+            beside(&|theirs| ratio(theirs, own)),
+            beside(&|theirs| met(own <= theirs)),
+        ]);
+    }
+    Ok(section)
+}
+
+/// Deploys the token of the golden vectors, and gives its calls there.
+fn token(workload: &mut Workload) -> Result<[Call; 3]> {
+    let vectors: Value = serde_json::from_str(include_str!("../../../node/protocol/fixtures/avm-token.json"))?;
+    let code: Value = serde_json::from_str(include_str!("../../../node/protocol/fixtures/avm-bytecode.json"))?;
+    let field = |value: &Value| anyhow::Ok(Fr::from_u256(serde_json::from_value(value.clone())?)?);
+    let (instance, bytecode) = (&vectors["contracts"][0], hex::decode(code["Token"].as_str().context("no token")?)?);
+    let token = field(&instance["address"])?;
+    deploy_at(&mut workload.contracts, token, token, &bytecode).initialization_hash = field(&instance["initializationHash"])?;
+    let recorded = |label: &str| {
+        let entry = vectors["txs"].as_array().into_iter().flatten().find(|entry| entry["label"] == label);
+        let recorded = &entry.with_context(|| format!("no {label}"))?["tx"]["appLogicEnqueuedCalls"][0];
+        let calldata: Vec<Fr> = recorded["calldata"].as_array().into_iter().flatten().map(field).collect::<Result<_>>()?;
+        anyhow::Ok(Call { sender: field(&recorded["request"]["msgSender"])?, ..call(token, &calldata) })
+    };
+    Ok([recorded("Token/constructor")?, recorded("Token/mint_to_public")?, recorded("Token/transfer_in_public")?])
+}
+
+/// Deploys a contract that repeats the opcode on wide operands. One that ends a call or has a limit runs in nested calls.
+fn repeating(workload: &mut Workload, opcode: Opcode, callee: Fr) -> Fr {
+    let limits = [
+        (Opcode::EmitNoteHash, 64),
+        (Opcode::EmitNullifier, 63),
+        (Opcode::SendL2ToL1Message, 8),
+        (Opcode::EmitPublicLog, 12),
+        (Opcode::Return, 1),
+        (Opcode::Revert, 1),
+    ];
+    let Some((_, times)) = limits.into_iter().find(|(limited, _)| *limited == opcode) else {
+        return deploy(&mut workload.contracts, &endless(&operands(callee), |code| instruction(code, opcode)));
+    };
+    let mut inner = operands(callee);
+    (0..times).fold(&mut inner, |code, _| instruction(code, opcode)).op(Opcode::Revert, &[ZERO, OUT]);
+    let inner = deploy(&mut workload.contracts, &inner.bytecode);
+    repeating(workload, Opcode::Call, inner)
+}
+
+fn operands(callee: Fr) -> Assembler {
+    let mut code = Assembler::default();
+    code.set(ZERO, Tag::U32, 0).set(TWO, Tag::U32, 2).set(SIZE, Tag::U32, 254).set(ALL_GAS, Tag::U32, u32::MAX);
+    code.set(FALSE, Tag::U1, 0).set(INDEX, Tag::U64, 1).set(CALLEE, Tag::Field, callee.to_u256());
+    code.set(ONE, Tag::Field, 1).set(Y, Tag::Field, GENERATOR_Y).set(SUM + 2, Tag::U1, 1);
+    for (first, tag) in [(FIELDS, Tag::Field), (WORDS, Tag::U32), (LANES, Tag::U64), (INTEGERS, Tag::U128)] {
+        for cell in first..first + 25 {
+            code.set(cell, tag, sha256_pair(Fr::ZERO, Fr::from_u64(cell.into())).to_u256());
+        }
+    }
+    code.set(INTEGERS + 1, Tag::U128, 77);
+    code
+}
+
+fn instruction(code: &mut Assembler, opcode: Opcode) -> &mut Assembler {
+    let here = code.bytecode.len();
+    match opcode {
+        Opcode::Add | Opcode::Sub | Opcode::Mul | Opcode::FieldDiv => code.op(opcode, &[FIELDS + 1, FIELDS, FIELDS]),
+        Opcode::Eq | Opcode::Lt | Opcode::Lte | Opcode::Sload => code.op(opcode, &[FIELDS, FIELDS + 1, OUT]),
+        Opcode::Div | Opcode::Shl | Opcode::Shr => code.op(opcode, &[INTEGERS, INTEGERS + 1, OUT]),
+        // Their gas grows with the width, and their time does not.
+        Opcode::And | Opcode::Or | Opcode::Xor => code.op(opcode, &[FALSE, FALSE, OUT]),
+        Opcode::Not => code.op(opcode, &[INTEGERS, OUT]),
+        Opcode::Cast | Opcode::Mov | Opcode::NullifierExists => code.emit(opcode, &[FIELDS, OUT], Tag::U64, U256::ZERO),
+        Opcode::Set => code.set(OUT, Tag::Field, GENERATOR_Y),
+        Opcode::GetEnvVar | Opcode::SuccessCopy | Opcode::ReturndataSize => code.op(opcode, &[OUT]),
+        Opcode::CalldataCopy | Opcode::ReturndataCopy => code.op(opcode, &[SIZE, ZERO, OUT]),
+        // A jump has five bytes.
+        Opcode::Jump | Opcode::InternalCall => code.with(opcode, &[], here + 5),
+        Opcode::InternalReturn => {
+            code.with(Opcode::InternalCall, &[], here + 10).with(Opcode::Jump, &[], here + 11).op(opcode, &[])
+        }
+        Opcode::JumpIf => code.op(opcode, &[FALSE]),
+        Opcode::Sstore | Opcode::SendL2ToL1Message => code.op(opcode, &[ONE, FIELDS]),
+        Opcode::NoteHashExists | Opcode::L1ToL2MessageExists => code.op(opcode, &[FIELDS, INDEX, OUT]),
+        Opcode::EmitNoteHash | Opcode::EmitNullifier => code.op(Opcode::Add, &[FIELDS, ONE, FIELDS]).op(opcode, &[FIELDS]),
+        Opcode::GetContractInstance => code.op(opcode, &[CALLEE, OUT]),
+        Opcode::EmitPublicLog | Opcode::Return | Opcode::Revert => code.op(opcode, &[SIZE, OUT]),
+        Opcode::Call | Opcode::StaticCall => code.op(opcode, &[ALL_GAS, ALL_GAS, CALLEE, SIZE, OUT]),
+        Opcode::DebugLog => code.op(opcode, &[ZERO; 4]),
+        Opcode::Poseidon2 => code.op(opcode, &[FIELDS; 2]),
+        Opcode::Sha256Compression => code.op(opcode, &[WORDS; 3]),
+        Opcode::KeccakF1600 => code.op(opcode, &[LANES; 2]),
+        Opcode::EcAdd => code.op(opcode, &[SUM, SUM + 1, SUM + 2, ONE, Y, FALSE, SUM]),
+        Opcode::ToRadixBe => code.op(opcode, &[FIELDS, TWO, SIZE, FALSE, OUT]),
+    }
+}
