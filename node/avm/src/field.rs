@@ -32,10 +32,6 @@ pub(crate) fn to_montgomery(element: U256) -> Montgomery {
     unconverted(element) * Montgomery::new_unchecked(Montgomery::R2)
 }
 
-pub(crate) fn from_montgomery(element: Montgomery) -> U256 {
-    U256::from_limbs(element.into_bigint().0)
-}
-
 const fn unconverted(element: U256) -> Montgomery {
     Montgomery::new_unchecked(BigInt::new(element.into_limbs()))
 }

@@ -6,9 +6,10 @@ use std::sync::LazyLock;
 use alloy_primitives::U256;
 
 use crate::curve::Point;
-use crate::field::{MODULUS, from_montgomery, to_montgomery};
+use crate::field::MODULUS;
 use crate::halt::Halt;
 use crate::memory::Memory;
+use crate::poseidon2::permute;
 use crate::value::{Tag, Value};
 
 /// The radices from 2 to 256.
@@ -58,9 +59,7 @@ impl Radix {
 }
 
 pub(crate) fn poseidon2(memory: &mut Memory, [input, output]: [u32; 2]) -> Result<(), Halt> {
-    let mut state = memory.array(input, Value::element)?.map(to_montgomery);
-    taceo_poseidon2::bn254::t4::permutation_in_place(&mut state);
-    memory.write(output, state.map(from_montgomery).map(Value::field))
+    memory.write(output, permute(memory.array(input, Value::element)?).map(Value::field))
 }
 
 pub(crate) fn sha256_compression(memory: &mut Memory, [output, state, input]: [u32; 3]) -> Result<(), Halt> {

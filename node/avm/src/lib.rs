@@ -19,6 +19,7 @@ mod host;
 mod machine;
 mod memory;
 mod opcode;
+mod poseidon2;
 mod program;
 mod value;
 
