@@ -151,10 +151,7 @@ impl L1 {
         let wanted = Wanted { blobs: versioned_hashes.iter().map(|hash| (*hash, None)).collect() };
         let mut search = Search { wanted, failures: Vec::new() };
         for url in &config.blob_file_store_urls {
-            let constants = self.constants();
-            let folder = file_store::folder(constants.chain_id, constants.rollup_version, self.contracts().rollup);
-            let store = FileStore { http: &self.inner.http, base: url, timeout: config.request_timeout };
-            let fetched = store.blobs(&folder, &search.wanted.missing()).await;
+            let fetched = self.ask_store(url, &search.wanted.missing()).await;
             if let Some(blobs) = search.settle(redact(url), fetched).await {
                 return Ok(blobs);
             }
@@ -172,6 +169,30 @@ impl L1 {
             }
         }
         Err(BlobError::Missing { missing: search.wanted.missing(), sources: search.failures })
+    }
+
+    /// Asks every configured source by itself for the blobs of a checkpoint: the name of one that has them all, or why it has not.
+    pub async fn blobs_at_each(&self, block: &L1Block, hashes: &[B256]) -> Vec<Result<String, SourceFailure>> {
+        let (config, mut answers) = (&self.inner.config, Vec::new());
+        let mut judge = async |source: String, fetched| {
+            let wanted = Wanted { blobs: hashes.iter().map(|hash| (*hash, None)).collect() };
+            let mut search = Search { wanted, failures: Vec::new() };
+            let lacks_some = search.settle(source.clone(), fetched).await.is_none();
+            answers.push(search.failures.pop().filter(|_| lacks_some).map_or(Ok(source), Err));
+        };
+        for url in &config.blob_file_store_urls {
+            judge(redact(url), self.ask_store(url, hashes).await).await;
+        }
+        for beacon in &config.consensus_urls {
+            judge(redact(&beacon.url), self.ask_beacon(beacon, block, hashes).await).await;
+        }
+        answers
+    }
+
+    async fn ask_store(&self, base: &url::Url, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
+        let constants = self.constants();
+        let folder = file_store::folder(constants.chain_id, constants.rollup_version, self.contracts().rollup);
+        FileStore { http: &self.inner.http, base, timeout: self.inner.config.request_timeout }.blobs(&folder, hashes).await
     }
 
     async fn ask_beacon(&self, endpoint: &BeaconEndpoint, block: &L1Block, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {

@@ -235,7 +235,7 @@ fn require_synced(head: Option<EndpointHead>) -> Result<(), L1Error> {
 }
 
 /// The HTTP client of endpoints, beacon nodes and file stores. Redirects are not followed: an endpoint is what was configured.
-fn http_client() -> Result<reqwest::Client, reqwest::Error> {
+pub(crate) fn http_client() -> Result<reqwest::Client, reqwest::Error> {
     reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).connect_timeout(Duration::from_secs(5)).build()
 }
 
@@ -283,7 +283,7 @@ impl Reader {
     }
 }
 
-fn decode_returned<C: SolCall>(name: &'static str, returned: &[u8]) -> Result<C::Return, L1Error> {
+pub(crate) fn decode_returned<C: SolCall>(name: &'static str, returned: &[u8]) -> Result<C::Return, L1Error> {
     C::abi_decode_returns_validate(returned)
         .map_err(|error| L1Error::Malformed { call: name, reason: format!("{} bytes returned: {error}", returned.len()) })
 }

@@ -10,8 +10,10 @@
 //! - [`discovery`], [`compatibility`]: from the registry's address to the rollup's constants, and whether they are ours.
 //! - [`revert`]: custom errors by selector.
 //! - [`rollup`], [`committee`], [`transaction`], [`spent`], [`simulation`], [`blob_source`]: the readings, by who needs them.
+//! - [`staking`], [`checkup`]: what an operator's commands read of an attester's stake, and of each endpoint by itself.
 
 pub mod blob_source;
+pub mod checkup;
 mod client;
 pub mod committee;
 pub mod compatibility;
@@ -32,6 +34,7 @@ pub mod revert;
 pub mod rollup;
 pub mod simulation;
 pub mod spent;
+pub mod staking;
 pub mod transaction;
 mod vote;
 

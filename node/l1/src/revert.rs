@@ -10,10 +10,10 @@ use std::sync::OnceLock;
 use alloy::dyn_abi::{DynSolValue, JsonAbiExt};
 use alloy::json_abi::Error as AbiError;
 
-/// Errors that a proposer can meet. Those without parameter names have none in the source.
+/// Errors that a proposer or a staker can meet. Those without parameter names have none in the source.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `l1-contracts/src/core/libraries/Errors.sol` and the libraries that `propose` reaches;
-/// OpenZeppelin 5 for `ECDSA*`, `Ownable*` and `SafeCast*`; the last two are Solidity's own.
+/// OpenZeppelin 5 for `ECDSA*`, `ERC20*`, `Ownable*` and `SafeCast*`; the last two are Solidity's own.
 const SIGNATURES: &[&str] = &[
     "AddressSnapshotLib__CannotAddAddressZero()",
     "AddressSnapshotLib__IndexOutOfBounds(uint256 index, uint256 size)",
@@ -27,6 +27,8 @@ const SIGNATURES: &[&str] = &[
     "ECDSAInvalidSignature()",
     "ECDSAInvalidSignatureLength(uint256 length)",
     "ECDSAInvalidSignatureS(bytes32 s)",
+    "ERC20InsufficientAllowance(address spender, uint256 allowance, uint256 needed)",
+    "ERC20InsufficientBalance(address sender, uint256 balance, uint256 needed)",
     "EmpireBase__FailedToSubmitRoundWinner(address payload)",
     "EmpireBase__InstanceHaveNoCode(address instance)",
     "EmpireBase__InsufficientSignals(uint256 signalsCast, uint256 signalsNeeded)",
@@ -55,6 +57,7 @@ const SIGNATURES: &[&str] = &[
     "FeeLib__InvalidManaLimit(uint256 maximum, uint256 provided)",
     "HeaderLib__InvalidHeaderSize(uint256 expected, uint256 actual)",
     "HeaderLib__InvalidSlotNumber(uint256 expected, uint256 actual)",
+    "Governance__WithdrawalNotUnlockedYet(uint256 currentTime, uint256 unlocksAt)",
     "Inbox__ActorTooLarge(bytes32 actor)",
     "Inbox__ContentTooLarge(bytes32 content)",
     "Inbox__Ignition()",
@@ -126,6 +129,13 @@ const SIGNATURES: &[&str] = &[
     "Slasher__ProposerZeroAddress()",
     "Slasher__SlashFailed(address target, bytes data, bytes returnData)",
     "Slasher__SlashingDisabled()",
+    "Staking__AlreadyExiting(address)",
+    "Staking__DepositOutOfGas()",
+    "Staking__InitiateWithdrawNeeded(address)",
+    "Staking__NotExiting(address)",
+    "Staking__NotWithdrawer(address, address)",
+    "Staking__NothingToExit(address)",
+    "Staking__WithdrawalNotUnlockedYet(uint256, uint256)",
     "TallySlashingProposer__CommitteeSizeMustBeGreaterThanZero(uint256 committeeSize)",
     "TallySlashingProposer__InvalidCommitteeCommitment()",
     "TallySlashingProposer__InvalidCommitteeSize(uint256 expected, uint256 actual)",

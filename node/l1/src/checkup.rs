@@ -1,0 +1,129 @@
+//! Questions to one endpoint about itself. They need no rollup, nothing answers in its place, and no refusal is worked around.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use alloy::primitives::{Address, B256, U64};
+use alloy::providers::Provider;
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Value, json};
+use url::Url;
+
+use crate::blob_source::SourceFailure;
+use crate::client::{Reader, answer, http_client};
+use crate::config::BeaconEndpoint;
+use crate::error::L1Error;
+use crate::http::{fetch, within};
+use crate::pool::Pool;
+use crate::redaction::redact;
+
+/// Largest answer of a beacon node about itself.
+const BEACON_ANSWER_LIMIT: usize = 16 << 10;
+
+/// One execution endpoint.
+#[derive(Debug)]
+pub struct Execution {
+    /// Scheme, host and port.
+    pub name: String,
+    reader: Reader,
+}
+
+impl Execution {
+    /// An endpoint that has `timeout` for each answer.
+    ///
+    /// # Errors
+    /// [`L1Error::Setup`].
+    pub fn new(url: &Url, timeout: Duration) -> Result<Self, L1Error> {
+        let http = http_client().map_err(|error| L1Error::Setup { reason: error.to_string() })?;
+        Ok(Self { name: redact(url), reader: Reader::new(Pool::new(vec![url.clone()], http, timeout, None)) })
+    }
+
+    /// The chain that it serves.
+    ///
+    /// # Errors
+    /// [`L1Error`].
+    pub async fn chain_id(&self) -> Result<u64, L1Error> {
+        self.reader.chain_id().await
+    }
+
+    /// Whether it says that it is syncing. Some providers do not say.
+    pub async fn is_syncing(&self) -> bool {
+        self.ask::<Value>("eth_syncing", json!([])).await.is_ok_and(|progress| progress.is_object())
+    }
+
+    /// Number and Unix time of its newest block.
+    ///
+    /// # Errors
+    /// [`L1Error`].
+    pub async fn head(&self) -> Result<(u64, u64), L1Error> {
+        #[derive(Deserialize)]
+        struct Head {
+            number: U64,
+            timestamp: U64,
+        }
+        let head: Head = self.ask("eth_getBlockByNumber", json!(["latest", false])).await?;
+        Ok((head.number.to(), head.timestamp.to()))
+    }
+
+    /// How many logs of a contract it shows in one request.
+    ///
+    /// # Errors
+    /// [`L1Error`].
+    pub async fn count_logs(&self, contract: Address, blocks: RangeInclusive<u64>) -> Result<usize, L1Error> {
+        let filter = json!({"address": contract, "fromBlock": U64::from(*blocks.start()), "toBlock": U64::from(*blocks.end())});
+        Ok(self.ask::<Vec<IgnoredAny>>("eth_getLogs", json!([filter])).await?.len())
+    }
+
+    /// The method by which it traces a transaction, if any.
+    pub async fn trace_method(&self, transaction: B256) -> Option<&'static str> {
+        let by_tracer = json!([transaction, {"tracer": "callTracer"}]);
+        for (method, parameters) in [("trace_transaction", json!([transaction])), ("debug_traceTransaction", by_tracer)] {
+            if self.ask::<Value>(method, parameters).await.is_ok_and(|trace| !trace.is_null()) {
+                return Some(method);
+            }
+        }
+        None
+    }
+
+    async fn ask<T: DeserializeOwned>(&self, call: &'static str, parameters: Value) -> Result<T, L1Error> {
+        let said: Value = answer(call, self.reader.provider().raw_request(call.into(), parameters).await)?;
+        serde_json::from_value(said).map_err(|_| L1Error::Malformed { call, reason: "a result of another form".to_owned() })
+    }
+}
+
+/// What a beacon node says of itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Beacon {
+    /// Scheme, host and port.
+    pub name: String,
+    /// It has the head, and its execution client has verified it.
+    pub is_synced: bool,
+    /// The chain of its deposit contract. Some providers do not say.
+    pub chain_id: Option<u64>,
+}
+
+impl Beacon {
+    /// Asks it. Source: the beacon API, <https://ethereum.github.io/beacon-APIs>.
+    ///
+    /// # Errors
+    /// [`SourceFailure`] if it does not answer as a beacon node.
+    pub async fn ask(endpoint: &BeaconEndpoint, timeout: Duration) -> Result<Self, SourceFailure> {
+        let failure = |reason: String| SourceFailure { source: redact(&endpoint.url), reason };
+        let http = http_client().map_err(|error| failure(error.to_string()))?;
+        let get = async |path| {
+            let body = within(timeout, fetch(&http, &endpoint.url, path, &endpoint.headers, BEACON_ANSWER_LIMIT)).await;
+            body.map(|body| serde_json::from_slice::<Value>(&body.unwrap_or_default()).unwrap_or_default())
+        };
+        let sync = get("eth/v1/node/syncing").await.map_err(|error| failure(error.to_string()))?;
+        if !sync["data"]["is_syncing"].is_boolean() {
+            return Err(failure("no beacon API at /eth/v1/node/syncing".to_owned()));
+        }
+        let deposits = get("eth/v1/config/deposit_contract").await.unwrap_or_default();
+        Ok(Self {
+            name: redact(&endpoint.url),
+            is_synced: ["is_syncing", "is_optimistic", "el_offline"].iter().all(|flag| sync["data"][flag] != true),
+            chain_id: deposits["data"]["chain_id"].as_str().and_then(|id| id.parse().ok()),
+        })
+    }
+}
