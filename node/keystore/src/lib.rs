@@ -30,7 +30,7 @@ mod signer;
 mod transaction;
 
 pub use fault::{Fault, KeystoreError};
-pub use file::{UnboundKeystore, Warning};
+pub use file::{BlsSource, UnboundKeystore, Warning};
 pub use keystore::{AttesterEntry, Keystore, SignError, Signed};
 pub use outlet::{OutletError, OutletRecord};
 pub use transaction::{SignedTransaction, TransactionError, TransactionParts};

@@ -6,6 +6,7 @@ use alloy_primitives::Address;
 use reqwest::Url;
 use zeroize::Zeroizing;
 
+use super::bls::BlsSource;
 use super::mnemonic::Mnemonic;
 use super::reading::Reading;
 use super::value;
@@ -39,6 +40,7 @@ pub(super) enum Account {
 pub(super) struct Placed {
     pub(super) place: Place,
     account: Account,
+    bls: Option<BlsSource>,
 }
 
 /// Who signs for an account, with the place where that was written.
@@ -46,6 +48,7 @@ pub(super) struct Placed {
 pub(super) struct PlacedSigner {
     pub(super) place: Place,
     pub(super) signer: Signer,
+    pub(super) bls: Option<BlsSource>,
 }
 
 /// Which form of account stands here.
@@ -69,7 +72,10 @@ pub(super) fn read_all(place: &Place, json: &Json, role: Role, reading: &mut Rea
         }
         Json::Object(_) if json.member("mnemonic").is_some() => {
             let phrase = Mnemonic::read(place, json, reading);
-            phrase.map(|phrase| Placed { place: place.clone(), account: Account::Mnemonic(phrase) }).into_iter().collect()
+            phrase
+                .map(|phrase| Placed { place: place.clone(), bls: None, account: Account::Mnemonic(phrase) })
+                .into_iter()
+                .collect()
         }
         Json::Null | Json::Bool | Json::Number(_) | Json::OtherNumber | Json::Text(_) | Json::Object(_) => {
             read_one(place, json, role, reading).into_iter().collect()
@@ -107,7 +113,7 @@ pub(super) fn read_one(place: &Place, json: &Json, role: Role, reading: &mut Rea
         )),
     };
     let account = reading.keep(outcome)?;
-    Some(Placed { place: place.clone(), account })
+    Some(Placed { place: place.clone(), bls: None, account })
 }
 
 /// `{address, remoteSignerUrl}`.
@@ -120,7 +126,7 @@ fn read_remote(place: &Place, json: &Json, reading: &mut Reading) -> Option<Plac
         return None;
     };
     let address = reading.keep(value::address(&place_of_address, address))?;
-    Some(Placed { place: place.clone(), account: Account::Remote { address, url: Some(url?) } })
+    Some(Placed { place: place.clone(), bls: None, account: Account::Remote { address, url: Some(url?) } })
 }
 
 /// The signer of all accounts around which it is named and that are mere addresses: a URL, or `{remoteSignerUrl}`.
@@ -148,27 +154,8 @@ fn member_url(place: &Place, json: &Json, reading: &mut Reading) -> Option<Url> 
 /// `{eth, bls?}`.
 fn read_pair(place: &Place, json: &Json, reading: &mut Reading) -> Option<Placed> {
     super::document::only(place, json, &["eth", "bls"], reading);
-    if let Some(bls) = json.member("bls") {
-        check_bls(&place.key("bls"), bls, reading);
-    }
-    read_one(&place.key("eth"), json.member("eth")?, Role::Other, reading)
-}
-
-/// BLS keys are checked and not used: the node signs with the ETH key only.
-fn check_bls(place: &Place, json: &Json, reading: &mut Reading) {
-    match json {
-        Json::Text(text) => {
-            let digits = text.strip_prefix("0x").unwrap_or_default();
-            if digits.len() != 64 || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-                reading.fault(place.fault(value::secret(text), "a BLS private key: 0x and 64 hex digits", ""));
-            }
-        }
-        Json::Object(_) if json.member("path").is_some() => super::document::only(place, json, &["path", "password"], reading),
-        Json::Null | Json::Bool | Json::Number(_) | Json::OtherNumber | Json::List(_) | Json::Object(_) => {
-            reading.fault(place.fault(format!("is {}", json.kind()), "a BLS private key or {path, password}", ""));
-        }
-    }
-    reading.warn_unused(place, "a sequencer signs with its ETH key only");
+    let bls = json.member("bls").and_then(|bls| BlsSource::read(&place.key("bls"), bls, reading));
+    Some(Placed { bls, ..read_one(&place.key("eth"), json.member("eth")?, Role::Other, reading)? })
 }
 
 /// `{path, password}`.
@@ -184,7 +171,7 @@ fn read_file(place: &Place, json: &Json, reading: &mut Reading) -> Option<Placed
     };
     let password = reading.keep(value::text(&place.key("password"), password, "the password of the key file"));
     let account = Account::File { path: PathBuf::from(path?), password: Zeroizing::new(password?.to_owned()) };
-    Some(Placed { place: place.clone(), account })
+    Some(Placed { place: place.clone(), bls: None, account })
 }
 
 impl Placed {
@@ -198,13 +185,13 @@ impl Placed {
 
     /// Opens the account.
     pub(super) fn resolve(self, reading: &mut Reading) -> Vec<PlacedSigner> {
-        let Self { place, account } = self;
+        let Self { place, account, bls } = self;
         let keys = match account {
             Account::Key(key) => vec![key],
             Account::Mnemonic(phrase) => phrase.keys(&place, reading),
             Account::File { path, password } => open(&place, &path, &password, reading),
             Account::Remote { address, url: Some(url) } => {
-                return vec![PlacedSigner { place, signer: Signer::Varying(RemoteSigner { address, url }) }];
+                return vec![PlacedSigner { place, bls, signer: Signer::Varying(RemoteSigner { address, url }) }];
             }
             Account::Remote { url: None, .. } => {
                 let remedy = "name who holds its key in `remoteSigner`, or put the key itself here";
@@ -212,7 +199,7 @@ impl Placed {
                 return Vec::new();
             }
         };
-        let signer = |key| PlacedSigner { place: place.clone(), signer: Signer::Deterministic(key) };
+        let signer = |key| PlacedSigner { place: place.clone(), bls: bls.clone(), signer: Signer::Deterministic(key) };
         keys.into_iter().map(signer).collect()
     }
 }

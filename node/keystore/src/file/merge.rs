@@ -10,6 +10,7 @@ use ollin_protocol::field::Fr;
 use reqwest::Url;
 
 use super::account::PlacedSigner;
+use super::bls::BlsSource;
 use super::document::{self, Document, Recipient, Validator};
 use super::reading::Reading;
 use crate::fault::Place;
@@ -23,6 +24,7 @@ use crate::signer::Signer;
 pub(super) struct Resolved {
     pub(super) attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
     pub(super) publishers: BTreeMap<Address, Key>,
+    pub(super) bls: BTreeMap<Address, BlsSource>,
     places: BTreeMap<Address, Place>,
 }
 
@@ -104,7 +106,7 @@ fn share(documents: Vec<Document>, reading: &mut Reading) -> (Shared, Vec<Valida
 /// The keys of accounts that pay: a remote signer signs duties, and no transactions.
 fn paying(accounts: Vec<PlacedSigner>, reading: &mut Reading) -> Vec<Key> {
     let mut keys = Vec::new();
-    for PlacedSigner { place, signer } in accounts {
+    for PlacedSigner { place, signer, .. } in accounts {
         match signer {
             Signer::Deterministic(key) => keys.push(key),
             Signer::Varying(_) => {
@@ -178,6 +180,7 @@ impl Resolved {
             reading.fault(attester.place.fault(found, "each attester once in all files", "remove one"));
             return;
         }
+        self.bls.extend(attester.bls.map(|bls| (address, bls)));
         self.places.insert(address, attester.place);
         self.attesters.insert(address, (entry, attester.signer));
     }

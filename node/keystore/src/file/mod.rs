@@ -1,6 +1,7 @@
 //! Keystore files: found, parsed, merged, resolved to keys.
 
 mod account;
+mod bls;
 mod document;
 #[cfg(test)]
 mod fuzz;
@@ -28,6 +29,7 @@ use crate::key::Key;
 use crate::keystore::{AttesterEntry, Keystore};
 use crate::outlet::{OutletContext, OutletRecord, Outlets};
 use crate::signer::Signer;
+pub use bls::BlsSource;
 use reading::Reading;
 use stranger::Stranger;
 
@@ -42,6 +44,7 @@ const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 pub struct UnboundKeystore {
     attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
     publishers: BTreeMap<Address, Key>,
+    bls: BTreeMap<Address, BlsSource>,
     warnings: Vec<Warning>,
 }
 
@@ -58,6 +61,16 @@ impl UnboundKeystore {
     /// All attesters, by address.
     pub fn attesters(&self) -> impl Iterator<Item = &AttesterEntry> {
         self.attesters.values().map(|(entry, _)| entry)
+    }
+
+    /// Whether a remote signer holds the attester's key.
+    pub fn is_remote(&self, attester: &Address) -> bool {
+        matches!(self.attesters.get(attester), Some((_, Signer::Varying(_))))
+    }
+
+    /// The BLS key that is written beside an attester. Binding drops it.
+    pub fn bls(&self, attester: &Address) -> Option<&BlsSource> {
+        self.bls.get(attester)
     }
 
     /// What an operator should know about the files.
@@ -107,7 +120,12 @@ pub(crate) fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
     for warning in &reading.warnings {
         tracing::warn!(code = warning.code, "{}", warning.message);
     }
-    Ok(UnboundKeystore { attesters: resolved.attesters, publishers: resolved.publishers, warnings: reading.warnings })
+    Ok(UnboundKeystore {
+        attesters: resolved.attesters,
+        publishers: resolved.publishers,
+        bls: resolved.bls,
+        warnings: reading.warnings,
+    })
 }
 
 /// The keystores among the files. Others that are known for what they are may lie beside them.

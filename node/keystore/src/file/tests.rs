@@ -143,8 +143,8 @@ fn a_wrong_key_is_shown_by_its_length_only() {
         (&KEY_0[..65], "is <65 characters>", "copy the key again"),
         (&format!("{KEY_0}0"), "is <67 characters>", "copy the key again"),
         (&format!("0x{}", "g".repeat(64)), "is <66 characters>", "copy the key again"),
-        (&format!("0x{}", "0".repeat(64)), "is <66 characters>", "cast wallet new"),
-        (&format!("0x{}", "f".repeat(64)), "is <66 characters>", "cast wallet new"),
+        (&format!("0x{}", "0".repeat(64)), "is <66 characters>", "ollin keys new"),
+        (&format!("0x{}", "f".repeat(64)), "is <66 characters>", "ollin keys new"),
         (PHRASE, "is <59 characters>", "mnemonic"),
     ] {
         let fault = only_fault(&keystore(json!([validator(json!([key]))])));

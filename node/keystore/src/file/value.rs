@@ -20,11 +20,11 @@ pub(super) fn private_key(place: &Place, text: &str) -> Result<Key, Fault> {
     let is_hex = digits.is_some_and(|digits| hex::decode_to_slice(digits, bytes.as_mut_slice()).is_ok());
     if is_hex {
         let range = "a number from 1 to the order of secp256k1 less 1";
-        let make = "make a key with `cast wallet new`";
+        let make = "make a key with `ollin keys new`";
         return Key::from_bytes(&bytes).ok_or_else(|| place.fault(secret(text), range, make));
     }
     let remedy = if is_placeholder(text) {
-        "this is the guide's placeholder, put the key itself in its place (`cast wallet new` makes one)"
+        "this is the guide's placeholder, put the key itself in its place (`ollin keys new` makes one)"
     } else if text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         "write 0x in front"
     } else if text.split_whitespace().count() >= 12 {
