@@ -15,8 +15,17 @@ sol! {
         function getEpochDuration() external view returns (uint256);
         function getCurrentEpoch() external view returns (uint256);
         function getEpochForCheckpoint(uint256 checkpointNumber) external view returns (uint256);
+        function getStakingAsset() external view returns (address);
+        function getSlasher() external view returns (address);
+        function slash(address attester, uint256 amount) external returns (bool);
         // Not a view in the contract (it uses transient storage), yet meant for eth_call.
         function getCommitteeAt(uint256 timestamp) external returns (address[] memory);
+    }
+
+    #[sol(rpc)]
+    interface ITestToken {
+        function mint(address to, uint256 amount) external;
+        function balanceOf(address owner) external view returns (uint256);
     }
 
     #[sol(rpc)]

@@ -210,7 +210,7 @@ impl DevL1 {
         })
     }
 
-    async fn receipt(&self, hash: B256) -> Result<TransactionReceipt, DevL1Error> {
+    pub(crate) async fn receipt(&self, hash: B256) -> Result<TransactionReceipt, DevL1Error> {
         until(RECEIPT_LIMIT, "a transaction to be mined", || self.rpc().request("eth_getTransactionReceipt", (hash,))).await
     }
 }

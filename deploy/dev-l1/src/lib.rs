@@ -26,6 +26,7 @@ mod parameters;
 mod profile;
 mod prover;
 mod rpc;
+mod staking;
 mod state_cache;
 mod transaction;
 mod validator_key;

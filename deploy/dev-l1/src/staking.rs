@@ -1,0 +1,79 @@
+//! What others do to a staker on a real network: fund it, slash it, let days pass.
+
+use alloy::network::TransactionBuilder;
+use alloy::primitives::utils::Unit;
+use alloy::primitives::{Address, U256};
+use alloy::rpc::types::TransactionRequest;
+use alloy::sol_types::SolCall;
+
+use crate::account::Account;
+use crate::contracts::{IRollup, ITestToken};
+use crate::dev_l1::DevL1;
+use crate::error::DevL1Error;
+
+impl DevL1 {
+    /// Sets an account's ether, in wei.
+    ///
+    /// # Errors
+    /// [`DevL1Error::Rpc`].
+    pub async fn set_balance(&self, account: Address, wei: U256) -> Result<(), DevL1Error> {
+        self.rpc().request("anvil_setBalance", (account, wei)).await
+    }
+
+    /// Gives an account some of the asset that is staked.
+    ///
+    /// # Errors
+    /// [`DevL1Error::Transaction`], [`DevL1Error::Rpc`].
+    pub async fn mint_stake(&self, to: Address, amount: U256) -> Result<(), DevL1Error> {
+        self.send_as(Account::at(Account::DEPLOYER)?.address, self.staking_asset().await?, ITestToken::mintCall { to, amount })
+            .await
+    }
+
+    /// What an account holds of that asset.
+    ///
+    /// # Errors
+    /// [`DevL1Error::Contract`].
+    pub async fn staking_balance(&self, owner: Address) -> Result<U256, DevL1Error> {
+        let asset = ITestToken::new(self.staking_asset().await?, self.rpc().provider());
+        asset.balanceOf(owner).call().await.map_err(failed("balanceOf"))
+    }
+
+    /// Slashes an attester in the name of the rollup's slasher, as an executed round of votes does.
+    ///
+    /// # Errors
+    /// [`DevL1Error::Transaction`], [`DevL1Error::Rpc`].
+    pub async fn slash(&self, attester: Address, amount: U256) -> Result<(), DevL1Error> {
+        let rollup = self.info().rollup;
+        let slasher = IRollup::new(rollup, self.rpc().provider()).getSlasher().call().await.map_err(failed("getSlasher"))?;
+        self.rpc().request::<_, ()>("anvil_impersonateAccount", (slasher,)).await?;
+        self.set_balance(slasher, Unit::ETHER.wei()).await?;
+        self.send_as(slasher, rollup, IRollup::slashCall { attester, amount }).await
+    }
+
+    /// Mines a block at a later time. L1 stays ahead of the wall clock from then on, and no replica can work on it.
+    ///
+    /// # Errors
+    /// [`DevL1Error::Rpc`].
+    pub async fn leap_to(&self, timestamp: u64) -> Result<(), DevL1Error> {
+        self.rpc().request::<_, ()>("evm_setNextBlockTimestamp", (timestamp,)).await?;
+        self.rpc().request::<_, serde_json::Value>("evm_mine", ()).await.map(drop)
+    }
+
+    async fn staking_asset(&self) -> Result<Address, DevL1Error> {
+        IRollup::new(self.info().rollup, self.rpc().provider()).getStakingAsset().call().await.map_err(failed("getStakingAsset"))
+    }
+
+    async fn send_as<C: SolCall>(&self, from: Address, to: Address, call: C) -> Result<(), DevL1Error> {
+        // An estimate falls short where the next block writes a new entry of a history.
+        let request = TransactionRequest::default().with_from(from).with_to(to).with_gas_limit(3_000_000);
+        let hash = self.rpc().request("eth_sendTransaction", (request.with_input(call.abi_encode()),)).await?;
+        match self.receipt(hash).await?.status() {
+            true => Ok(()),
+            false => Err(DevL1Error::Transaction { call: C::SIGNATURE, outcome: "was reverted".to_owned() }),
+        }
+    }
+}
+
+fn failed(call: &'static str) -> impl Fn(alloy::contract::Error) -> DevL1Error {
+    move |source| DevL1Error::Contract { call, source: Box::new(source) }
+}
