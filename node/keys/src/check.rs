@@ -1,0 +1,55 @@
+//! `ollin keys check`.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use ollin_keystore::{Fault, Keystore, KeystoreError};
+use serde_json::{Value, json};
+
+use crate::error::KeysError;
+use crate::new_files::NewFiles;
+
+/// The exit code of a refusal: a replica would refuse these files.
+const INVALID: u8 = 3;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct CheckArgs {
+    /// Keystore file, or directory of keystore files
+    #[arg(env = "KEY_STORE_DIRECTORY", hide_env_values = true, default_value = "keys")]
+    keystore: PathBuf,
+}
+
+pub(crate) fn run(arguments: &CheckArgs, json: bool) -> Result<ExitCode, KeysError> {
+    let (attesters, warnings, faults) = match Keystore::load(&arguments.keystore) {
+        Ok(keystore) => (keystore.attesters().count(), keystore.warnings().to_vec(), Vec::new()),
+        Err(KeystoreError::Invalid { faults }) => (0, Vec::new(), faults.into_iter().map(with_remedy).collect()),
+        Err(error) => return Err(error.into()),
+    };
+    let answer = if json {
+        let warnings: Vec<_> = warnings.iter().map(|warning| json!({"code": warning.code, "message": warning.message})).collect();
+        json!({"valid": faults.is_empty(), "faults": Vec::from_iter(faults.iter().map(as_json)), "warnings": warnings})
+            .to_string()
+    } else {
+        let mut lines: Vec<_> = faults.iter().map(|fault| format!("fault: {fault}")).collect();
+        lines.extend(warnings.iter().map(|warning| format!("warning: {}", warning.message)));
+        lines.push(match faults.len() {
+            0 => format!("the keystore is valid, with {attesters} attester(s)"),
+            count => format!("the keystore has {count} fault(s)"),
+        });
+        lines.join("\n")
+    };
+    NewFiles::default().announce(&answer)?;
+    Ok(if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(INVALID) })
+}
+
+/// The reader leaves the remedy out where the rule says it.
+fn with_remedy(mut fault: Fault) -> Fault {
+    if fault.remedy.is_empty() {
+        fault.remedy = "change it to what is expected".to_owned();
+    }
+    fault
+}
+
+fn as_json(Fault { file, field, found, expected, remedy }: &Fault) -> Value {
+    json!({"file": file.to_string_lossy(), "field": field, "found": found, "expected": expected, "remedy": remedy})
+}

@@ -1,0 +1,140 @@
+//! Encrypted key files: JSON V3 for accounts, EIP-2335 for BLS keys. Both with PBKDF2, the only derivation that the official tools take for
+//! the second.
+//!
+//! Source: npm @aztec/foundation 4.1.2, `src/crypto/bls/bn254_keystore.ts`.
+
+use std::num::NonZeroU32;
+
+use aes::cipher::{KeyIvInit, StreamCipher};
+use alloy::primitives::{hex, keccak256};
+use alloy::signers::local::PrivateKeySigner;
+use ring::{digest, pbkdf2};
+use serde_json::{Value, json};
+use unicode_normalization::UnicodeNormalization;
+use zeroize::Zeroizing;
+
+use crate::bls::BlsKey;
+use crate::error::KeysError;
+
+/// The flag that names a file with a password.
+pub(crate) const FLAG: &str = "--password-file";
+const CIPHER: &str = "aes-128-ctr";
+const PRF: &str = "hmac-sha256";
+/// For a password that a person chose: as EIP-2335 has it.
+const ROUNDS_CHOSEN: NonZeroU32 = NonZeroU32::new(262_144).expect("not zero");
+/// 256 random bits need no stretching, and a replica pays the rounds for each key at each start.
+const ROUNDS_RANDOM: NonZeroU32 = NonZeroU32::new(1024).expect("not zero");
+/// A file that asks for more is not opened.
+pub(crate) const ROUNDS_MAX: u32 = 10_000_000;
+
+/// What key files are written with.
+pub(crate) struct Password {
+    pub(crate) text: Zeroizing<String>,
+    rounds: NonZeroU32,
+}
+
+/// Why a BLS key file was not opened.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OpenError {
+    #[error("is no EIP-2335 file with pbkdf2 and {CIPHER}")]
+    Form,
+    #[error("the password does not open")]
+    Password,
+}
+
+/// A key under a password, before it is laid out as a file.
+struct Sealed {
+    parameters: Value,
+    iv: String,
+    ciphertext: String,
+    /// What the file's checksum is taken of.
+    authenticated: Zeroizing<Vec<u8>>,
+}
+
+impl Password {
+    pub(crate) fn random() -> Self {
+        Self { text: Zeroizing::new(hex::encode(rand::random::<[u8; 32]>())), rounds: ROUNDS_RANDOM }
+    }
+
+    /// One line of ASCII: readers of key files normalise other characters in different ways.
+    pub(crate) fn chosen(text: &str) -> Result<Self, KeysError> {
+        let text = text.trim_end_matches(['\r', '\n']);
+        if text.len() < 12 || !text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+            let expected = "one line of at least 12 ASCII characters: leave the flag out for a random password";
+            return Err(KeysError::Content { flag: FLAG, found: "holds no usable password".to_owned(), expected });
+        }
+        Ok(Self { text: Zeroizing::new(text.to_owned()), rounds: ROUNDS_CHOSEN })
+    }
+
+    pub(crate) fn account_file(&self, account: &PrivateKeySigner) -> Value {
+        let Sealed { parameters, iv, ciphertext, authenticated } = self.seal(account.to_bytes().0);
+        let crypto = json!({
+            "kdf": "pbkdf2", "kdfparams": parameters,
+            "cipher": CIPHER, "cipherparams": {"iv": iv}, "ciphertext": ciphertext,
+            "mac": hex::encode(keccak256(&authenticated)),
+        });
+        json!({"version": 3, "id": uuid(), "address": hex::encode(account.address()), "crypto": crypto})
+    }
+
+    pub(crate) fn bls_file(&self, key: &BlsKey, index: u32) -> Value {
+        let Sealed { parameters, iv, ciphertext, authenticated } = self.seal(*key.to_bytes());
+        let checksum = hex::encode(digest::digest(&digest::SHA256, &authenticated));
+        let crypto = json!({
+            "kdf": {"function": "pbkdf2", "params": parameters, "message": ""},
+            "cipher": {"function": CIPHER, "params": {"iv": iv}, "message": ciphertext},
+            "checksum": {"function": "sha256", "params": {}, "message": checksum},
+        });
+        json!({"version": 4, "uuid": uuid(), "path": BlsKey::path(index), "pubkey": key.public_compressed(), "crypto": crypto})
+    }
+
+    fn seal(&self, mut key: [u8; 32]) -> Sealed {
+        let (salt, iv): ([u8; 32], [u8; 16]) = rand::random();
+        let derived = derive(&self.text, &salt, self.rounds);
+        apply_cipher(&derived, iv, &mut key);
+        Sealed {
+            parameters: json!({"c": self.rounds, "dklen": 32, "prf": PRF, "salt": hex::encode(salt)}),
+            iv: hex::encode(iv),
+            ciphertext: hex::encode(key),
+            authenticated: authenticated(&derived, &key),
+        }
+    }
+}
+
+/// The key in an EIP-2335 file. The format's checksum does not cover the IV, so the key is compared with the file's public one.
+pub(crate) fn open_bls(text: &str, password: &str, rounds_max: u32) -> Result<BlsKey, OpenError> {
+    fn bytes<T: TryFrom<Vec<u8>>>(value: &Value) -> Result<T, OpenError> {
+        value.as_str().and_then(|text| hex::decode(text).ok()?.try_into().ok()).ok_or(OpenError::Form)
+    }
+    let file: Value = serde_json::from_str(text).map_err(|_| OpenError::Form)?;
+    let [kdf, cipher, checksum] = ["kdf", "cipher", "checksum"].map(|module| &file["crypto"][module]);
+    let is_known = kdf["function"] == "pbkdf2" && kdf["params"]["prf"] == PRF && cipher["function"] == CIPHER;
+    let rounds = kdf["params"]["c"].as_u64().and_then(|rounds| NonZeroU32::new(rounds.try_into().ok()?));
+    let rounds = rounds.filter(|rounds| is_known && rounds.get() <= rounds_max).ok_or(OpenError::Form)?;
+    let password = Zeroizing::new(password.nfkd().collect::<String>());
+    let derived = derive(&password, &bytes::<Vec<u8>>(&kdf["params"]["salt"])?, rounds);
+    let mut key = Zeroizing::new(bytes::<[u8; 32]>(&cipher["message"])?);
+    if digest::digest(&digest::SHA256, &authenticated(&derived, &key)).as_ref() != bytes::<[u8; 32]>(&checksum["message"])? {
+        return Err(OpenError::Password);
+    }
+    apply_cipher(&derived, bytes(&cipher["params"]["iv"])?, &mut key);
+    let public: [u8; 32] = bytes(&file["pubkey"])?;
+    BlsKey::from_bytes(&key).filter(|key| key.public_compressed() == public).ok_or(OpenError::Form)
+}
+
+fn derive(password: &str, salt: &[u8], rounds: NonZeroU32) -> Zeroizing<[u8; 32]> {
+    let mut derived = Zeroizing::new([0; 32]);
+    pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, rounds, salt, password.as_bytes(), derived.as_mut_slice());
+    derived
+}
+
+fn apply_cipher(derived: &[u8; 32], iv: [u8; 16], text: &mut [u8; 32]) {
+    ctr::Ctr128BE::<aes::Aes128>::new(derived[..16].into(), &iv.into()).apply_keystream(text);
+}
+
+fn authenticated(derived: &[u8; 32], ciphertext: &[u8; 32]) -> Zeroizing<Vec<u8>> {
+    Zeroizing::new([&derived[16..], ciphertext].concat())
+}
+
+fn uuid() -> String {
+    uuid::Uuid::new_v4().to_string()
+}

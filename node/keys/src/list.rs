@@ -1,0 +1,72 @@
+//! `ollin keys list`.
+
+use std::fs::File;
+use std::path::PathBuf;
+
+use alloy::primitives::Address;
+use ollin_keystore::{AttesterEntry, BlsSource, Keystore, UnboundKeystore};
+use serde_json::{Value, json};
+
+use crate::bls::BlsKey;
+use crate::error::KeysError;
+use crate::new_files::NewFiles;
+use crate::registration::Registration;
+use crate::{input, key_file};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ListArgs {
+    /// Keystore file, or directory of keystore files
+    #[arg(env = "KEY_STORE_DIRECTORY", hide_env_values = true, default_value = "keys")]
+    keystore: PathBuf,
+    /// Also write what registration asks for (to staker_output.json)
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = Registration::FILE)]
+    staker_output: Option<PathBuf>,
+}
+
+pub(crate) fn run(arguments: &ListArgs, json: bool) -> Result<(), KeysError> {
+    let (keystore, mut files) = (Keystore::load(&arguments.keystore)?, NewFiles::default());
+    if let Some(path) = &arguments.staker_output {
+        let all = keystore.attesters().map(|entry| Ok(Registration::of(entry.address, &bls_key(&keystore, entry.address)?)));
+        Registration::write_all(&all.collect::<Result<Vec<_>, KeysError>>()?, path, &arguments.keystore, &mut files)?;
+    }
+    let written = arguments.staker_output.as_ref().map(|path| path.to_string_lossy());
+    if json {
+        let attesters: Vec<_> = keystore.attesters().map(|entry| as_json(&keystore, entry)).collect();
+        return files.announce(&json!({"attesters": attesters, "staker_output": written}).to_string());
+    }
+    let parts = keystore.attesters().map(|entry| as_text(&keystore, entry)).chain(written.map(|path| format!("wrote {path}")));
+    files.announce(&parts.collect::<Vec<_>>().join("\n\n"))
+}
+
+fn bls_key(keystore: &UnboundKeystore, attester: Address) -> Result<BlsKey, KeysError> {
+    let fault = |found: &str| KeysError::Bls { attester, found: found.to_owned() };
+    match keystore.bls(&attester).ok_or_else(|| fault("is not in the keystore"))? {
+        BlsSource::Key(bytes) => BlsKey::from_bytes(bytes).ok_or_else(|| fault("is zero, or not below the order of BN254")),
+        BlsSource::File { path, password } => {
+            let fault = |what: &str| fault(&format!("is in {}, which {what}", path.display()));
+            let password = password.as_ref().ok_or_else(|| fault("has no password in the keystore"))?;
+            let text = File::open(path).and_then(input::read).map_err(|error| fault(&format!("cannot be read ({error})")))?;
+            key_file::open_bls(&text, password, key_file::ROUNDS_MAX).map_err(|error| fault(&error.to_string()))
+        }
+    }
+}
+
+fn as_json(keystore: &UnboundKeystore, entry: &AttesterEntry) -> Value {
+    json!({
+        "address": entry.address,
+        "remote": keystore.is_remote(&entry.address),
+        "bls": keystore.bls(&entry.address).is_some(),
+        "publishers": entry.publishers,
+        "coinbase": entry.coinbase,
+        "fee_recipient": entry.fee_recipient,
+    })
+}
+
+fn as_text(keystore: &UnboundKeystore, entry: &AttesterEntry) -> String {
+    let place = if keystore.is_remote(&entry.address) { "at a remote signer" } else { "on this host" };
+    let bls = if keystore.bls(&entry.address).is_some() { "with" } else { "without" };
+    let mut lines = vec![format!("attester       {} ({place}, {bls} a BLS key)", entry.address)];
+    lines.extend(entry.publishers.iter().map(|publisher| format!("publisher      {publisher}")));
+    lines.extend([format!("coinbase       {}", entry.coinbase), format!("fee recipient  {}", entry.fee_recipient)]);
+    lines.join("\n")
+}

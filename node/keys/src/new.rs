@@ -1,0 +1,139 @@
+//! `ollin keys new`.
+
+use std::path::PathBuf;
+
+use alloy::primitives::{Address, hex};
+use alloy::signers::local::PrivateKeySigner;
+use ollin_protocol::field::Fr;
+use serde_json::{Value, json};
+
+use crate::bls::BlsKey;
+use crate::error::KeysError;
+use crate::input;
+use crate::key_file::{self, Password};
+use crate::mnemonic::{self, Mnemonic};
+use crate::new_files::NewFiles;
+use crate::registration::Registration;
+
+const KEYSTORE: &str = "keystore.json";
+/// Key files get a folder of their own: an official node takes every `*.json` beside the keystore for another one.
+const ENCRYPTED: &str = "encrypted";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct NewArgs {
+    /// Your account on Aztec, which receives the fees
+    #[arg(long, value_name = "AZTEC_ADDRESS", value_parser = aztec_address)]
+    fee_recipient: Fr,
+    /// Who receives the rewards on L1; by default each attester itself
+    #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
+    coinbase: Option<Address>,
+    /// Folder for keystore.json
+    #[arg(long, value_name = "DIRECTORY", default_value = "keys")]
+    out: PathBuf,
+    /// Attesters, each with a publisher of its own
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    count: u32,
+    /// Derive from the mnemonic in this file (- is standard input) instead of a fresh one
+    #[arg(long, value_name = "FILE")]
+    from_mnemonic: Option<PathBuf>,
+    /// Put the keys into encrypted files; keystore.json names them, with their password
+    #[arg(long)]
+    encrypted: bool,
+    /// File that holds that password; by default it is random
+    #[arg(long, value_name = "FILE", requires = "encrypted")]
+    password_file: Option<PathBuf>,
+    /// Where the node will see the folder, such as /var/lib/keystore in a container
+    #[arg(long, value_name = "DIRECTORY", requires = "encrypted")]
+    mounted_at: Option<PathBuf>,
+    /// Also derive BLS keys, and write what registration asks for (to staker_output.json)
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = Registration::FILE)]
+    staker_output: Option<PathBuf>,
+}
+
+pub(crate) fn run(arguments: &NewArgs, json: bool) -> Result<(), KeysError> {
+    let mnemonic = match &arguments.from_mnemonic {
+        Some(file) => Mnemonic::parse(&input::text(mnemonic::FLAG, file)?)?,
+        None => Mnemonic::fresh(),
+    };
+    let password = match &arguments.password_file {
+        Some(file) => Some(Password::chosen(&input::text(key_file::FLAG, file)?)?),
+        None => arguments.encrypted.then(Password::random),
+    };
+    // The official order: all attesters, then their publishers.
+    let accounts = mnemonic.accounts(2 * arguments.count)?;
+    let (attesters, publishers) = accounts.split_at(accounts.len() / 2);
+    let mut writer = Writer { arguments, password, files: NewFiles::default() };
+    let (mut validators, mut registrations, mut made) = (Vec::new(), Vec::new(), Vec::new());
+    for (index, (attester, publisher)) in (0..).zip(attesters.iter().zip(publishers)) {
+        let mut identity = writer.account(attester)?;
+        if arguments.staker_output.is_some() {
+            let key = mnemonic.bls_key(index)?;
+            identity = json!({"eth": identity, "bls": writer.bls(attester.address(), &key, index)?});
+            registrations.push(Registration::of(attester.address(), &key));
+        }
+        validators.push(json!({
+            "attester": [identity],
+            "publisher": [writer.account(publisher)?],
+            "coinbase": arguments.coinbase.unwrap_or(attester.address()).to_string(),
+            "feeRecipient": arguments.fee_recipient,
+        }));
+        made.push((attester.address(), publisher.address()));
+    }
+    writer.files.write(&arguments.out.join(KEYSTORE), &json!({"schemaVersion": 1, "validators": validators}))?;
+    if let Some(path) = &arguments.staker_output {
+        Registration::write_all(&registrations, path, &arguments.out, &mut writer.files)?;
+    }
+    let fresh = arguments.from_mnemonic.is_none().then(|| mnemonic.phrase());
+    let answer = if json { as_json } else { as_text };
+    writer.files.announce(&answer(arguments, &made, fresh.as_deref().map(String::as_str)))
+}
+
+/// Turns keys into what stands for them in the keystore: themselves, or the files that it writes for them.
+struct Writer<'a> {
+    arguments: &'a NewArgs,
+    password: Option<Password>,
+    files: NewFiles,
+}
+
+impl Writer<'_> {
+    fn account(&mut self, account: &PrivateKeySigner) -> Result<Value, KeysError> {
+        self.key(&account.to_bytes().0, &format!("{}.json", account.address()), |password| password.account_file(account))
+    }
+
+    fn bls(&mut self, attester: Address, key: &BlsKey, index: u32) -> Result<Value, KeysError> {
+        self.key(&key.to_bytes(), &format!("{attester}-bls.json"), |password| password.bls_file(key, index))
+    }
+
+    fn key(&mut self, key: &[u8; 32], name: &str, file: impl Fn(&Password) -> Value) -> Result<Value, KeysError> {
+        let Some(password) = &self.password else { return Ok(hex::encode_prefixed(key).into()) };
+        let NewArgs { out, mounted_at, .. } = self.arguments;
+        self.files.write(&out.join(ENCRYPTED).join(name), &file(password))?;
+        // A node resolves a relative path against its working directory, not against the keystore.
+        let seen = std::path::absolute(mounted_at.as_ref().unwrap_or(out).join(ENCRYPTED).join(name));
+        let seen = seen.and_then(|path| Ok(serde_json::to_value(path)?)).map_err(|error| KeysError::Write(out.clone(), error))?;
+        Ok(json!({"path": seen, "password": password.text.as_str()}))
+    }
+}
+
+fn as_json(arguments: &NewArgs, made: &[(Address, Address)], fresh: Option<&str>) -> String {
+    let made: Vec<_> = made.iter().map(|(attester, publisher)| json!({"address": attester, "publishers": [publisher]})).collect();
+    let staker_output = arguments.staker_output.as_ref().map(|path| path.to_string_lossy());
+    let keystore = arguments.out.join(KEYSTORE);
+    json!({"keystore": keystore.to_string_lossy(), "staker_output": staker_output, "attesters": made, "mnemonic": fresh})
+        .to_string()
+}
+
+fn as_text(arguments: &NewArgs, made: &[(Address, Address)], fresh: Option<&str>) -> String {
+    let once = "Write these words down. They make all the keys again, are stored nowhere, and are shown only now:";
+    let mut lines = Vec::from_iter(fresh.map(|phrase| format!("{once}\n\n{phrase}\n")));
+    lines.extend(made.iter().map(|(attester, publisher)| format!("attester {attester}  publisher {publisher}")));
+    lines.push(format!("wrote {}: copy it to every replica", arguments.out.join(KEYSTORE).display()));
+    lines.extend(arguments.encrypted.then(|| format!("wrote {}: it goes with it", arguments.out.join(ENCRYPTED).display())));
+    lines.extend(arguments.staker_output.iter().map(|path| format!("wrote {}, for `ollin sequencer register`", path.display())));
+    lines.push("send each publisher at least 0.1 ETH".to_owned());
+    lines.join("\n")
+}
+
+fn aztec_address(text: &str) -> Result<Fr, &'static str> {
+    text.parse().map_err(|_| "expected an Aztec address: 0x and 64 hex digits, below the order of BN254")
+}

@@ -1,0 +1,47 @@
+//! The files of one command: all of them or none, and never over another.
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+
+use crate::error::KeysError;
+
+/// Files that were written so far. Dropping it removes them.
+#[derive(Default)]
+pub(crate) struct NewFiles(Vec<PathBuf>);
+
+impl NewFiles {
+    /// Writes JSON durably, for its owner alone from the first byte on.
+    pub(crate) fn write(&mut self, path: &Path, content: &impl Serialize) -> Result<(), KeysError> {
+        let failed = |error| KeysError::Write(path.to_owned(), error);
+        let folder = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(failed)?;
+        let file = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(KeysError::Exists(path.to_owned())),
+            opened => opened.map_err(failed)?,
+        };
+        self.0.push(path.to_owned());
+        serde_json::to_writer_pretty(&file, content).map_err(|error| failed(error.into()))?;
+        file.sync_all().and_then(|()| File::open(folder)?.sync_all()).map_err(failed)
+    }
+
+    /// Prints the command's answer and keeps the files. Keys whose mnemonic nobody has seen must not stay to be staked on.
+    pub(crate) fn announce(mut self, answer: &str) -> Result<(), KeysError> {
+        writeln!(io::stdout(), "{answer}").map_err(|error| KeysError::Write("standard output".into(), error))?;
+        self.0.clear();
+        Ok(())
+    }
+}
+
+impl Drop for NewFiles {
+    fn drop(&mut self) {
+        for path in &self.0 {
+            if let Err(error) = fs::remove_file(path) {
+                eprintln!("ollin: remove {}, which is left over: {error}", path.display());
+            }
+        }
+    }
+}

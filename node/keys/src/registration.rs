@@ -1,0 +1,104 @@
+//! The staker output: what a deposit needs to know of an attester. All of it is public.
+//!
+//! Source: npm @aztec/cli 4.1.2, `src/cmds/validator_keys/staker.ts`.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use alloy::primitives::{Address, B256};
+use ollin_l1::staking::abi::{G1Point, G2Point};
+use serde::ser::SerializeStruct;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::json;
+
+use crate::bls::{BlsKey, proves_possession};
+use crate::error::KeysError;
+use crate::input;
+use crate::new_files::NewFiles;
+
+const FLAG: &str = "--staker-output";
+
+/// One attester of a staker output.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Registration {
+    /// Its address.
+    #[serde(deserialize_with = "checked_address")]
+    pub attester: Address,
+    /// Its BLS key in the first group.
+    pub public_key_g1: G1Point,
+    /// The same in the second.
+    pub public_key_g2: G2Point,
+    /// The key's signature under itself.
+    pub proof_of_possession: G1Point,
+}
+
+impl Registration {
+    /// The file where none is named.
+    pub const FILE: &str = "staker_output.json";
+
+    pub(crate) fn of(attester: Address, key: &BlsKey) -> Self {
+        Self {
+            attester,
+            public_key_g1: key.public_g1(),
+            public_key_g2: key.public_g2(),
+            proof_of_possession: key.proof_of_possession(),
+        }
+    }
+
+    /// Reads a staker output and verifies its proofs. The rollup does so only at the end of the queue, with the stake locked until then.
+    ///
+    /// # Errors
+    /// [`KeysError::Read`], [`KeysError::Content`].
+    pub fn read_all(path: &Path) -> Result<Vec<Self>, KeysError> {
+        Self::parse_all(&input::text(FLAG, path)?)
+    }
+
+    pub(crate) fn parse_all(text: &str) -> Result<Vec<Self>, KeysError> {
+        let fault = |found| KeysError::Content { flag: FLAG, found, expected: "what `ollin keys list --staker-output` writes" };
+        // The parser's words may quote a value, and this may be a file of keys.
+        let all: Vec<Self> =
+            serde_json::from_str(text).map_err(|error| fault(format!("is malformed in line {}", error.line())))?;
+        let (mut attesters, mut keys) = (BTreeSet::new(), BTreeSet::new());
+        for Self { attester, public_key_g1, public_key_g2, proof_of_possession } in &all {
+            if !attesters.insert(attester) || !keys.insert(public_key_g1.x) {
+                return Err(fault(format!("holds {attester} or its BLS key twice")));
+            }
+            if !proves_possession(public_key_g1, public_key_g2, proof_of_possession) {
+                return Err(fault(format!("has a wrong proof of possession for {attester}")));
+            }
+        }
+        if all.is_empty() { Err(fault("names no attester".to_owned())) } else { Ok(all) }
+    }
+
+    /// Writes a staker output, but not where a node looks for keystores.
+    pub(crate) fn write_all(all: &[Self], path: &Path, keystore: &Path, files: &mut NewFiles) -> Result<(), KeysError> {
+        files.write(path, &all)?;
+        let is_json = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
+        match (path.canonicalize(), keystore.canonicalize()) {
+            (Ok(file), Ok(folder)) if is_json && file.parent() == Some(&folder) => {
+                Err(KeysError::BesideKeystore(path.to_owned()))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Serialize for Registration {
+    /// The official spelling: keys have 64 digits, the proof has no leading zeros.
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { attester, public_key_g1: g1, public_key_g2: g2, proof_of_possession: proof } = self;
+        let [x, y, x0, x1, y0, y1] = [g1.x, g1.y, g2.x0, g2.x1, g2.y0, g2.y1].map(B256::from);
+        let mut fields = serializer.serialize_struct("Registration", 4)?;
+        fields.serialize_field("attester", &attester.to_string())?;
+        fields.serialize_field("publicKeyG1", &json!({"x": x, "y": y}))?;
+        fields.serialize_field("publicKeyG2", &json!({"x0": x0, "x1": x1, "y0": y0, "y1": y1}))?;
+        fields.serialize_field("proofOfPossession", &json!({"x": proof.x, "y": proof.y}))?;
+        fields.end()
+    }
+}
+
+/// The proof does not cover the address: its checksum is all that guards it.
+fn checked_address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Address, D::Error> {
+    input::address(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+}
