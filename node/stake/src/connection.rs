@@ -1,0 +1,127 @@
+//! From an L1 endpoint to a rollup. Flags and variables have the names that `ollin start` has for them.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use alloy::primitives::{Address, address};
+use ollin_keys::{KeysError, input};
+use ollin_keystore::{AttesterEntry, Keystore};
+use ollin_l1::checkup::Execution;
+use ollin_l1::staking::Terms;
+use ollin_l1::{L1, L1Config};
+use url::Url;
+
+use crate::error::StakeError;
+
+/// A person waits here, not a slot.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// Only paces the probing of endpoints here.
+const L1_SLOT_S: u64 = 12;
+/// By chain id: Aztec's mainnet, its testnet on Sepolia, the development L1.
+///
+/// Source of the first two: `network_config.json` of github.com/AztecProtocol/networks at 0d6c8c8, which the official node downloads.
+const REGISTRIES: [(u64, Address); 3] = [
+    (1, address!("35b22e09Ee0390539439E24f06Da43D83f90e298")),
+    (11_155_111, address!("a0bfb1b494fb49041e5c6e8c2c1be09cd171c6ba")),
+    (31_337, address!("b7f8bc63bbcad18155201308c8f3540b07f84f5e")),
+];
+
+// Texts that are parsed later: clap would repeat a URL, with its key, in an error, and an empty variable counts as none.
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Network")]
+pub(crate) struct ConnectionArgs {
+    /// L1 execution endpoints, separated by commas
+    #[arg(long, global = true, value_name = "URLS", env = "ETHEREUM_HOSTS", hide_env_values = true)]
+    l1_rpc_urls: Option<String>,
+    /// The chain that they must serve; by default that of the first to answer
+    #[arg(long, global = true, value_name = "ID", env = "L1_CHAIN_ID")]
+    l1_chain_id: Option<String>,
+    /// Registry contract; known for mainnet, the testnet on Sepolia and the development L1
+    #[arg(long, global = true, value_name = "ADDRESS", env = "REGISTRY_CONTRACT_ADDRESS", hide_env_values = true)]
+    registry_address: Option<String>,
+    /// Rollup version; by default the canonical one
+    #[arg(long, global = true, value_name = "VERSION", env = "ROLLUP_VERSION")]
+    rollup_version: Option<String>,
+    /// Keystore that names your attesters and publishers
+    #[arg(long, global = true, value_name = "PATH", env = "KEY_STORE_DIRECTORY", hide_env_values = true)]
+    key_store_directory: Option<String>,
+}
+
+/// The rollup that a command is about.
+pub(crate) struct Rollup {
+    pub(crate) l1: L1,
+    pub(crate) terms: Terms,
+    /// The attesters of the keystore, if one is named.
+    pub(crate) ours: Vec<AttesterEntry>,
+}
+
+impl Rollup {
+    pub(crate) fn address(&self) -> Address {
+        self.l1.contracts().rollup
+    }
+}
+
+impl ConnectionArgs {
+    pub(crate) async fn connect(&self) -> Result<Rollup, StakeError> {
+        const URLS: &str = "--l1-rpc-urls (ETHEREUM_HOSTS)";
+        const REGISTRY: &str = "--registry-address (REGISTRY_CONTRACT_ADDRESS)";
+        let url = |text| Url::parse(unquoted(text)).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        let rpc_urls: Option<Vec<Url>> = given(&self.l1_rpc_urls).and_then(|text| text.split(',').map(url).collect());
+        let rpc_urls = rpc_urls.ok_or_else(|| wrong(URLS, "expected L1 endpoints, each with http:// or https://"))?;
+        let registry = given(&self.registry_address).map(input::address).transpose().map_err(|fault| wrong(REGISTRY, fault))?;
+        let rollup_version = given(&self.rollup_version).filter(|text| *text != "canonical").map(str::parse).transpose();
+        let rollup_version =
+            rollup_version.map_err(|_| wrong("--rollup-version (ROLLUP_VERSION)", "expected a number or `canonical`"))?;
+        let keystore = given(&self.key_store_directory).map(|path| Keystore::load(&PathBuf::from(path)));
+        let ours = keystore.transpose().map_err(KeysError::from)?.iter().flat_map(|keys| keys.attesters().cloned()).collect();
+
+        let chain_id = self.chain_id(&rpc_urls).await?;
+        let known = REGISTRIES.iter().find(|(chain, _)| *chain == chain_id).map(|(_, registry)| *registry);
+        let l1 = L1::connect(L1Config {
+            rpc_urls,
+            consensus_urls: Vec::new(),
+            blob_file_store_urls: Vec::new(),
+            registry: registry
+                .or(known)
+                .ok_or_else(|| wrong(REGISTRY, format!("none is known for chain {chain_id}: name it")))?,
+            rollup_version,
+            expected_chain_id: Some(chain_id),
+            ethereum_slot_duration: L1_SLOT_S,
+            request_timeout: REQUEST_TIMEOUT,
+        })
+        .await?;
+        Ok(Rollup { terms: l1.staking_terms().await?, l1, ours })
+    }
+
+    /// The chain of the first endpoint that answers.
+    async fn chain_id(&self, urls: &[Url]) -> Result<u64, StakeError> {
+        const CHAIN: &str = "--l1-chain-id (L1_CHAIN_ID)";
+        let expected =
+            given(&self.l1_chain_id).map(str::parse::<u64>).transpose().map_err(|_| wrong(CHAIN, "expected a number"))?;
+        let mut failure = wrong(CHAIN, "no endpoint is named");
+        for url in urls {
+            let endpoint = Execution::new(url, REQUEST_TIMEOUT)?;
+            failure = match (endpoint.chain_id().await, expected) {
+                (Ok(found), Some(expected)) if found != expected => {
+                    wrong(CHAIN, format!("it is {expected}, and {} serves chain {found}: correct one of them", endpoint.name))
+                }
+                (Ok(found), _) => return Ok(found),
+                (Err(error), _) => error.into(),
+            };
+        }
+        Err(failure)
+    }
+}
+
+fn given(setting: &Option<String>) -> Option<&str> {
+    setting.as_deref().map(unquoted).filter(|text| !text.is_empty())
+}
+
+/// `docker run --env-file` leaves the quotes of an `.env` in the values.
+fn unquoted(text: &str) -> &str {
+    text.trim().trim_matches(['"', '\''])
+}
+
+fn wrong(setting: &str, fault: impl std::fmt::Display) -> StakeError {
+    StakeError::refused("setting", format!("{setting}: {fault}"))
+}

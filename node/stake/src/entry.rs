@@ -1,0 +1,119 @@
+//! `ollin sequencer register` and `flush`: into the entry queue, and out of it into the set.
+
+use std::path::PathBuf;
+
+use alloy::primitives::{Address, U256};
+use ollin_keys::{Registration, input};
+use ollin_l1::staking::State;
+use ollin_l1::staking::abi::{IErc20, IStaking};
+
+use crate::call::{Call, Plan};
+use crate::connection::Rollup;
+use crate::error::StakeError;
+use crate::wallet::{Wallet, WalletArgs};
+use crate::words::stake;
+
+/// Admissions in one transaction: each verifies a proof, and all must fit the gas limit.
+const FLUSH_MAX: u64 = 10;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct RegisterArgs {
+    /// What `ollin keys new --staker-output` wrote
+    #[arg(long, value_name = "FILE", default_value = Registration::FILE)]
+    staker_output: PathBuf,
+    /// Who alone can take the stake out again; keep its key off the replicas
+    #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
+    withdrawer: Address,
+    /// With --print: who pays the stake, if not the withdrawer
+    #[arg(long, value_name = "ADDRESS", value_parser = input::address, conflicts_with = "key_file")]
+    from: Option<Address>,
+    /// Leave the stake with this rollup when governance moves to a newer one
+    #[arg(long)]
+    stay: bool,
+    #[command(flatten)]
+    wallet: WalletArgs,
+}
+
+pub(crate) async fn register(rollup: &Rollup, arguments: &RegisterArgs) -> Result<Plan, StakeError> {
+    let (Rollup { l1, terms, .. }, spender) = (rollup, rollup.address());
+    let wallet = Wallet::open(rollup, &arguments.wallet).await?;
+    let owner = wallet.address().or(arguments.from).unwrap_or(arguments.withdrawer);
+    let newcomers = newcomers(rollup, Registration::read_all(&arguments.staker_output)?).await?;
+    let amount = terms.activation_threshold.saturating_mul(U256::from(newcomers.len()));
+    let held = l1.view(terms.asset, IErc20::balanceOfCall { owner }).await?;
+    if held < amount {
+        let (held, amount, asset) = (stake(held, terms), stake(amount, terms), terms.asset);
+        return Err(StakeError::refused(
+            "funds",
+            format!("{owner} holds {held}, and the stake is {amount}: send it the token {asset}"),
+        ));
+    }
+    let awaits_approval = l1.view(terms.asset, IErc20::allowanceCall { owner, spender }).await? < amount;
+    let mut calls = Vec::new();
+    if awaits_approval {
+        let explanation = format!("Allows the rollup {spender} to take {}.", stake(amount, terms));
+        calls.push(Call::new(terms.asset, &IErc20::approveCall { spender, amount }, explanation));
+    }
+    for newcomer in newcomers {
+        let mut call = deposit(rollup, arguments, newcomer);
+        call.awaits_approval = awaits_approval;
+        calls.push(call);
+    }
+    let next =
+        "A deposit waits in the entry queue: see `ollin sequencer status`. If nobody moves the queue: `ollin sequencer flush`.";
+    wallet.carry_out(Some(owner), calls, next.to_owned()).await
+}
+
+/// Those that have no deposit yet. The rollup would take a second one, and refund it only at the end of the queue.
+async fn newcomers(rollup: &Rollup, all: Vec<Registration>) -> Result<Vec<Registration>, StakeError> {
+    let (queue, mut newcomers) = (rollup.l1.entry_queue().await?, Vec::new());
+    for registration in all {
+        let attester = registration.attester;
+        let standing = rollup.l1.standing(&rollup.terms, attester).await?;
+        if standing.state == State::Validating || queue.contains(&attester) {
+            eprintln!("attester {attester} has its deposit already");
+        } else if standing.withdrawer.is_some() {
+            let message = format!("attester {attester} was registered before, and no address is admitted twice: make new keys");
+            return Err(StakeError::refused("used", message));
+        } else {
+            newcomers.push(registration);
+        }
+    }
+    if newcomers.is_empty() {
+        return Err(StakeError::refused(
+            "registered",
+            "every attester of the file has its deposit: see `ollin sequencer status`",
+        ));
+    }
+    Ok(newcomers)
+}
+
+fn deposit(rollup: &Rollup, &RegisterArgs { withdrawer, stay, .. }: &RegisterArgs, newcomer: Registration) -> Call {
+    let Registration { attester, public_key_g1: g1, public_key_g2: g2, proof_of_possession: proof } = newcomer;
+    let explanation = format!(
+        "Stakes {} on attester {attester}.\nOnly {withdrawer} can take it out again. It {}.\n\
+         Once admitted, an attester that misses its duties can be slashed.",
+        stake(rollup.terms.activation_threshold, &rollup.terms),
+        if stay { "stays with this rollup" } else { "moves along to each newer rollup" },
+    );
+    Call::new(
+        rollup.address(),
+        &IStaking::depositCall { attester, withdrawer, g1, g2, proof, moveWithLatestRollup: !stay },
+        explanation,
+    )
+}
+
+pub(crate) async fn flush(rollup: &Rollup, arguments: &WalletArgs) -> Result<Plan, StakeError> {
+    let wallet = Wallet::open(rollup, arguments).await?;
+    let waiting = rollup.l1.view(rollup.address(), IStaking::getEntryQueueLengthCall {}).await?;
+    let places = rollup.l1.view(rollup.address(), IStaking::getAvailableValidatorFlushesCall {}).await?;
+    let count = waiting.min(places).min(U256::from(FLUSH_MAX));
+    if count.is_zero() {
+        let message = format!("{waiting} attesters wait, and this epoch admits {places} more: see `ollin sequencer status`");
+        return Err(StakeError::refused("nothing_to_flush", message));
+    }
+    let explanation = format!("Admits the first {count} of {waiting} attesters in the entry queue, whoever they belong to.");
+    let call = Call::new(rollup.address(), &IStaking::flushEntryQueueCall { toAdd: count }, explanation);
+    let next = format!("They can be drawn for committees after this epoch and {} more.", rollup.terms.lag_epochs);
+    wallet.carry_out(None, vec![call], next).await
+}

@@ -1,0 +1,91 @@
+//! `ollin sequencer exit` and `finalize`: the two transactions that take a stake out.
+
+use alloy::primitives::Address;
+use ollin_keys::input;
+use ollin_l1::staking::abi::IStaking;
+use ollin_l1::staking::{Exit, State};
+
+use crate::call::{Call, Plan};
+use crate::connection::Rollup;
+use crate::error::StakeError;
+use crate::wallet::{Wallet, WalletArgs};
+use crate::words::{date, stake};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ExitArgs {
+    /// The attester that leaves
+    #[arg(value_parser = input::address)]
+    attester: Address,
+    /// Who gets the stake; by default the withdrawer
+    #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
+    recipient: Option<Address>,
+    #[command(flatten)]
+    wallet: WalletArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct FinalizeArgs {
+    /// The attester that has left
+    #[arg(value_parser = input::address)]
+    attester: Address,
+    #[command(flatten)]
+    wallet: WalletArgs,
+}
+
+pub(crate) async fn initiate(rollup: &Rollup, arguments: &ExitArgs) -> Result<Plan, StakeError> {
+    let (Rollup { l1, terms, .. }, attester) = (rollup, arguments.attester);
+    let wallet = Wallet::open(rollup, &arguments.wallet).await?;
+    let standing = l1.standing(terms, attester).await?;
+    let (State::Validating | State::Zombie, Some(withdrawer)) = (standing.state, standing.withdrawer) else {
+        return Err(wrong_state(attester, standing.state));
+    };
+    if let Some(sender) = wallet.address().filter(|sender| *sender != withdrawer) {
+        let message = format!("the key is that of {sender}, and the withdrawer is {withdrawer}: give its key, or --print");
+        return Err(StakeError::refused("not_withdrawer", message));
+    }
+    let recipient = arguments.recipient.unwrap_or(withdrawer);
+    let (amount, when, consequence) = match standing.exit {
+        Some(exit) => (exit.amount, date(exit.finalizable_at), format!("Claims what slashing has left of attester {attester}.")),
+        None => {
+            let (now, schedule) = (l1.head().await?.timestamp, l1.schedule());
+            let epoch_s = schedule.epoch_duration.saturating_mul(schedule.slot_duration);
+            let free = date(now.saturating_add(epoch_s.saturating_mul(terms.lag_epochs.saturating_add(1))));
+            let consequence = format!(
+                "Takes attester {attester} out of the set for good: it cannot register again.\nIt stays in committees that are drawn \
+                 already, and can still be slashed: if this is mined now, keep the replicas running until {free}."
+            );
+            (standing.effective_balance, format!("about {}", date(now.saturating_add(terms.exit_delay_s))), consequence)
+        }
+    };
+    let explanation =
+        format!("{consequence}\n{} go to {recipient}, from {when} on; the recipient cannot be changed.", stake(amount, terms));
+    let call = Call::new(rollup.address(), &IStaking::initiateWithdrawCall { attester, recipient }, explanation);
+    wallet.carry_out(Some(withdrawer), vec![call], format!("From {when} on: `ollin sequencer finalize {attester}`.")).await
+}
+
+pub(crate) async fn finalize(rollup: &Rollup, arguments: &FinalizeArgs) -> Result<Plan, StakeError> {
+    let (Rollup { l1, terms, .. }, attester) = (rollup, arguments.attester);
+    let wallet = Wallet::open(rollup, &arguments.wallet).await?;
+    let standing = l1.standing(terms, attester).await?;
+    let Some(Exit { amount, recipient: Some(recipient), finalizable_at }) = standing.exit else {
+        return Err(wrong_state(attester, standing.state));
+    };
+    let now = l1.head().await?.timestamp;
+    if now < finalizable_at {
+        let message =
+            format!("the stake is locked until {}, and L1 is at {}: give the command then", date(finalizable_at), date(now));
+        return Err(StakeError::refused("too_early", message));
+    }
+    let explanation = format!("Pays {}, the stake of attester {attester}, to {recipient}.", stake(amount, terms));
+    let call = Call::new(rollup.address(), &IStaking::finalizeWithdrawCall { attester }, explanation);
+    wallet.carry_out(None, vec![call], "That completes the exit.".to_owned()).await
+}
+
+fn wrong_state(attester: Address, state: State) -> StakeError {
+    let (code, remedy) = match state {
+        State::None => ("no_stake", "check the address and --rollup-version; one in the entry queue has to be admitted first"),
+        State::Validating | State::Zombie => ("not_exiting", "`ollin sequencer exit` comes first"),
+        State::Exiting => ("exiting", "`ollin sequencer finalize` comes next"),
+    };
+    StakeError::refused(code, format!("the state of attester {attester} is {state}: {remedy}"))
+}

@@ -1,0 +1,122 @@
+//! Who did their duties in the last epochs, as far as L1 shows it.
+//!
+//! A proposer publishes only as many attestations as it needs, and leaves out a slot that has too few transactions. So a rate says
+//! little by itself, and is given beside that of all members of the same epochs' committees.
+
+use std::collections::BTreeMap;
+
+use alloy::primitives::{Address, B256};
+use futures::{StreamExt, TryStreamExt, stream};
+use ollin_archiver::recover_propose;
+use ollin_l1::{CheckpointProposed, L1, L1Error, L1Head, PastEpoch, Scrutiny};
+use ollin_protocol::attestations::CommitteeEntry;
+use ollin_protocol::propose::ProposeCall;
+use ollin_protocol::units::{Epoch, Slot};
+use serde::Serialize;
+
+/// Transactions that are asked for at a time.
+const FETCHED_AT_ONCE: usize = 4;
+
+/// The duties of the slots from `from_slot` up to, and without, `until_slot`.
+#[derive(Debug, Serialize)]
+pub(crate) struct Performance {
+    pub(crate) from_slot: Slot,
+    pub(crate) until_slot: Slot,
+    /// Of all members together.
+    pub(crate) committee: Duties,
+    /// Checkpoints whose attestations only a trace would show. They count as proposals, and for nobody's attestations.
+    pub(crate) unread_checkpoints: u64,
+    #[serde(skip)]
+    pub(crate) members: BTreeMap<Address, Duties>,
+    /// The transaction of each proposer's last checkpoint.
+    #[serde(skip)]
+    pub(crate) last_proposals: BTreeMap<Address, B256>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(crate) struct Duties {
+    /// Signatures in the valid checkpoints of its committees.
+    pub(crate) attestations: Rate,
+    /// Valid checkpoints in its slots.
+    pub(crate) proposals: Rate,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(crate) struct Rate {
+    pub(crate) done: u64,
+    pub(crate) due: u64,
+}
+
+struct Checkpoint {
+    transaction: B256,
+    call: Option<ProposeCall>,
+}
+
+impl Performance {
+    /// Reads so many whole epochs, and the slots of the present one that are over.
+    pub(crate) async fn read(l1: &L1, head: &L1Head, epochs: u64) -> Result<Self, L1Error> {
+        let schedule = l1.schedule();
+        let until_slot = schedule.slot_at(head.timestamp).unwrap_or(Slot::new(0));
+        let last = schedule.epoch_of(until_slot);
+        let first = last.saturating_sub(epochs);
+        let from_slot = schedule.epoch_start(first);
+        let checkpoints = checkpoints(l1, head, from_slot).await?;
+        let (committee, members, last_proposals) = Default::default();
+        let mut performance = Self { from_slot, until_slot, committee, unread_checkpoints: 0, members, last_proposals };
+        for epoch in (first.get()..=last.get()).map(Epoch::new) {
+            // While the hatch is open the committee has no duties.
+            if l1.escape_hatch_open(head.hash, epoch).await? {
+                continue;
+            }
+            let (past, end) = (l1.past_epoch(epoch).await?, schedule.epoch_start(epoch.saturating_add(1)).min(until_slot));
+            for slot in (schedule.epoch_start(epoch).get()..end.get()).map(Slot::new) {
+                performance.count_slot(&past, slot, checkpoints.get(&slot));
+            }
+        }
+        Ok(performance)
+    }
+
+    fn count_slot(&mut self, epoch: &PastEpoch, slot: Slot, checkpoint: Option<&Checkpoint>) {
+        let Some(proposer) = epoch.proposer(slot) else { return };
+        // The rollup takes a checkpoint without verifying its attestations; nodes do not.
+        let is_valid = |call: &ProposeCall| call.attestations.validate(&epoch.committee, &call.args.attestation_root()).is_ok();
+        let checkpoint = checkpoint.filter(|checkpoint| checkpoint.call.as_ref().is_none_or(is_valid));
+        self.count(proposer, |duties| &mut duties.proposals, checkpoint.is_some());
+        let Some(Checkpoint { transaction, call }) = checkpoint else { return };
+        self.last_proposals.insert(proposer, *transaction);
+        let entries = call.as_ref().and_then(|call| call.attestations.unpack(epoch.committee.len()).ok());
+        self.unread_checkpoints += u64::from(entries.is_none());
+        for (member, entry) in epoch.committee.iter().zip(entries.unwrap_or_default()) {
+            self.count(*member, |duties| &mut duties.attestations, matches!(entry, CommitteeEntry::Signed(_)));
+        }
+    }
+
+    fn count(&mut self, member: Address, kind: fn(&mut Duties) -> &mut Rate, is_done: bool) {
+        for rate in [self.members.entry(member).or_default(), &mut self.committee].map(kind) {
+            rate.due += 1;
+            rate.done += u64::from(is_done);
+        }
+    }
+}
+
+/// The last checkpoint of each slot from `first` on.
+async fn checkpoints(l1: &L1, head: &L1Head, first: Slot) -> Result<BTreeMap<Slot, Checkpoint>, L1Error> {
+    let from = l1.first_block_from(l1.schedule().slot_start(first), head.number).await?;
+    let shown = l1.checkpoints_proposed(from, head.number, Scrutiny::Check).await?;
+    if shown.is_partial {
+        let reason = format!("no endpoint keeps the logs from block {from} on: ask for fewer --epochs");
+        return Err(L1Error::Malformed { call: "eth_getLogs", reason });
+    }
+    stream::iter(&shown.events).map(|event| checkpoint(l1, event)).buffered(FETCHED_AT_ONCE).try_collect().await
+}
+
+async fn checkpoint(l1: &L1, event: &CheckpointProposed) -> Result<(Slot, Checkpoint), L1Error> {
+    let transaction = l1.logged_transaction(event.l1_block, event.transaction).await?;
+    let call = recover_propose(&transaction, l1.contracts().rollup, event).ok();
+    let slot = match &call {
+        Some(call) => Some(call.args.header.slot),
+        None => l1.block_at(event.l1_block).await?.and_then(|block| l1.schedule().slot_at(block.timestamp)),
+    };
+    let missing = || L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no block {}", event.l1_block) };
+    Ok((slot.ok_or_else(missing)?, Checkpoint { transaction: event.transaction, call }))
+}

@@ -1,0 +1,146 @@
+//! `ollin sequencer status`: what is read, in the shape of its JSON.
+
+use alloy::primitives::{Address, U256, uint};
+use ollin_keys::input;
+use ollin_l1::L1Error;
+use ollin_l1::staking::{State, Terms};
+use ollin_protocol::units::{CheckpointNumber, L1BlockNumber};
+use serde::{Serialize, Serializer};
+
+use crate::connection::Rollup;
+use crate::error::StakeError;
+use crate::performance::{Duties, Performance};
+use crate::words::{date, decimal};
+
+/// What Aztec's guide asks a publisher to hold: 0.1 ether.
+pub const PUBLISHER_BALANCE_MIN_WEI: U256 = uint!(100_000_000_000_000_000_U256);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct StatusArgs {
+    /// Any attester; by default those of the keystore
+    #[arg(value_parser = input::address)]
+    address: Option<Address>,
+    /// Whole epochs before the present one over which rates are taken
+    #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u64).range(..=256))]
+    epochs: u64,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Status {
+    pub(crate) chain_id: u64,
+    pub(crate) l1_block: L1BlockNumber,
+    pub(crate) registry: Address,
+    pub(crate) rollup: Address,
+    pub(crate) rollup_version: u64,
+    #[serde(flatten, serialize_with = "terms")]
+    pub(crate) terms: Terms,
+    pub(crate) checkpointed: CheckpointNumber,
+    pub(crate) proven: CheckpointNumber,
+    pub(crate) performance: Option<Performance>,
+    /// Why there is no `performance`: an endpoint without logs still tells the stake.
+    pub(crate) performance_error: Option<String>,
+    pub(crate) attesters: Vec<Attester>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Attester {
+    pub(crate) address: Address,
+    pub(crate) state: State,
+    /// Counted from 1.
+    pub(crate) queue_position: Option<usize>,
+    #[serde(serialize_with = "decimal")]
+    pub(crate) effective_balance: U256,
+    pub(crate) withdrawer: Option<Address>,
+    pub(crate) exit: Option<Exit>,
+    pub(crate) publishers: Vec<Publisher>,
+    pub(crate) performance: Option<Duties>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Exit {
+    #[serde(serialize_with = "decimal")]
+    pub(crate) amount: U256,
+    pub(crate) recipient: Option<Address>,
+    finalizable_at: u64,
+    pub(crate) date: String,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Publisher {
+    pub(crate) address: Address,
+    #[serde(serialize_with = "decimal")]
+    pub(crate) balance_wei: U256,
+    pub(crate) low: bool,
+}
+
+pub(crate) async fn read(rollup: &Rollup, arguments: &StatusArgs) -> Result<Status, StakeError> {
+    let l1 = &rollup.l1;
+    let head = l1.head().await?;
+    let tips = l1.rollup_status(head.hash, CheckpointNumber::new(0)).await?;
+    let performance = Performance::read(l1, &head, arguments.epochs).await;
+    let ours = || rollup.ours.iter().map(|entry| entry.address).collect();
+    let (queue, mut attesters) = (l1.entry_queue().await?, Vec::new());
+    for address in arguments.address.map_or_else(ours, |address| vec![address]) {
+        attesters.push(attester(rollup, address, &queue, performance.as_ref().ok()).await?);
+    }
+    Ok(Status {
+        chain_id: l1.constants().chain_id,
+        l1_block: head.number,
+        registry: l1.contracts().registry,
+        rollup: rollup.address(),
+        rollup_version: l1.constants().rollup_version,
+        terms: rollup.terms.clone(),
+        checkpointed: tips.pending,
+        proven: tips.proven,
+        performance_error: performance.as_ref().err().map(ToString::to_string),
+        performance: performance.ok(),
+        attesters,
+    })
+}
+
+async fn attester(rollup: &Rollup, address: Address, queue: &[Address], past: Option<&Performance>) -> Result<Attester, L1Error> {
+    let standing = rollup.l1.standing(&rollup.terms, address).await?;
+    Ok(Attester {
+        address,
+        state: standing.state,
+        queue_position: queue.iter().position(|queued| *queued == address).map(|index| index + 1),
+        effective_balance: standing.effective_balance,
+        withdrawer: standing.withdrawer,
+        exit: standing.exit.map(|exit| Exit {
+            amount: exit.amount,
+            recipient: exit.recipient,
+            finalizable_at: exit.finalizable_at,
+            date: date(exit.finalizable_at),
+        }),
+        publishers: publishers(rollup, address, past).await?,
+        performance: past.map(|past| past.members.get(&address).copied().unwrap_or_default()),
+    })
+}
+
+/// Those of the keystore; of any other attester, who paid for its last checkpoint.
+async fn publishers(rollup: &Rollup, attester: Address, past: Option<&Performance>) -> Result<Vec<Publisher>, L1Error> {
+    let entry = rollup.ours.iter().find(|entry| entry.address == attester);
+    let addresses = match (entry, past.and_then(|past| past.last_proposals.get(&attester))) {
+        (Some(entry), _) => entry.publishers.clone(),
+        (None, Some(transaction)) => Vec::from_iter(rollup.l1.payer(*transaction).await?),
+        (None, None) => Vec::new(),
+    };
+    let mut publishers = Vec::new();
+    for address in addresses {
+        let balance_wei = rollup.l1.balance(address).await?;
+        publishers.push(Publisher { address, balance_wei, low: balance_wei < PUBLISHER_BALANCE_MIN_WEI });
+    }
+    Ok(publishers)
+}
+
+fn terms<S: Serializer>(terms: &Terms, serializer: S) -> Result<S::Ok, S::Error> {
+    let fields = serde_json::json!({
+        "gse": terms.gse,
+        "staking_asset": {"address": terms.asset, "symbol": terms.symbol, "decimals": terms.decimals},
+        "activation_threshold": terms.activation_threshold.to_string(),
+        "ejection_threshold": terms.ejection_threshold.to_string(),
+        "local_ejection_threshold": terms.local_ejection_threshold.to_string(),
+        "exit_delay_s": terms.exit_delay_s,
+    });
+    fields.serialize(serializer)
+}

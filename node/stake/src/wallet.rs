@@ -1,0 +1,160 @@
+//! The way of a transaction: simulated, then printed, or explained, confirmed, sent and awaited.
+
+use std::io::{self, BufRead, Read};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use alloy::consensus::{SignableTransaction, TxEip1559};
+use alloy::eips::Encodable2718;
+use alloy::primitives::{Address, B256, U256};
+use alloy::signers::SignerSync;
+use alloy::signers::local::PrivateKeySigner;
+use ollin_keys::input;
+use ollin_l1::simulation::TRANSACTION_GAS_LIMIT;
+use ollin_l1::{L1, SendError};
+
+use crate::call::{Call, Plan};
+use crate::connection::Rollup;
+use crate::error::StakeError;
+use crate::words::ether;
+
+const RECEIPT_EVERY: Duration = Duration::from_millis(500);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct WalletArgs {
+    /// File that holds the sender's private key (- is standard input, with --yes)
+    #[arg(long, value_name = "FILE", required_unless_present = "print")]
+    key_file: Option<PathBuf>,
+    /// Send nothing: print the calldata, for a hardware wallet or a Safe
+    #[arg(long, conflicts_with_all = ["key_file", "yes"])]
+    print: bool,
+    /// Do not ask before sending
+    #[arg(long)]
+    yes: bool,
+    /// How long to wait for each transaction to be mined
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    timeout: u64,
+}
+
+/// Whoever sends a command's transactions.
+pub(crate) struct Wallet<'a> {
+    l1: &'a L1,
+    arguments: &'a WalletArgs,
+    /// `None`: another wallet, for which they are printed.
+    key: Option<PrivateKeySigner>,
+}
+
+impl<'a> Wallet<'a> {
+    pub(crate) async fn open(rollup: &'a Rollup, arguments: &'a WalletArgs) -> Result<Self, StakeError> {
+        let key = arguments.key_file.as_ref().map(|path| input::private_key("--key-file", path)).transpose()?;
+        let wallet = Self { l1: &rollup.l1, arguments, key };
+        if let Some(sender) = wallet.address() {
+            if rollup.ours.iter().any(|attester| attester.publishers.contains(&sender)) {
+                let remedy = "use another account, or stop the replicas and give --key-store-directory ''";
+                return Err(StakeError::refused(
+                    "publisher",
+                    format!("{sender} is a publisher, whose nonces the cluster keeps: {remedy}"),
+                ));
+            }
+            // Before L1 is read for the plan: what waits may be this very command, given before.
+            wallet.free_nonce(sender).await?;
+        }
+        Ok(wallet)
+    }
+
+    /// The account of `--key-file`.
+    pub(crate) fn address(&self) -> Option<Address> {
+        self.key.as_ref().map(PrivateKeySigner::address)
+    }
+
+    /// Simulates the calls and, with a key, sends them in order. `from`: who has to send them, if not anybody.
+    pub(crate) async fn carry_out(&self, from: Option<Address>, calls: Vec<Call>, next: String) -> Result<Plan, StakeError> {
+        let (chain_id, from) = (self.l1.constants().chain_id, self.address().or(from));
+        let mut plan = Plan { chain_id, from, transactions: calls, next };
+        for call in plan.transactions.iter_mut().filter(|call| !call.awaits_approval) {
+            call.gas = Some(self.simulate(from.unwrap_or_default(), call).await?);
+        }
+        let Some(key) = &self.key else { return Ok(plan) };
+        for (mined, call) in plan.transactions.iter_mut().enumerate() {
+            let sent = self.send(key, call).await;
+            call.hash = Some(sent.map_err(|error| if mined == 0 { error } else { StakeError::HalfDone(mined, error.into()) })?);
+        }
+        Ok(plan)
+    }
+
+    async fn simulate(&self, from: Address, call: &Call) -> Result<u64, StakeError> {
+        Ok(self.l1.estimate_gas(call.function, from, call.to, call.data.clone()).await?)
+    }
+
+    async fn send(&self, key: &PrivateKeySigner, call: &mut Call) -> Result<B256, StakeError> {
+        let sender = key.address();
+        let gas = *call.gas.insert(self.simulate(sender, call).await?);
+        let market = self.l1.market_fees().await?;
+        let transaction = TxEip1559 {
+            chain_id: self.l1.constants().chain_id,
+            nonce: self.free_nonce(sender).await?,
+            // The escrow's histories cost more in a block that begins a new entry of them.
+            gas_limit: gas.saturating_add(gas / 2).min(TRANSACTION_GAS_LIMIT),
+            max_fee_per_gas: market.base_fee_wei.saturating_mul(2).saturating_add(market.priority_fee_wei),
+            max_priority_fee_per_gas: market.priority_fee_wei,
+            to: call.to.into(),
+            input: call.data.clone(),
+            ..TxEip1559::default()
+        };
+        let (cost, balance) =
+            (U256::from(transaction.gas_limit) * U256::from(transaction.max_fee_per_gas), self.l1.balance(sender).await?);
+        if balance < cost {
+            let message = format!("{sender} holds {}, and gas may cost {}: send it ether", ether(balance), ether(cost));
+            return Err(StakeError::refused("funds", message));
+        }
+        eprintln!("{}\n  from {sender} to {} on chain {}", call.explanation, call.to, transaction.chain_id);
+        eprintln!("  simulated: succeeds with {gas} gas, and costs at most {}", ether(cost));
+        self.confirm()?;
+        let signature = key.sign_hash_sync(&transaction.signature_hash())?;
+        let signed = transaction.into_signed(signature);
+        match self.l1.send_raw(&signed.encoded_2718()).await {
+            // An endpoint that did not answer may have taken it.
+            Ok(_) | Err(SendError::AlreadyKnown | SendError::Unreachable(_)) => self.mined(*signed.hash()).await,
+            Err(refusal) => Err(StakeError::Unknown(*signed.hash(), refusal.to_string())),
+        }
+    }
+
+    async fn free_nonce(&self, sender: Address) -> Result<u64, StakeError> {
+        let (pending, mined) = (self.l1.pending_transaction_count(sender).await?, self.l1.transaction_count(sender).await?);
+        if pending > mined {
+            let remedy = "wait until it is mined, or replace it with your wallet";
+            return Err(StakeError::refused("pending", format!("a transaction of {sender} waits at nonce {mined}: {remedy}")));
+        }
+        Ok(mined)
+    }
+
+    fn confirm(&self) -> Result<(), StakeError> {
+        if self.arguments.yes {
+            return Ok(());
+        }
+        eprint!("Type yes to send it: ");
+        let mut answer = String::new();
+        match io::stdin().lock().take(64).read_line(&mut answer) {
+            Ok(_) if answer.trim() == "yes" => Ok(()),
+            Ok(_) | Err(_) => Err(StakeError::refused("not_confirmed", "it was not sent: type yes, or give --yes")),
+        }
+    }
+
+    async fn mined(&self, hash: B256) -> Result<B256, StakeError> {
+        eprintln!("  sent as {hash}, waiting for a block");
+        let receipt = async {
+            loop {
+                tokio::time::sleep(RECEIPT_EVERY).await;
+                // An endpoint that fails for a moment says nothing about the transaction.
+                if let Ok(Some(receipt)) = self.l1.receipt(hash).await {
+                    return receipt;
+                }
+            }
+        };
+        match tokio::time::timeout(Duration::from_secs(self.arguments.timeout), receipt).await {
+            Ok(receipt) if receipt.succeeded => Ok(hash),
+            Ok(_) => Err(StakeError::Reverted(hash)),
+            Err(_) => Err(StakeError::Unknown(hash, format!("no receipt within {} s", self.arguments.timeout))),
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Amounts and times as a person reads them.
+
+use alloy::primitives::U256;
+use ollin_l1::staking::Terms;
+use time::OffsetDateTime;
+
+/// An amount of the staked token, exactly.
+pub fn stake(amount: U256, terms: &Terms) -> String {
+    format!("{} {}", with_point(amount, terms.decimals.into()), terms.symbol)
+}
+
+/// An amount of ether, cut to whole gwei.
+pub fn ether(wei: U256) -> String {
+    format!("{} ETH", with_point(wei / U256::from(1_000_000_000), 9))
+}
+
+/// A Unix time in UTC, as RFC 3339 has it.
+pub fn date(timestamp: u64) -> String {
+    match i64::try_from(timestamp).ok().and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok()) {
+        Some(at) => format!("{}T{:02}:{:02}:{:02}Z", at.date(), at.hour(), at.minute(), at.second()),
+        None => format!("Unix time {timestamp}"),
+    }
+}
+
+/// An amount in JSON: a decimal string, since readers round numbers of this size.
+pub(crate) fn decimal<S: serde::Serializer>(amount: &U256, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(amount)
+}
+
+fn with_point(amount: U256, places: usize) -> String {
+    let digits = format!("{:0>width$}", amount.to_string(), width = places + 1);
+    let (whole, fraction) = digits.split_at(digits.len() - places);
+    format!("{whole}.{}", fraction.trim_end_matches('0')).trim_end_matches('.').to_owned()
+}
