@@ -1,0 +1,134 @@
+//! All that the doctor can find: how grave it is, what it concerns, and its cure.
+
+use serde::{Deserialize, Serialize};
+
+/// How a line reads, the gravest last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// Examined, and well.
+    Ok,
+    /// Cannot be told, or no duty depends on it.
+    Note,
+    /// The cluster can work, with less in reserve.
+    Warn,
+    /// This replica cannot do a duty.
+    Fail,
+}
+
+/// One row for each ailment, so that none lacks a cure or is missing from [`Ailment::ALL`].
+macro_rules! ailments {
+    ($($subject:literal { $($verdict:ident $name:ident: $cure:literal,)* })*) => {
+        /// A finding other than "well". Its name in snake case is its code.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
+        pub enum Ailment {
+            $($(#[doc = concat!("Cure: ", $cure, ".")] $name,)*)*
+        }
+
+        impl Ailment {
+            /// Every one of them.
+            pub const ALL: &[Self] = &[$($(Self::$name,)*)*];
+
+            /// Verdict, subject and cure.
+            pub(crate) const fn row(self) -> (Verdict, &'static str, &'static str) {
+                match self {
+                    $($(Self::$name => (Verdict::$verdict, $subject, $cure),)*)*
+                }
+            }
+        }
+    };
+}
+
+ailments! {
+    "settings" {
+        Fail Setting: "correct it in the environment or the settings file; nothing else is examined until then",
+    }
+    "disk" {
+        Fail DiskUnwritable: "give DATA_DIRECTORY to the replica's user (10001 in the image), and run the doctor as that user",
+        Fail DiskFull: "free some space now, or move DATA_DIRECTORY to a larger disk",
+        Warn DiskLow: "free some space before it runs out",
+        Fail DiskSlow: "use a local SSD, or set OLLIN_TIMER_PROFILE=multi-region on all replicas",
+        Warn DiskVolatile: "put DATA_DIRECTORY on a disk: the signing log has to outlive a restart of the host",
+    }
+    "keystore" {
+        Fail KeystoreUnreadable: "point KEY_STORE_DIRECTORY at the keystore and let the replica's user read it; `ollin keys new` makes one",
+        Fail KeystoreInvalid: "correct that field, until `ollin keys check` passes",
+        Warn KeystoreExposed: "let only the replica's user read the file",
+        Warn FeesLost: "write the address of your Aztec account into feeRecipient",
+        Fail SignerSilent: "start the remote signer and load the key into it, or correct remoteSignerUrl",
+    }
+    "clock" {
+        Fail ClockBehind: "keep this host's clock by NTP: `timedatectl set-ntp true`",
+        Fail ClockAhead: "keep this host's clock by NTP; if it is right, all endpoints lag: add one that does not",
+    }
+    "L1" {
+        Warn L1Unreachable: "start the client, open the way to it, or correct its URL and key in ETHEREUM_HOSTS",
+        Warn L1WrongChain: "make ETHEREUM_HOSTS and L1_CHAIN_ID name the same network",
+        Warn L1Syncing: "wait for the client, and add a synced endpoint to ETHEREUM_HOSTS meanwhile",
+        Warn L1Stalled: "see that its consensus client runs, and that both have peers",
+        Warn L1Behind: "see to the client's peers and disk, or take it out of ETHEREUM_HOSTS",
+        Warn L1Throttled: "use a node of your own, or a plan that allows more requests a second",
+        Warn L1ShortRanges: "raise the endpoint's limit for eth_getLogs: catching up is slow with it",
+        Warn L1NoLogs: "allow eth_getLogs there, or use another endpoint",
+        Warn L1NoHistory: "add an endpoint that keeps receipts since then: a replica with an empty store needs them",
+        Warn L1NoBlobFees: "update the client, or allow eth_blobBaseFee, eth_feeHistory and eth_maxPriorityFeePerGas there",
+        Note L1NoTraces: "Ollin asks for none; for an official node, enable the client's debug or trace API",
+        Fail L1Missing: "cure one of the endpoints above",
+        Fail L1Unread: "run the doctor again; if it stays, use another endpoint",
+    }
+    "rollup" {
+        Fail RollupMissing: "take REGISTRY_CONTRACT_ADDRESS and ROLLUP_VERSION from the network's operators",
+        Fail RollupIncompatible: "set what the line names, or run the release of Ollin that is made for this rollup",
+        Fail SlotDuration: "set ETHEREUM_SLOT_DURATION to the time between L1 blocks: 12 on Ethereum, 1 on the development L1",
+    }
+    "consensus" {
+        Warn BeaconUnreachable: "start the beacon node with its HTTP API, or correct L1_CONSENSUS_HOST_URLS and its key",
+        Warn BeaconSyncing: "wait for it, and see that it reaches its execution client",
+        Warn BeaconWrongChain: "make L1_CONSENSUS_HOST_URLS and L1_CHAIN_ID name the same network",
+    }
+    "blobs" {
+        Warn BlobSourceLacks: "correct its URL; a beacon node needs --semi-supernode or --supernode",
+        Fail BlobsMissing: "name a source that has them in L1_CONSENSUS_HOST_URLS or BLOB_FILE_STORE_URLS",
+        Note BlobsUntried: "run the doctor again when the rollup has a new checkpoint",
+    }
+    "registration" {
+        Fail Unregistered: "`ollin sequencer register`, or take the attester out of the keystore",
+        Warn Queued: "wait; if nobody moves the queue, `ollin sequencer flush`",
+        Warn Slashed: "find the cause before it is ejected: `ollin duties missed`, `ollin sequencer status`",
+        Fail Zombie: "claim the rest with `ollin sequencer exit`, and register new keys",
+        Warn Exiting: "`ollin sequencer finalize` from that date on, then take the attester out of the keystore",
+    }
+    "funds" {
+        Warn FundsLow: "send it ether, and keep it above 0.1 ETH",
+        Fail FundsGone: "send one of them at least 0.1 ETH",
+    }
+    "certificates" {
+        Fail ClusterFiles: "copy this replica's folder of `ollin cluster certificates` to OLLIN_CLUSTER_DIRECTORY, for its user to read",
+        Fail NotListed: "set OLLIN_REPLICA_ID and OLLIN_WITNESS as cluster.json has them for this host",
+        Fail CertificateForeign: "copy the folder that was made for this OLLIN_REPLICA_ID",
+        Fail CertificateInvalid: "copy ca.pem, cert.pem and key.pem again from one folder, and check this host's date",
+        Warn ClusterKeyExposed: "`chmod 600 key.pem`, and keep ca-key.pem off the replicas",
+    }
+    "ports" {
+        Fail PortTaken: "stop what listens there, or set another port; if it is this replica, it is starting or hangs: see its log",
+        Warn PeerUnreachable: "start that replica, and open its port to this host in every firewall on the way",
+        Warn PeerForeign: "give that host its own folder of certificates, or correct what its name and port lead to",
+        Fail NoInbound: "open and forward that port to the other replicas, and check OLLIN_CLUSTER_LISTEN",
+        Note InboundUntold: "run the doctor again when two replicas run, and on the other hosts",
+        Note OutsideUntold: "if wallets are to reach it, check P2P_IP and the port's forwarding, and try `ollin status --url` from outside",
+    }
+    "replica" {
+        Warn NotRunning: "start it; if it ends by itself, the last lines of its log say why",
+        Fail NotCreated: "`ollin cluster create`, once, when all replicas run",
+        Fail NoQuorum: "start a majority of the replicas, and let them reach each other",
+        Fail Hindered: "do what the line says; docs/trouble.md explains each warning",
+        Warn ReplicaWarns: "see `ollin status`; docs/trouble.md explains each warning",
+        Warn MemberSilent: "run `ollin doctor` on that replica's host",
+        Fail NotSynced: "wait if its number rises; if not, cure the lines on L1 and blobs",
+    }
+    "versions" {
+        Warn VersionsDiffer: "run one release everywhere: restart the replicas with it, one at a time",
+        Note VersionsUntold: "`ollin --version` on their hosts tells",
+    }
+}

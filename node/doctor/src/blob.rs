@@ -1,0 +1,62 @@
+//! Consensus endpoints and blob stores, tried with a real checkpoint.
+
+use futures::future::join_all;
+use ollin_l1::checkup::Beacon;
+use ollin_l1::{L1, L1Config, L1Error, Scrutiny, SourceFailure};
+
+use crate::ailment::Ailment;
+use crate::endpoint::Endpoint;
+use crate::report::Line;
+
+/// How far back a checkpoint is looked for.
+const RECENT_BLOCKS: u64 = 300;
+
+pub(crate) async fn beacons(config: &L1Config) -> Vec<Line> {
+    let judge = |answer| match (answer, config.expected_chain_id) {
+        (Err(SourceFailure { source, reason }), _) => Ailment::BeaconUnreachable.found(format!("{source}: {reason}")),
+        (Ok(Beacon { name, chain_id: Some(found), .. }), Some(expected)) if found != expected => {
+            Ailment::BeaconWrongChain.found(format!("{name} serves chain {found}, expected {expected}"))
+        }
+        (Ok(Beacon { name, is_synced: false, .. }), _) => Ailment::BeaconSyncing.found(format!("{name} is not synced")),
+        (Ok(Beacon { name, .. }), _) => Line::ok("consensus", format!("{name} is synced")),
+    };
+    join_all(config.consensus_urls.iter().map(|beacon| Beacon::ask(beacon, config.request_timeout)))
+        .await
+        .into_iter()
+        .map(judge)
+        .collect()
+}
+
+/// Asks each source for the blobs of a recent checkpoint, and each endpoint for its trace.
+pub(crate) async fn sources(l1: &L1, endpoints: &[Endpoint], lines: &mut Vec<Line>) -> Result<(), L1Error> {
+    let head = l1.head().await?.number;
+    let recent = l1.checkpoints_proposed(head.saturating_sub(RECENT_BLOCKS), head, Scrutiny::Believe).await?.events;
+    // The one before the newest, if there is one: stores are filled a little after L1.
+    let Some(event) = recent.get(recent.len().saturating_sub(2)) else {
+        lines.push(
+            Ailment::BlobsUntried.found(format!("no checkpoint in {RECENT_BLOCKS} L1 blocks to try blobs and traces with")),
+        );
+        return Ok(());
+    };
+    let (number, hashes) = (event.checkpoint, &event.versioned_blob_hashes);
+    for Endpoint { client, .. } in endpoints {
+        lines.push(match client.trace_method(event.transaction).await {
+            Some(method) => Line::ok("L1", format!("{} gives traces by {method}", client.name)),
+            None => Ailment::L1NoTraces.found(format!("{} gives no traces", client.name)),
+        });
+    }
+    let missing = || L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no block {}", event.l1_block) };
+    let block = l1.block_at(event.l1_block).await?.ok_or_else(missing)?;
+    let answers = l1.blobs_at_each(&block, hashes).await;
+    lines.extend(answers.iter().map(|answer| match answer {
+        Ok(source) => Line::ok("blobs", format!("{source} has those of checkpoint {number}")),
+        Err(SourceFailure { source, reason }) => {
+            Ailment::BlobSourceLacks.found(format!("{source} lacks those of checkpoint {number}: {reason}"))
+        }
+    }));
+    // On the development chain a replica has one more source, L1 itself.
+    if answers.iter().all(Result::is_err) && l1.blobs(&block, hashes).await.is_err() {
+        lines.push(Ailment::BlobsMissing.found(format!("no source has those of checkpoint {number}")));
+    }
+    Ok(())
+}

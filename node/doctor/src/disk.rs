@@ -1,0 +1,61 @@
+//! The disk of the data directory: room, and the time of a sync.
+
+use std::io::{self, ErrorKind, Write};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use nix::sys::statfs::{TMPFS_MAGIC, statfs};
+use nix::sys::statvfs::statvfs;
+
+use crate::ailment::Ailment;
+use crate::report::Line;
+use crate::settings::DiskNeeds;
+
+const SYNCS: usize = 9;
+/// A disk that hangs never returns from a call.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+pub(crate) fn examine(directory: &Path, needs: &DiskNeeds) -> Vec<Line> {
+    let (send, receive) = std::sync::mpsc::sync_channel(1);
+    let (path, needs) = (directory.to_owned(), *needs);
+    // Not joined, for it may be the one that hangs.
+    std::thread::spawn(move || send.send(measure(&path, &needs)));
+    match receive.recv_timeout(PATIENCE) {
+        Ok(Ok(lines)) => lines,
+        Ok(Err(error)) => vec![Ailment::DiskUnwritable.found(format!("{} cannot be written: {error}", directory.display()))],
+        Err(_) => vec![Ailment::DiskSlow.found(format!("{} does not answer within {PATIENCE:?}", directory.display()))],
+    }
+}
+
+fn measure(directory: &Path, needs: &DiskNeeds) -> io::Result<Vec<Line>> {
+    // The first start makes what is missing of the path.
+    let directory = std::path::absolute(directory)?;
+    let is_missing = |path: &Path| path.metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound);
+    let nearest = directory.ancestors().find(|path| !is_missing(path)).unwrap_or(&directory);
+    let room = statvfs(nearest)?;
+    let free = room.blocks_available().saturating_mul(room.fragment_size());
+    let space = format!("{} MiB free in {}, {} MiB needed", free >> 20, directory.display(), needs.ample_bytes >> 20);
+    if free < needs.least_bytes {
+        return Ok(vec![Ailment::DiskFull.found(space)]);
+    }
+    let space = if free < needs.ample_bytes { Ailment::DiskLow.found(space) } else { Line::ok("disk", space) };
+    let took = median_sync(nearest)?;
+    if statfs(nearest)?.filesystem_type() == TMPFS_MAGIC {
+        return Ok(vec![space, Ailment::DiskVolatile.found(format!("{} is in memory", directory.display()))]);
+    }
+    let sync = format!("a sync takes {took:.1?}, the timers allow {:?}", needs.sync);
+    Ok(vec![space, if took > needs.sync { Ailment::DiskSlow.found(sync) } else { Line::ok("disk", sync) }])
+}
+
+/// Appends as the log does, to a file without a name: nothing stays, however this process ends.
+fn median_sync(directory: &Path) -> io::Result<Duration> {
+    let (mut file, mut times) = (tempfile::tempfile_in(directory)?, [Duration::ZERO; SYNCS]);
+    for time in &mut times {
+        file.write_all(&[1; 4096])?;
+        let start = Instant::now();
+        file.sync_data()?;
+        *time = start.elapsed();
+    }
+    times.sort_unstable();
+    Ok(times[SYNCS / 2])
+}

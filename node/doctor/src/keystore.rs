@@ -1,0 +1,41 @@
+//! The keystore, read as the replica reads it, and its remote signers.
+
+use alloy_primitives::Address;
+use ollin_consensus::in_full;
+use ollin_keystore::{AttesterEntry, Keystore, KeystoreError};
+
+use crate::ailment::Ailment;
+use crate::report::Line;
+use crate::settings::Settings;
+
+/// Returns the attesters, if they can be read.
+pub(crate) async fn examine(settings: &Settings, lines: &mut Vec<Line>) -> Vec<AttesterEntry> {
+    match settings.keystore.as_deref().map(Keystore::load) {
+        None => lines.push(Line::ok("keystore", "a witness needs none")),
+        Some(Err(KeystoreError::Invalid { faults })) => {
+            lines.extend(faults.iter().map(|fault| Ailment::KeystoreInvalid.found(fault)))
+        }
+        Some(Err(error)) => lines.push(Ailment::KeystoreUnreadable.found(in_full(&error))),
+        Some(Ok(keystore)) => {
+            let attesters: Vec<_> = keystore.attesters().cloned().collect();
+            lines.push(Line::ok("keystore", format!("valid, with {} attester(s)", attesters.len())));
+            lines.extend(keystore.warnings().iter().filter_map(|warning| match warning.code {
+                "keystore_mode" => Some(Ailment::KeystoreExposed.found(&warning.message)),
+                "keystore_recipient" => Some(Ailment::FeesLost.found(&warning.message)),
+                _ => None,
+            }));
+            // Bound to no chain: there is no grant here, so nothing can be signed.
+            lines.extend(signers(&keystore.bind(settings.replica, 0, Address::ZERO, None), &attesters).await);
+            return attesters;
+        }
+    }
+    Vec::new()
+}
+
+async fn signers(keystore: &Keystore, attesters: &[AttesterEntry]) -> Vec<Line> {
+    // A fault counts when two looks in a row show it.
+    keystore.look_at_signers().await;
+    keystore.look_at_signers().await;
+    let silent = |address| Some(Ailment::SignerSilent.found(format!("attester {address}: {}", keystore.signer_fault(address)?)));
+    attesters.iter().filter_map(|attester| silent(&attester.address)).collect()
+}

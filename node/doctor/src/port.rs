@@ -1,0 +1,123 @@
+//! The ways between this replica, the other ones and the outside.
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use ollin_consensus::ReplicaAddress;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use tokio::net::{TcpStream, ToSocketAddrs};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use crate::ailment::{Ailment, Verdict};
+use crate::certificate::{Cluster, is_pinned};
+use crate::replica::{self, Status};
+use crate::report::Line;
+use crate::settings::Settings;
+
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Replicas report to each other several times within so many looks.
+const INBOUND_LOOKS: u32 = 10;
+const INBOUND_LOOK_EVERY: Duration = Duration::from_millis(300);
+/// `TCP_ESTABLISHED` in the kernel's table of sockets.
+const ESTABLISHED: &str = "01";
+
+pub(crate) async fn examine(settings: &Settings, cluster: &Cluster, status: Option<&Status>) -> Vec<Line> {
+    let port = cluster.own.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+    let Some(listen) = settings.cluster_listen.or(port.map(|port: u16| (Ipv4Addr::UNSPECIFIED, port).into())) else {
+        return vec![Ailment::ClusterFiles.found(format!("{} in cluster.json has no port", cluster.own.address))];
+    };
+    // cluster.json still lists replicas that were removed.
+    let others = cluster.others.iter().filter(|other| status.is_none_or(|status| status.may_have_member(other.id)));
+    let mut lines = join_all(others.map(|other| outbound(other, cluster))).await;
+    if status.is_none() {
+        lines.extend(join_all([settings.public, settings.admin, listen].map(vacancy)).await);
+        return lines;
+    }
+    if !lines.is_empty() {
+        let running = lines.iter().filter(|line| line.verdict == Verdict::Ok).count();
+        lines.push(inbound(listen.port(), &cluster.own, running).await);
+    }
+    if let Some(ip) = settings.external_ip {
+        let address = SocketAddr::new(ip, settings.public.port());
+        lines.push(match replica::ask(address, settings.replica).await {
+            Some(_) => Line::ok("ports", format!("{address} (P2P_IP) leads to this replica, seen from this host")),
+            None => Ailment::OutsideUntold
+                .found(format!("{address} (P2P_IP) does not lead back here; many routers allow no such loop")),
+        });
+    }
+    lines
+}
+
+/// Where this host reaches what listens at `address`.
+pub(crate) fn local(mut address: SocketAddr) -> SocketAddr {
+    if address.ip().is_unspecified() {
+        address.set_ip(if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
+    }
+    address
+}
+
+/// By connecting: binding would take the port from a replica that starts at this moment.
+async fn vacancy(address: SocketAddr) -> Line {
+    match connect(local(address)).await {
+        Ok(_) => Ailment::PortTaken.found(format!("something listens at {address}, and this replica does not answer")),
+        Err(_) => Line::ok("ports", format!("nothing else listens at {address}")),
+    }
+}
+
+async fn outbound(other: &ReplicaAddress, cluster: &Cluster) -> Line {
+    let who = format!("replica {} at {}", other.id, other.address);
+    let shown = async { timeout(PATIENCE, recognise(connect(&other.address).await?, other, cluster)).await? };
+    match shown.await {
+        Ok(()) => Line::ok("ports", format!("{who} answers with its certificate")),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            Ailment::PeerForeign.found(format!("another answers for {who}: {error}"))
+        }
+        Err(error) => Ailment::PeerUnreachable.found(format!("{who} cannot be reached: {error}")),
+    }
+}
+
+/// In TLS 1.3 a server proves who it is before it learns that its client has no certificate.
+async fn recognise(stream: TcpStream, other: &ReplicaAddress, cluster: &Cluster) -> io::Result<()> {
+    let config = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+    let config = config.with_protocol_versions(&[&rustls::version::TLS13]).map_err(io::Error::other)?;
+    let config = config.with_root_certificates(Arc::clone(&cluster.authority)).with_no_client_auth();
+    let name = ServerName::try_from(format!("replica-{}.ollin.internal", other.id)).map_err(io::Error::other)?;
+    let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
+    match stream.get_ref().1.peer_certificates() {
+        Some([certificate, ..]) if is_pinned(certificate, other) => Ok(()),
+        _ => Err(io::Error::new(io::ErrorKind::InvalidData, "its certificate is not the one in cluster.json")),
+    }
+}
+
+/// Members keep their connections open, and strangers are sent away in seconds. Whose a connection is cannot be told behind NAT.
+async fn inbound(port: u16, own: &ReplicaAddress, others_running: usize) -> Line {
+    for _ in 0..INBOUND_LOOKS {
+        match connections_to(port) {
+            Ok(0) if others_running > 0 => tokio::time::sleep(INBOUND_LOOK_EVERY).await,
+            Ok(0) | Err(_) => {
+                return Ailment::InboundUntold.found(format!("whether the others reach {} cannot be told", own.address));
+            }
+            Ok(count) => return Line::ok("ports", format!("port {port} is reached: {count} connection(s) have come in")),
+        }
+    }
+    Ailment::NoInbound
+        .found(format!("{others_running} other replica(s) run, and none gets through {} to port {port}", own.address))
+}
+
+fn connections_to(port: u16) -> io::Result<usize> {
+    // A kernel without IPv6 has no second table.
+    let table = std::fs::read_to_string("/proc/net/tcp")? + &std::fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
+    let end = format!(":{port:04X}");
+    let is_inbound =
+        |row: &&str| matches!(Vec::from_iter(row.split_whitespace())[..], [_, own, _, ESTABLISHED, ..] if own.ends_with(&end));
+    Ok(table.lines().filter(is_inbound).count())
+}
+
+async fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
+    timeout(PATIENCE, TcpStream::connect(address)).await?
+}

@@ -1,0 +1,110 @@
+//! What the running replica says of itself and of the others.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use ollin_l1::RollupStatus;
+use ollin_protocol::units::ReplicaId;
+use serde_json::Value;
+
+use crate::ailment::Ailment;
+use crate::report::Line;
+
+const PATIENCE: Duration = Duration::from_secs(5);
+const STATUS_BYTES_MAX: usize = 4 << 20;
+/// As in `ollin status`.
+const SILENT_MS: u64 = 3_000;
+
+/// `/cluster/status`, read loosely: the replica may be of another release than the doctor.
+pub(crate) struct Status(Value);
+
+impl Status {
+    /// Before the cluster is created no member is known.
+    pub(crate) fn may_have_member(&self, id: ReplicaId) -> bool {
+        self.list("/members").is_empty() || self.list("/members").iter().any(|member| member["id"] == id.get())
+    }
+
+    fn list(&self, pointer: &str) -> &[Value] {
+        self.0.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// The status at a public port, if that replica answers there.
+pub(crate) async fn ask(address: SocketAddr, id: ReplicaId) -> Option<Status> {
+    let client =
+        reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none()).timeout(PATIENCE).build().ok()?;
+    let (mut response, mut body) = (client.get(format!("http://{address}/cluster/status")).send().await.ok()?, Vec::new());
+    while let Some(chunk) = response.chunk().await.ok().filter(|_| body.len() <= STATUS_BYTES_MAX)? {
+        body.extend_from_slice(&chunk);
+    }
+    serde_json::from_slice(&body).ok().filter(|status: &Value| status["replica"]["id"] == id.get()).map(Status)
+}
+
+/// `tips`: those of L1, read before the status was.
+pub(crate) fn examine(status: &Status, tips: Option<RollupStatus>) -> Vec<Line> {
+    let mut lines = vec![part(&status.0)];
+    lines.extend(status.list("/warnings").iter().filter_map(warning));
+    lines.extend(status.list("/members").iter().filter_map(|member| silence(status, member)));
+    lines.extend(tips.and_then(|tips| sync(&status.0, &tips)));
+    lines.push(versions(status));
+    lines
+}
+
+fn part(status: &Value) -> Line {
+    let (own, leader) = (&status["replica"], &status["leader"]);
+    if let Some(reason) = status["halted"].as_str() {
+        Ailment::Hindered.found(format!("halted: {reason}"))
+    } else if status["phase"] == "sealed" {
+        Ailment::NotCreated.found("it runs, and the cluster is not created")
+    } else if leader.is_null() || (own["role"] == "leader" && own["duty_state"] == "standby") {
+        Ailment::NoQuorum.found("it knows no leader that a majority follows")
+    } else {
+        Line::ok("replica", format!("it runs, and replica {leader} leads"))
+    }
+}
+
+fn warning(warning: &Value) -> Option<Line> {
+    let (code, message) = (warning["code"].as_str()?, warning["message"].as_str()?);
+    let ailment = match code {
+        // The doctor has looked at these itself.
+        "not_created" | "no_leader" | "keystore_mode" | "publisher_balance" => return None,
+        "archiver" | "frozen" | "l1_missing" | "recovering" | "signer" => Ailment::Hindered,
+        _ => Ailment::ReplicaWarns,
+    };
+    Some(ailment.found(format!("{code}: {message}")))
+}
+
+/// The leader knows whom it reaches; any other replica goes by the age of their reports.
+fn silence(status: &Status, member: &Value) -> Option<Line> {
+    let report = status.list("/leadership/replicas").iter().find(|report| report["id"] == member["id"]);
+    let is_heard = report.is_none_or(|report| report["age_ms"].as_u64().is_some_and(|age| age < SILENT_MS));
+    let is_reached = member["reachable"].as_bool().unwrap_or(is_heard);
+    (!is_reached).then(|| Ailment::MemberSilent.found(format!("replica {} does not answer in the cluster", member["id"])))
+}
+
+fn sync(status: &Value, l1: &RollupStatus) -> Option<Line> {
+    let tip = |name: &str| status["l2_tips"][name]["checkpoint"]["number"].as_u64();
+    let (own, proven) = (tip("checkpointed")?, tip("proven")?);
+    let message = format!("it has checkpoint {own} ({proven} proven), L1 has {} ({} proven)", l1.pending, l1.proven);
+    // The newest one may have landed a moment ago.
+    Some(if own < l1.pending.get().saturating_sub(1) { Ailment::NotSynced.found(message) } else { Line::ok("replica", message) })
+}
+
+fn versions(status: &Status) -> Line {
+    const PROGRAM: &str = env!("CARGO_PKG_VERSION");
+    let own = &status.0["replica"]["id"];
+    let others = status.list("/members").iter().filter(|member| member["id"] != *own);
+    let mut all = vec![(own, status.0["version"].as_str())];
+    all.extend(others.map(|member| (&member["id"], member["version"].as_str())));
+    let each = all.iter().map(|(id, version)| format!(", replica {id} {}", version.unwrap_or("not known")));
+    let message = format!("this program {PROGRAM}{}", each.collect::<String>());
+    let versions: BTreeSet<_> = all.iter().map(|(_, version)| *version).collect();
+    if versions.iter().flatten().any(|version| *version != PROGRAM) {
+        Ailment::VersionsDiffer.found(message)
+    } else if versions.contains(&None) {
+        Ailment::VersionsUntold.found(message)
+    } else {
+        Line::ok("versions", message)
+    }
+}

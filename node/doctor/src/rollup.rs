@@ -1,0 +1,90 @@
+//! The rollup, and whether each endpoint serves what following it and publishing to it need.
+
+use ollin_l1::{L1, L1Config, L1Error, RollupStatus};
+use ollin_protocol::genesis::Genesis;
+use ollin_protocol::units::CheckpointNumber;
+
+use crate::ailment::Ailment;
+use crate::endpoint::{Endpoint, reason};
+use crate::report::Line;
+use crate::settings::Rollup;
+
+/// Ranges of blocks that are tried. The first holds the hundred checkpoints that a replica reads at a time on mainnet.
+const RANGES: [u64; 4] = [600, 100, 10, 1];
+
+/// Returns L1 through the first endpoint that is of use.
+pub(crate) async fn examine(rollup: &Rollup, endpoints: &[Endpoint], lines: &mut Vec<Line>) -> Option<L1> {
+    let mut usable = None;
+    for endpoint in endpoints {
+        match L1::connect(L1Config { rpc_urls: vec![endpoint.url.clone()], ..rollup.l1.clone() }).await {
+            Ok(l1) => {
+                let served = [logs(&l1, endpoint).await, fees(&l1, endpoint).await];
+                usable = usable.or(served.iter().all(Result::is_ok).then_some(l1));
+                lines.extend(served.map(|(Ok(line) | Err(line))| line));
+            }
+            Err(error @ (L1Error::NoContract { .. } | L1Error::NotARegistry { .. } | L1Error::NoSuchRollup { .. })) => {
+                lines.push(Ailment::RollupMissing.found(error));
+                return None;
+            }
+            Err(error) => lines.push(Ailment::L1Unreachable.found(format!("{}: {}", endpoint.client.name, reason(&error)))),
+        }
+    }
+    lines.push(match &usable {
+        Some(l1) => compatibility(l1, rollup),
+        None => Ailment::L1Missing.found("no endpoint is of use, so rollup, blobs, registration and funds are not examined"),
+    });
+    usable
+}
+
+/// The rollup's tips as of now.
+pub(crate) async fn tips(l1: &L1) -> Result<RollupStatus, L1Error> {
+    l1.rollup_status(l1.head().await?.hash, CheckpointNumber::new(0)).await
+}
+
+/// `Err` if the chain cannot be followed through it.
+async fn logs(l1: &L1, Endpoint { client, pulse, .. }: &Endpoint) -> Result<Line, Line> {
+    let (name, rollup, start) = (&client.name, l1.contracts().rollup, l1.constants().l1_start_block.get());
+    let mut refusal = None;
+    for range in RANGES {
+        if let Err(error) = client.count_logs(rollup, pulse.head.saturating_sub(range - 1)..=pulse.head).await {
+            refusal = Some(reason(&error));
+            continue;
+        }
+        // A rollup logs its first owner when it is made.
+        return Ok(match (client.count_logs(rollup, start..=start).await, refusal) {
+            (Ok(0) | Err(_), _) => {
+                Ailment::L1NoHistory.found(format!("{name} shows no logs of the rollup's first block, {start}"))
+            }
+            (Ok(_), Some(refusal)) => {
+                Ailment::L1ShortRanges.found(format!("{name} gives logs of {range} blocks at a time: {refusal}"))
+            }
+            (Ok(_), None) => Line::ok("L1", format!("{name} gives logs of {range} blocks at a time, back to the rollup's first")),
+        });
+    }
+    Err(Ailment::L1NoLogs.found(format!("{name} gives no logs: {}", refusal.unwrap_or_default())))
+}
+
+/// `Err` if no checkpoint can be published through it.
+async fn fees(l1: &L1, endpoint: &Endpoint) -> Result<Line, Line> {
+    let name = &endpoint.client.name;
+    match l1.market_fees().await {
+        Ok(_) => Ok(Line::ok("L1", format!("{name} prices blob transactions"))),
+        Err(error) => Err(Ailment::L1NoBlobFees.found(format!("{name} does not price blob transactions: {}", reason(&error)))),
+    }
+}
+
+fn compatibility(l1: &L1, rollup: &Rollup) -> Line {
+    let constants = l1.constants();
+    // As at a start: where the root tells how the rollup was deployed, that counts.
+    let deployed = Genesis::with_root(constants.genesis_archive_root, &rollup.genesis);
+    let genesis = deployed.map_or_else(|| Genesis::new(&rollup.genesis), |(genesis, _)| Ok(genesis));
+    let (slot_s, l1_slot_s) = (constants.slot_duration, rollup.l1.ethereum_slot_duration);
+    match genesis.map(|genesis| l1.check_compatibility(&genesis)) {
+        Err(error) => Ailment::RollupIncompatible.found(format!("PREFUND_ADDRESSES: {error}")),
+        Ok(Err(error)) => Ailment::RollupIncompatible.found(error),
+        Ok(Ok(())) if !slot_s.is_multiple_of(l1_slot_s) => {
+            Ailment::SlotDuration.found(format!("its slot of {slot_s} s is no multiple of an L1 slot of {l1_slot_s} s"))
+        }
+        Ok(Ok(())) => Line::ok("rollup", format!("{} is one that this release serves", l1.contracts().rollup)),
+    }
+}

@@ -1,0 +1,62 @@
+//! What the doctor is told of a replica.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use ollin_consensus::Timers;
+use ollin_l1::L1Config;
+use ollin_protocol::genesis::GenesisSettings;
+use ollin_protocol::units::ReplicaId;
+
+/// Those of `ollin start` that can be held against the world.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Its id in `cluster.json`.
+    pub replica: ReplicaId,
+    /// Where it keeps its stores.
+    pub data_directory: PathBuf,
+    /// What it asks of that disk.
+    pub disk: DiskNeeds,
+    /// `None` on a witness, and only there.
+    pub keystore: Option<PathBuf>,
+    /// `None` on a witness that reads nothing of L1.
+    pub rollup: Option<Rollup>,
+    /// Holds `cluster.json` and the certificates.
+    pub cluster_directory: PathBuf,
+    /// Where it listens to the others, if not at its port in `cluster.json`.
+    pub cluster_listen: Option<SocketAddr>,
+    /// Its public port.
+    pub public: SocketAddr,
+    /// Its admin port.
+    pub admin: SocketAddr,
+    /// `P2P_IP`.
+    pub external_ip: Option<IpAddr>,
+}
+
+/// The rollup that a replica serves.
+#[derive(Clone, Debug)]
+pub struct Rollup {
+    /// Endpoints and registry.
+    pub l1: L1Config,
+    /// Who was funded at its deployment.
+    pub genesis: GenesisSettings,
+}
+
+/// What a replica asks of its disk.
+#[derive(Clone, Copy, Debug)]
+pub struct DiskNeeds {
+    /// The longest sync.
+    pub sync: Duration,
+    /// With less free space it leads only if no other can.
+    pub ample_bytes: u64,
+    /// With less it does not lead.
+    pub least_bytes: u64,
+}
+
+impl DiskNeeds {
+    /// An election has to fit two syncs; the bounds of space are those of a leader's fitness.
+    pub fn of(timers: Timers) -> Self {
+        Self { sync: timers.election_timeout_min / 2, ample_bytes: 1 << 30, least_bytes: 128 << 20 }
+    }
+}
