@@ -33,6 +33,12 @@ pub(crate) enum Command {
     Start(StartArgs),
     #[command(flatten)]
     Operator(ollin_command::Command),
+    /// Make, list and check keystores
+    Keys(ollin_keys::KeysArgs),
+    /// An attester's stake on L1: status, registration, exit
+    Sequencer(ollin_stake::SequencerArgs),
+    /// Find what keeps this replica from its duties; reads the settings of `start`
+    Doctor(crate::doctor::DoctorArgs),
 }
 
 /// `ollin start`.

@@ -5,6 +5,7 @@
 mod admin;
 mod cli;
 mod config;
+mod doctor;
 mod start;
 mod status;
 mod telemetry;
@@ -16,6 +17,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use cli::{Cli, Command};
 use config::NodeConfig;
+use ollin_command::refusal;
 use ollin_text::secret;
 
 fn main() -> ExitCode {
@@ -69,8 +71,28 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
             }
         }
         Command::Operator(command) => return runtime()?.block_on(command.run()),
+        Command::Keys(arguments) => {
+            return Ok(answered(ollin_keys::run(&arguments), ollin_keys::KeysError::code, arguments.json));
+        }
+        Command::Sequencer(arguments) => {
+            return Ok(answered(
+                runtime()?.block_on(ollin_stake::run(&arguments)),
+                ollin_stake::StakeError::code,
+                arguments.json,
+            ));
+        }
+        Command::Doctor(arguments) => return Ok(runtime()?.block_on(doctor::run(&arguments))),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The exit code of a command with errors of its own: one that has a `code` is a refusal, any other a failure.
+fn answered<E: Into<anyhow::Error>>(outcome: Result<ExitCode, E>, code: fn(&E) -> Option<&'static str>, json: bool) -> ExitCode {
+    let refusal = |error| match code(&error) {
+        Some(code) => refusal::Refusal::of(code, format!("{:#}", error.into())),
+        None => refusal::Refusal::from(error.into()),
+    };
+    refusal::exit(json, outcome.map_err(refusal))
 }
 
 /// Becomes a new process of the same program, with the same arguments and environment; returns only if that fails. The admin key was reset
