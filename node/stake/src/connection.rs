@@ -23,7 +23,7 @@ const L1_SLOT_S: u64 = 12;
 const REGISTRIES: [(u64, Address); 3] = [
     (1, address!("35b22e09Ee0390539439E24f06Da43D83f90e298")),
     (11_155_111, address!("a0bfb1b494fb49041e5c6e8c2c1be09cd171c6ba")),
-    (31_337, address!("b7f8bc63bbcad18155201308c8f3540b07f84f5e")),
+    (31_337, address!("610178da211fef7d417bc0e6fed39f05609ad788")),
 ];
 
 // Texts that are parsed later: clap would repeat a URL, with its key, in an error, and an empty variable counts as none.
