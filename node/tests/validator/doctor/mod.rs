@@ -1,0 +1,23 @@
+//! `ollin doctor`: every ailment, provoked.
+
+mod chain;
+mod files;
+mod patient;
+mod replicas;
+
+use ollin_doctor::Ailment;
+
+use patient::Patient;
+
+#[tokio::test]
+async fn every_ailment_is_provoked_and_has_its_cure() {
+    let patient = Patient::new().await;
+    let running = replicas::before_the_first_checkpoint(&patient).await;
+    files::settings_and_disk(&patient).await;
+    files::keystore(&patient).await;
+    files::certificates(&patient).await;
+    tokio::join!(chain::endpoints(&patient), chain::clock(&patient), chain::rollup(&patient));
+    replicas::at_work(&patient, running).await;
+    tokio::join!(chain::blobs(&patient), chain::stake(&patient));
+    assert_eq!(Vec::from_iter(patient.provoked.take()), Ailment::ALL);
+}

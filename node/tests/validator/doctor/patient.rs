@@ -1,0 +1,58 @@
+//! A cluster of the development L1's attester, and what the doctor has found in it.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use alloy_primitives::Address;
+use ollin_dev_l1::DevL1;
+use ollin_doctor::Ailment;
+use serde_json::{Value, json};
+
+use crate::cluster::Cluster;
+use crate::host::{Host, RECIPIENT, Ran, on_l1, until};
+
+pub(super) struct Patient {
+    pub(super) l1: DevL1,
+    pub(super) cluster: Cluster,
+    /// That of replica 1.
+    pub(super) host: Host,
+    pub(super) withdrawer: Address,
+    pub(super) provoked: RefCell<BTreeSet<Ailment>>,
+}
+
+impl Patient {
+    pub(super) async fn new() -> Self {
+        let (l1, host, withdrawer) = on_l1().await;
+        let cluster = Cluster::new(&l1, &host, 2);
+        let validator = json!({"attester": l1.info().validators[0].private_key, "feeRecipient": RECIPIENT});
+        host.write("keys/keystore.json", json!({"schemaVersion": 1, "validators": [validator]}));
+        let replicas = [1, 2, 3].map(|id| format!("--replica {id}={}", cluster.address(id))).join(" ");
+        for folder in ["cluster", "foreign"] {
+            host.done(&format!("cluster certificates --out {folder} {replicas}")).await;
+        }
+        Self { host: cluster.host(1), l1, cluster, withdrawer, provoked: RefCell::default() }
+    }
+
+    /// An endpoint that spares the doctor the seconds in which it loads the trusted setup for blobs.
+    pub(super) async fn without_checkpoints(&self) -> String {
+        crate::relay::answering(&self.l1, "eth_getLogs", json!([])).await
+    }
+
+    /// Waits until the doctor finds all of these on a host.
+    pub(super) async fn finds(&self, host: &Host, ailments: &[Ailment]) -> Ran {
+        let lines = |ran: &Ran| -> Vec<Value> { serde_json::from_value(ran.json()["checks"].take()).unwrap() };
+        let has_all = |ran: &Ran| ailments.iter().all(|ailment| lines(ran).iter().any(|line| line["code"] == json!(ailment)));
+        let ran = until(&format!("{ailments:?}"), async || host.run("doctor --json").await, has_all).await;
+        let lines = lines(&ran);
+        for line in &lines {
+            assert_eq!(line["cure"].is_string(), line["verdict"] != "ok", "{line}");
+            if ailments.iter().any(|ailment| line["code"] == json!(ailment)) {
+                println!("{} {}", line["code"], line["message"]);
+            }
+        }
+        let has = |verdict: &str| lines.iter().any(|line| line["verdict"] == verdict);
+        ran.hides(&hex::encode(self.l1.info().validators[0].private_key));
+        self.provoked.borrow_mut().extend(ailments);
+        ran.ended(if has("fail") { 2 } else { has("warn").into() })
+    }
+}

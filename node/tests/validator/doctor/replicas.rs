@@ -1,0 +1,57 @@
+//! The guide's "Port forwarding not working", and a cluster that starts, works and falls apart.
+
+use ollin_doctor::Ailment;
+use serde_json::{Value, json};
+use tokio::process::Child;
+
+use super::patient::Patient;
+use crate::cluster::{ADMIN, PUBLIC, UNUSED, start};
+use crate::host::until;
+use crate::relay;
+
+const START: &str = "start --node --archiver --sequencer --network local";
+
+pub(super) async fn before_the_first_checkpoint(patient @ Patient { host, cluster, .. }: &Patient) -> [Child; 3] {
+    patient.finds(host, &[Ailment::NotRunning, Ailment::PeerUnreachable, Ailment::BlobsUntried]).await;
+    assert!(!host.path("data-1").exists(), "the doctor leaves nothing behind");
+    let first = start(host, START);
+    let expected = [Ailment::NotCreated, Ailment::InboundUntold, Ailment::OutsideUntold];
+    patient.finds(&host.with("P2P_IP", cluster.ip(9)), &expected).await;
+    [first, start(&cluster.host(2), START), start(&cluster.host(3), START)]
+}
+
+pub(super) async fn at_work(patient @ Patient { host, cluster, .. }: &Patient, [_first, second, mut third]: [Child; 3]) {
+    let create = format!("cluster create --admin-url {} --api-key-file admin.key", cluster.url(1, ADMIN));
+    until(&create, async || host.run(&create).await, |ran| ran.exit == 0 || ran.err.contains("(exists)")).await;
+    versions(patient).await;
+    let look = async || host.run("sequencer status --epochs 0 --json").await;
+    until("two checkpoints", look, |ran| ran.json()["checkpointed"].as_u64() >= Some(2)).await;
+    let well = until("a green report", async || host.run("doctor").await, |ran| ran.exit == 0).await;
+    well.says("has those of checkpoint").says("have come in").says("leads to this replica").says("answers with its certificate");
+
+    third.kill().await.unwrap();
+    let (host_3, elsewhere) = (cluster.host(3), format!("{}:{}", cluster.ip(3), UNUSED - 1));
+    let unforwarded = host_3.with("OLLIN_CLUSTER_LISTEN", elsewhere).with("ETHEREUM_HOSTS", patient.without_checkpoints().await);
+    let third = start(&unforwarded.with("ETHEREUM_HOSTS", cluster.url(3, UNUSED)), START);
+    patient.finds(&unforwarded, &[Ailment::NoInbound, Ailment::Hindered, Ailment::NotSynced]).await.says("l1_missing");
+    let drain = format!("cluster drain --replica 1 --admin-url {} --api-key-file admin.key", cluster.url(1, ADMIN));
+    until(&drain, async || host.run(&drain).await, |ran| ran.exit == 0).await;
+    drop((second, third));
+    let host = &host.with("ETHEREUM_HOSTS", patient.without_checkpoints().await);
+    patient.finds(host, &[Ailment::NoQuorum, Ailment::MemberSilent, Ailment::ReplicaWarns]).await.says("drained");
+}
+
+/// One build has one version: the replica's real status is served again with other ones.
+async fn versions(patient @ Patient { host, cluster, .. }: &Patient) {
+    let status: Value = reqwest::get(format!("{}/cluster/status", cluster.url(1, PUBLIC))).await.unwrap().json().await.unwrap();
+    let host = host.with("ETHEREUM_HOSTS", cluster.url(1, UNUSED));
+    let members_at = async |version: &Value| {
+        let mut status = status.clone();
+        status["members"].as_array_mut().unwrap().iter_mut().for_each(|member| member["version"] = version.clone());
+        let port = relay::documents(json!({"/cluster/status": status})).await;
+        host.with("OLLIN_LISTEN_ADDRESS", "127.0.0.1").with("AZTEC_PORT", port).with("P2P_IP", "127.0.0.1")
+    };
+    patient.finds(&members_at(&json!("0.0.1")).await, &[Ailment::VersionsDiffer]).await.says("replica 2 0.0.1");
+    patient.finds(&members_at(&Value::Null).await, &[Ailment::VersionsUntold]).await;
+    members_at(&status["version"]).await.run("doctor").await.says("ok    versions");
+}

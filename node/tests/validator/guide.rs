@@ -1,0 +1,72 @@
+//! The table of `docs/validator.md`, row by row.
+
+use crate::cluster::{self, ADMIN, Cluster, PUBLIC};
+use crate::host::{RECIPIENT, Ran, address, on_l1, until, whole};
+
+/// The commands of the table, with values for their placeholders.
+struct Rows(Vec<String>);
+
+impl Rows {
+    fn read() -> Self {
+        let page = include_str!("../../../docs/validator.md");
+        Self(page.lines().filter_map(|line| Some(line.split_once("| `ollin ")?.1.strip_suffix("` |")?.to_owned())).collect())
+    }
+
+    fn fill(&mut self, placeholder: &str, value: impl ToString) {
+        self.0.iter_mut().for_each(|row| *row = row.replace(placeholder, &value.to_string()));
+    }
+
+    fn next(&mut self) -> String {
+        self.0.remove(0)
+    }
+}
+
+#[tokio::test]
+async fn the_manuals_table_leads_from_no_keys_over_checkpoints_to_the_stake_paid_back() {
+    let (l1, stranger, withdrawer) = on_l1().await;
+    let (cluster, mut rows) = (Cluster::new(&l1, &stranger, 1), Rows::read());
+    let host = cluster.host(1);
+    rows.fill("AZTEC_ADDRESS", RECIPIENT);
+    rows.fill("WITHDRAWER", withdrawer);
+    rows.fill("ADMIN_URL", cluster.url(1, ADMIN));
+    rows.fill("NODE_URL", cluster.url(1, PUBLIC));
+    (1..=3).for_each(|id| rows.fill(&format!("HOST_{id}"), cluster.address(id)));
+    let in_time = async |row: String| until(&row, async || host.run(&row).await, |ran| ran.exit == 0).await;
+    let confirming = async |row: String| host.typing(&row, "yes\nyes\n").await.ended(0);
+    // The rollup's first attester leaves, so that every committee is ours.
+    let first = &l1.info().validators[0];
+    host.write("first.key", first.private_key);
+    stranger.done(&format!("sequencer exit {} --key-file first.key --yes", first.address)).await;
+
+    host.run(&rows.next()).await.ended(0).says("Write these words down");
+    host.run(&rows.next()).await.ended(0).says("valid");
+    let listed = host.done(&rows.next()).await["attesters"][0].take();
+    let (attester, publisher) = (address(&listed["address"]), address(&listed["publishers"][0]));
+    rows.fill("ATTESTER", attester);
+    l1.set_balance(publisher, whole(1)).await.unwrap();
+    host.run(&rows.next()).await.ended(0);
+    let start = rows.next();
+    let replicas = [1, 2, 3].map(|id| cluster::start(&cluster.host(id), &start));
+    let create = rows.next();
+    until(&create, async || host.run(&create).await, |ran| ran.exit == 0 || ran.err.contains("(exists)")).await;
+    confirming(rows.next()).await.says("Stakes 100 ");
+    confirming(rows.next()).await.says("Admits the first 1 of 1");
+    assert_eq!(l1.staking_balance(withdrawer).await.unwrap(), whole(200));
+    in_time(rows.next()).await.says("healthy");
+
+    let look = async || stranger.run(&format!("sequencer status {attester} --epochs 1 --json")).await;
+    let has_proposed = |ran: &Ran| ran.json()["attesters"][0]["performance"]["proposals"]["done"].as_u64() > Some(0);
+    let seen = until("a checkpoint of the new attester", look, has_proposed).await.json()["attesters"][0].take();
+    assert_eq!(address(&seen["publishers"][0]["address"]), publisher, "known from L1 alone");
+    let status = in_time(rows.next()).await;
+    status.says("validating").says("(100%); committee").says(&format!("{publisher} holds 0.9"));
+    let doctor = in_time(rows.next()).await;
+    let exit = confirming(rows.next()).await;
+    exit.says("keep the replicas running until");
+    println!("{}\n{}\n{}{}", status.out, doctor.out, exit.err, exit.out);
+
+    drop(replicas);
+    l1.leap_to(look().await.json()["attesters"][0]["exit"]["finalizable_at"].as_u64().unwrap()).await.unwrap();
+    confirming(rows.next()).await;
+    assert_eq!((l1.staking_balance(withdrawer).await.unwrap(), rows.0), (whole(300), Vec::new()));
+}

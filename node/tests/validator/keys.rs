@@ -1,0 +1,107 @@
+//! `ollin keys`. The scenario `official-keys` holds it against the official tools.
+
+use std::fs::File;
+use std::os::unix::fs::MetadataExt;
+
+use serde_json::json;
+
+use crate::host::{Host, RECIPIENT};
+
+const WORDS: &str = "test test test test test test test test test test test junk";
+
+fn new(flags: &str) -> String {
+    format!("keys new --fee-recipient {RECIPIENT} {flags}")
+}
+
+#[tokio::test]
+async fn a_known_mnemonic_gives_the_guides_keystore_and_no_output_shows_a_secret() {
+    let host = Host::new();
+    let made = host.typing(&new("--from-mnemonic -"), &format!("\u{feff}{}\r\n", WORDS.replace(' ', " \n"))).await.ended(0);
+    let validator = json!({
+        "attester": ["0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"],
+        "publisher": ["0x59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d"],
+        "coinbase": "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266",
+        "feeRecipient": RECIPIENT,
+    });
+    assert_eq!(host.read_json("keys/keystore.json"), json!({"schemaVersion": 1, "validators": [validator]}));
+    assert_eq!(["keys", "keys/keystore.json"].map(|name| host.path(name).metadata().unwrap().mode() & 0o777), [0o700, 0o600]);
+    for ran in [made, host.run("keys list").await, host.run("keys list --json").await] {
+        ran.says("0x70997970").hides("ac0974be").hides("59c6995e").hides("junk");
+    }
+    host.refused("keys list --staker-output", "bls_key").await;
+}
+
+#[tokio::test]
+async fn fresh_words_are_stored_nowhere_and_make_the_same_keys_again_also_encrypted() {
+    let host = Host::new();
+    let made = host.done(&new("--count 3 --staker-output")).await;
+    let words = made["mnemonic"].as_str().unwrap();
+    assert_eq!((words.split(' ').count(), made["attesters"].as_array().unwrap().len()), (24, 3));
+    assert!(!host.read("keys/keystore.json").contains(words));
+    assert_ne!(host.done(&new("--out other")).await["mnemonic"], words);
+
+    host.write("words", words);
+    let again = host.done(&new("--count 3 --from-mnemonic words --encrypted --out locked --staker-output again.json")).await;
+    assert_eq!((&again["attesters"], &again["mnemonic"]), (&made["attesters"], &json!(null)));
+    assert_eq!(host.read("again.json"), host.read("staker_output.json"));
+    let plain = host.done("keys list keys --staker-output plain.json").await;
+    assert_eq!(host.done("keys list locked --staker-output opened.json").await["attesters"], plain["attesters"]);
+    assert_eq!(host.read("opened.json"), host.read("plain.json"));
+    let key = host.read_json("keys/keystore.json")["validators"][0]["attester"][0]["eth"].take();
+    let files = host.path("locked/encrypted").read_dir().unwrap().map(|entry| entry.unwrap().path());
+    for file in files.chain([host.path("locked/keystore.json")]) {
+        assert!(!std::fs::read_to_string(&file).unwrap().contains(&key.as_str().unwrap()[2..]));
+        assert_eq!(file.metadata().unwrap().mode() & 0o777, 0o600);
+    }
+}
+
+#[tokio::test]
+async fn key_files_take_a_chosen_password_and_the_path_of_a_container() {
+    let (host, line) = (Host::new(), new("--encrypted --password-file password --mounted-at /var/lib/keystore"));
+    host.write("password", "short\n");
+    host.refused(&line, "content").await;
+    host.write("password", "a long enough password\n");
+    host.run(&line).await.ended(0).hides("long enough");
+    let account = host.read_json("keys/keystore.json")["validators"][0]["attester"][0].take();
+    let file = host.read_json(&account["path"].as_str().unwrap().replace("/var/lib/keystore/", "keys/"));
+    assert_eq!((&account["password"], &file["crypto"]["kdfparams"]["c"]), (&json!("a long enough password"), &json!(262_144)));
+}
+
+#[tokio::test]
+async fn a_refusal_changes_no_file_and_leaves_none() {
+    let host = Host::new();
+    host.write("taken/keystore.json", "mine");
+    host.refused(&new("--out taken --encrypted"), "exists").await.hides("Write these words");
+    host.refused(&new("--staker-output taken/keystore.json"), "exists").await;
+    host.refused(&new("--staker-output keys/staker.json"), "beside_keystore").await;
+    for (words, fault) in
+        [("junk junk", "2 words"), (&WORDS.replace("junk", "junky"), "place 12"), (&"junk ".repeat(12), "checksum")]
+    {
+        host.write("words", words);
+        host.refused(&new("--from-mnemonic words"), "content").await.says(fault).hides("junk");
+    }
+    host.run(&new(&format!("--from-mnemonic {}", WORDS.replace(' ', "\t")))).await.ended(1).hides("junk");
+    host.run(&new("--coinbase 0xF39Fd6e51aad88F6F4ce6aB8827279cffFb92266")).await.ended(2).says("checksum");
+    let unseen = host.command(&new("--count 1")).stdout(File::create("/dev/full").unwrap()).status().await.unwrap();
+    assert_eq!(unseen.code(), Some(1));
+    assert_eq!(host.read("taken/keystore.json"), "mine");
+    assert_eq!(["keys", "taken/encrypted"].map(|folder| host.path(folder).read_dir().unwrap().count()), [0, 0]);
+}
+
+#[tokio::test]
+async fn the_check_names_file_field_and_remedy_of_every_fault() {
+    let (host, key) = (Host::new(), "ab".repeat(32));
+    let attester = json!({"eth": "ETH_PRIVATE_KEY_0", "bls": "0x12"});
+    let validator = json!({"attester": attester, "publisher": [key], "coinbase": 7, "feeRecipient": RECIPIENT});
+    host.write("keys/keystore.json", json!({"schemaVersion": 1, "validators": [validator]}));
+    let faults = host.run("keys check --json").await.ended(3).hides(&key).json()["faults"].take();
+    let expected =
+        [("attester.bls", "copy"), ("attester.eth", "ollin keys new"), ("publisher[0]", "0x in front"), ("coinbase", "change")];
+    for (index, (field, remedy)) in expected.into_iter().enumerate() {
+        let fault = &faults[index];
+        assert!(fault["file"] == "keys/keystore.json" && fault["field"] == format!("validators[0].{field}"), "{fault}");
+        assert!(fault["remedy"].as_str().unwrap().contains(remedy), "{fault}");
+    }
+    host.run("keys check").await.ended(3).says("4 fault(s)").hides(&key);
+    host.run(&format!("keys check 0x{key}")).await.ended(1).hides(&key);
+}

@@ -1,0 +1,11 @@
+//! `ollin keys`, `ollin sequencer` and `ollin doctor` as an operator runs them, against the real contracts.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+
+mod cluster;
+mod doctor;
+mod guide;
+mod host;
+mod keys;
+mod relay;
+mod stake;
