@@ -51,6 +51,17 @@ impl Official {
         Self::start(recipe).await
     }
 
+    /// Starts a sequencer on a directory of keystores.
+    ///
+    /// # Errors
+    /// As [`Self::follower`].
+    pub async fn with_keystore(facts: &Description, directory: &Path, keystore: &str) -> Result<Self> {
+        let mut recipe = recipe(facts, directory)?;
+        recipe.arguments.push("--sequencer".into());
+        recipe.environment.insert("KEY_STORE_DIRECTORY".to_owned(), keystore.to_owned());
+        Self::start(recipe).await
+    }
+
     async fn start(recipe: Recipe) -> Result<Self> {
         let rpc = Rpc::new(format!("http://127.0.0.1:{}", recipe.environment["AZTEC_PORT"]))?;
         let mut node = Self { child: Child::start(recipe)?, rpc };

@@ -1,0 +1,97 @@
+//! `ollin keys` beside the official tools: the same keys and staker output, the official tool opens our files, and the official node starts.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+
+use crate::child::{Recipe, run};
+use crate::clock::now_ms;
+use crate::official::{self, Official};
+use crate::report::Outcome;
+use crate::wait::until;
+use crate::world::{World, command, last_json};
+
+const PATIENCE: Duration = Duration::from_secs(240);
+const RECIPIENT: &str = "--fee-recipient=0x0000000000000000000000000000000000000000000000000000000000000111";
+const WORDS: &str = "zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo vote";
+
+pub(super) async fn play(world: &World) -> Result<Outcome> {
+    let mut outcome = Outcome::new("official-keys", &[]);
+    let folder = &world.directory().join("official-keys");
+    let at = |name: &str| folder.join(name).display().to_string();
+    let read = |name: &str| std::fs::read_to_string(at(name)).with_context(|| at(name));
+    std::fs::create_dir_all(folder)?;
+    std::fs::write(at("words"), WORDS)?;
+    let l1 = format!("--l1-rpc-urls={}", world.facts().rpc_url);
+    let status = ollin(folder, &["sequencer", "status", &l1]).await?;
+    let gse = format!("--gse-address={}", status["gse"].as_str().context("no GSE")?);
+
+    let (words, keys, output) = (at("words"), at("keys"), at("ours.json"));
+    let new = [
+        "keys",
+        "new",
+        RECIPIENT,
+        "--count=2",
+        "--from-mnemonic",
+        &words,
+        "--encrypted",
+        "--out",
+        &keys,
+        "--staker-output",
+        &output,
+    ];
+    ollin(folder, &new).await?;
+    let new = ["new", RECIPIENT, "--count=2", "--publisher-count=1", "--mnemonic", WORDS, "--staker-output", &gse, &l1];
+    aztec(folder, &[&new[..], &["--data-dir", &at("theirs")]].concat()).await?;
+    let expected = read("theirs/key1_staker_output.json")?;
+    outcome.check("the staker output is the official one, byte for byte", read("ours.json")? == expected);
+    let ours = ollin(folder, &["keys", "list", &keys]).await?;
+    outcome.check(
+        "attesters, publishers and recipients are the official ones",
+        ours == ollin(folder, &["keys", "list", &at("theirs")]).await?,
+    );
+    aztec(folder, &["staker", "--from", &at("keys/keystore.json"), "--output", &at(""), &gse, &l1]).await?;
+    outcome.check("the official tool opens our encrypted ETH and BLS keys", read("keystore_staker_output.json")? == expected);
+
+    // A plain keystore beside the encrypted one.
+    ollin(folder, &["keys", "new", RECIPIENT, "--out", &at("plain")]).await?;
+    std::fs::rename(at("plain/keystore.json"), at("keys/plain.json"))?;
+    let node = Official::with_keystore(world.facts(), &folder.join("node"), &keys).await?;
+    let started = || async {
+        let log = std::fs::read_to_string(node.log()).ok()?;
+        log.lines().find(|line| line.contains("Started validator with addresses")).map(str::to_lowercase)
+    };
+    let started = until("the official validator", PATIENCE, started).await?;
+    let listed = ollin(folder, &["keys", "list", &keys]).await?;
+    let attesters = listed["attesters"].as_array().into_iter().flatten().filter_map(|attester| attester["address"].as_str());
+    let count = attesters.filter(|attester| started.contains(attester)).count();
+    outcome.check(format!("the official node starts with {count} of our 3 attesters"), count == 3);
+    Ok(outcome)
+}
+
+/// The JSON of a command that needs no replica.
+pub(super) async fn ollin(folder: &Path, words: &[&str]) -> Result<Value> {
+    last_json(&succeed(recipe(folder, &[words, &["--json"]].concat())?).await?).context("no JSON")
+}
+
+async fn aztec(folder: &Path, words: &[&str]) -> Result<String> {
+    let recipe = recipe(folder, &[&["validator-keys"], words].concat())?;
+    succeed(Recipe { name: "aztec validator-keys".to_owned(), program: official::wrapper()?, ..recipe }).await
+}
+
+fn recipe(folder: &Path, words: &[&str]) -> Result<Recipe> {
+    command(
+        words[0],
+        &Vec::from_iter(words.iter().map(ToString::to_string)),
+        folder.join(format!("{}-{}.log", words[0], now_ms())),
+    )
+}
+
+async fn succeed(recipe: Recipe) -> Result<String> {
+    let name = recipe.name.clone();
+    let (status, output) = run(recipe, PATIENCE).await?;
+    ensure!(status.success(), "{name}: {status}\n{output}");
+    Ok(output)
+}
