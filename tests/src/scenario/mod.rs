@@ -19,12 +19,14 @@ mod metrics;
 mod missed;
 mod moved;
 mod official_history;
+mod official_keys;
 mod page;
 mod parent_lost;
 mod pause;
 mod pool;
 mod prune;
 mod random_kills;
+mod rates;
 mod refusals;
 mod reorg;
 mod rogue;
@@ -150,6 +152,8 @@ pub enum Name {
     Bytecode,
     /// An official node that follows L1 only, from empty.
     Follower,
+    /// Keys and staker output beside the official tools, and an official node on our keystore.
+    OfficialKeys,
     /// Stores that were rolled back and exchanged, and a replica that is gone for good while the other machines restart.
     Stores,
     /// The leader killed at every named point of a change of the members.
@@ -207,6 +211,7 @@ impl Name {
             | Self::Refusals
             | Self::Commands
             | Self::Follower
+            | Self::OfficialKeys
             | Self::Pool
             | Self::Wallet
             | Self::Swap
@@ -280,6 +285,7 @@ impl Name {
             Self::Refusals => refusals::play(world).await,
             Self::Commands => commands::play(world).await,
             Self::Follower => follow::play(world, request.form.pick(1, 10)).await,
+            Self::OfficialKeys => official_keys::play(world).await,
             Self::Pool => pool::play(world).await,
             Self::Wallet => wallet::play(world, request.seed, request.form.pick(1, Point::ALL.len())).await,
             Self::Swap => swap::play(world).await,

@@ -60,6 +60,7 @@ pub(super) async fn play_committee(world: &mut World, count: u64) -> Result<Outc
     });
     outcome.figure("attesters that proposed", proposers.collect::<BTreeSet<_>>().len().to_string());
     silent_signer::play(world, &mut outcome).await?;
+    super::rates::play(world, &mut outcome).await?;
     Ok(outcome)
 }
 
