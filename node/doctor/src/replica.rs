@@ -43,7 +43,7 @@ pub(crate) async fn ask(address: SocketAddr, id: ReplicaId) -> Option<Status> {
 
 /// `tips`: those of L1, read before the status was.
 pub(crate) fn examine(status: &Status, tips: Option<RollupStatus>) -> Vec<Line> {
-    let mut lines = vec![part(&status.0)];
+    let mut lines = vec![part(status)];
     lines.extend(status.list("/warnings").iter().filter_map(warning));
     lines.extend(status.list("/members").iter().filter_map(|member| silence(status, member)));
     lines.extend(tips.and_then(|tips| sync(&status.0, &tips)));
@@ -51,13 +51,15 @@ pub(crate) fn examine(status: &Status, tips: Option<RollupStatus>) -> Vec<Line> 
     lines
 }
 
-fn part(status: &Value) -> Line {
+fn part(whole @ Status(status): &Status) -> Line {
     let (own, leader) = (&status["replica"], &status["leader"]);
+    // A follower that does not campaign goes on naming a leader that is gone.
+    let is_led = whole.list("/members").iter().any(|member| member["id"] == *leader && silence(whole, member).is_none());
     if let Some(reason) = status["halted"].as_str() {
         Ailment::Hindered.found(format!("halted: {reason}"))
     } else if status["phase"] == "sealed" {
         Ailment::NotCreated.found("it runs, and the cluster is not created")
-    } else if leader.is_null() || (own["role"] == "leader" && own["duty_state"] == "standby") {
+    } else if !is_led || (own["role"] == "leader" && own["duty_state"] == "standby") {
         Ailment::NoQuorum.found("it knows no leader that a majority follows")
     } else {
         Line::ok("replica", format!("it runs, and replica {leader} leads"))
