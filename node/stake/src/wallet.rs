@@ -18,6 +18,9 @@ use crate::connection::Rollup;
 use crate::error::StakeError;
 use crate::words::ether;
 
+/// The escrow and governance keep histories by the second. A simulation in the second of another staker's transaction overwrites their
+/// newest entries, where the real block has to append to each. Gas that is not used is not paid.
+const HISTORY_GAS: u64 = 500_000;
 const RECEIPT_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Debug, clap::Args)]
@@ -93,8 +96,7 @@ impl<'a> Wallet<'a> {
         let transaction = TxEip1559 {
             chain_id: self.l1.constants().chain_id,
             nonce: self.free_nonce(sender).await?,
-            // The escrow's histories cost more in a block that begins a new entry of them.
-            gas_limit: gas.saturating_add(gas / 2).min(TRANSACTION_GAS_LIMIT),
+            gas_limit: gas.saturating_add(gas / 4).saturating_add(HISTORY_GAS).min(TRANSACTION_GAS_LIMIT),
             max_fee_per_gas: market.base_fee_wei.saturating_mul(2).saturating_add(market.priority_fee_wei),
             max_priority_fee_per_gas: market.priority_fee_wei,
             to: call.to.into(),
