@@ -19,7 +19,8 @@ services:
       driver: json-file
       options: {max-size: 50m, max-file: "5"}
     ports:
-      - ${AZTEC_PORT:-8080}:${AZTEC_PORT:-8080}
+      # Like the three folders, the address is the host's: in the container the replica listens on all.
+      - ${OLLIN_LISTEN_ADDRESS:-0.0.0.0}:${AZTEC_PORT:-8080}:${AZTEC_PORT:-8080}
       # The guide publishes the admin port to everybody. Here it is for this host.
       - 127.0.0.1:${AZTEC_ADMIN_PORT:-8880}:${AZTEC_ADMIN_PORT:-8880}
       - ${P2P_PORT:-40400}:${P2P_PORT:-40400}
@@ -31,10 +32,11 @@ services:
       - ${KEY_STORE_DIRECTORY:-./keys}:/var/lib/keystore:ro
       - ${OLLIN_CLUSTER_DIRECTORY:-./cluster}:/var/lib/cluster:ro
       # The host's own memory, which outlives the container and not the machine: by it a restarted replica proves that its disk is the
-      # one that it left, and need not wait for the others (docs/operate.md).
+      # one that it left, and need not wait for the others (docs/trouble.md#after-a-power-cut).
       - /dev/shm:/dev/shm
     environment:
-      KEY_STORE_DIRECTORY: /var/lib/keystore
+      # A witness must have no keystore: its .env sets this variable to nothing.
+      KEY_STORE_DIRECTORY: ${OLLIN_CONTAINER_KEYSTORE-/var/lib/keystore}
       DATA_DIRECTORY: /var/lib/data
       OLLIN_CLUSTER_DIRECTORY: /var/lib/cluster
       OLLIN_REPLICA_ID: ${OLLIN_REPLICA_ID:?the number of this replica in cluster.json}
@@ -50,6 +52,7 @@ services:
       AZTEC_PORT: ${AZTEC_PORT:-8080}
       AZTEC_ADMIN_PORT: ${AZTEC_ADMIN_PORT:-8880}
       AZTEC_ADMIN_API_KEY_HASH: ${AZTEC_ADMIN_API_KEY_HASH-}
+      AZTEC_DISABLE_ADMIN_API_KEY: ${AZTEC_DISABLE_ADMIN_API_KEY-}
       AZTEC_RESET_ADMIN_API_KEY: ${AZTEC_RESET_ADMIN_API_KEY-}
       # Of the official node: refused here, and not passed over.
       VALIDATOR_HA_SIGNING_ENABLED: ${VALIDATOR_HA_SIGNING_ENABLED-}
@@ -90,6 +93,10 @@ services:
       OLLIN_HEARTBEAT_INTERVAL_MS: ${OLLIN_HEARTBEAT_INTERVAL_MS-}
       OLLIN_ELECTION_TIMEOUT_MS: ${OLLIN_ELECTION_TIMEOUT_MS-}
       OLLIN_HAND_OVER_PATIENCE_MS: ${OLLIN_HAND_OVER_PATIENCE_MS-}
+      OLLIN_WITNESS: ${OLLIN_WITNESS-}
+      OLLIN_CLUSTER_LISTEN: ${OLLIN_CLUSTER_LISTEN-}
+      OLLIN_ANCHOR_DIRECTORY: ${OLLIN_ANCHOR_DIRECTORY-}
+      NETWORK: ${NETWORK-}
     command: [start, --node, --archiver, --sequencer, --network, "${NETWORK:-local}"]
     networks: [aztec]
 
