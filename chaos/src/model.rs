@@ -2,7 +2,7 @@
 //!
 //! Three voters, two payloads for one duty, and a [`World`] of faults. [`exhaust`] visits every state and judges S1, S2 and S3
 //! (`docs/reliability.md`); with a [`Rule`] dropped it finds a history that violates one of them, which is kept as a [`Script`].
-//! [`ledger`] does the same for what leaves for L1. `docs/model.md` says what is modelled and what is not.
+//! [`ledger`] does the same for what leaves for L1. `docs/testing.md#models` says what is modelled and what is not.
 
 mod action;
 mod check;

@@ -1,7 +1,7 @@
 //! How long nobody grants after the leader's death.
 //!
 //! From the signal to the first grant at the successor. A killed process resets its connections: that is the hint of
-//! `docs/leadership.md`. A stopped one answers nothing while its kernel keeps the connections, as when a host is gone: then the
+//! `docs/ARCHITECTURE.md`. A stopped one answers nothing while its kernel keeps the connections, as when a host is gone: then the
 //! timers rule.
 
 use std::time::{Duration, Instant};

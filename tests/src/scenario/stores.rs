@@ -1,5 +1,5 @@
 //! Stores that are not what their replicas left, and machines that restart while one replica is gone for good: each refusal, and the
-//! ways back of `docs/operate.md` and `docs/membership.md`, followed to the word.
+//! ways back of `docs/trouble.md`, followed to the word.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

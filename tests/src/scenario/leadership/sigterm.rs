@@ -16,7 +16,7 @@ use crate::scenario::strike::{TAKEOVER, bring_to};
 use crate::wait::until;
 use crate::world::World;
 
-/// What `docs/leadership.md` promises, and what `stop_grace_period` allows.
+/// What `docs/reference.md#timers` promises, and what `stop_grace_period` allows.
 const BOUND: Duration = Duration::from_secs(30);
 /// How long the leader is seen to hold on to a slot that it has claimed.
 const HELD: Duration = Duration::from_secs(1);
