@@ -28,7 +28,9 @@ pub enum KeysError {
         expected: &'static str,
     },
     /// An attester has no BLS key that can be used.
-    #[error("the BLS key of attester {attester} {found}: `ollin keys new --from-mnemonic FILE --staker-output` derives it")]
+    #[error(
+        "the BLS key of attester {attester} {found}: `ollin keys new --from-mnemonic FILE --count N --staker-output` derives it"
+    )]
     Bls {
         /// Whose.
         attester: Address,

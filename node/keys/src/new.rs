@@ -33,8 +33,8 @@ pub(crate) struct NewArgs {
     /// Attesters, each with a publisher of its own
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     count: u32,
-    /// Derive from the mnemonic in this file (- is standard input) instead of a fresh one
-    #[arg(long, value_name = "FILE")]
+    /// Derive from the mnemonic in this file (- is standard input) instead of a fresh one. With another --count than before, attesters become publishers
+    #[arg(long, value_name = "FILE", requires = "count")]
     from_mnemonic: Option<PathBuf>,
     /// Put the keys into encrypted files; keystore.json names them, with their password
     #[arg(long)]
@@ -124,7 +124,9 @@ fn as_json(arguments: &NewArgs, made: &[(Address, Address)], fresh: Option<&str>
 }
 
 fn as_text(arguments: &NewArgs, made: &[(Address, Address)], fresh: Option<&str>) -> String {
-    let once = "Write these words down. They make all the keys again, are stored nowhere, and are shown only now:";
+    let count = arguments.count;
+    let once =
+        format!("Write these words down, with `--count {count}`. Both make all the keys again; the words are shown only now:");
     let mut lines = Vec::from_iter(fresh.map(|phrase| format!("{once}\n\n{phrase}\n")));
     lines.extend(made.iter().map(|(attester, publisher)| format!("attester {attester}  publisher {publisher}")));
     lines.push(format!("wrote {}: copy it to every replica", arguments.out.join(KEYSTORE).display()));

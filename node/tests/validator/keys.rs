@@ -16,7 +16,8 @@ fn new(flags: &str) -> String {
 #[tokio::test]
 async fn a_known_mnemonic_gives_the_guides_keystore_and_no_output_shows_a_secret() {
     let host = Host::new();
-    let made = host.typing(&new("--from-mnemonic -"), &format!("\u{feff}{}\r\n", WORDS.replace(' ', " \n"))).await.ended(0);
+    let made =
+        host.typing(&new("--count 1 --from-mnemonic -"), &format!("\u{feff}{}\r\n", WORDS.replace(' ', " \n"))).await.ended(0);
     let validator = json!({
         "attester": ["0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"],
         "publisher": ["0x59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d"],
@@ -78,9 +79,9 @@ async fn a_refusal_changes_no_file_and_leaves_none() {
         [("junk junk", "2 words"), (&WORDS.replace("junk", "junky"), "place 12"), (&"junk ".repeat(12), "checksum")]
     {
         host.write("words", words);
-        host.refused(&new("--from-mnemonic words"), "content").await.says(fault).hides("junk");
+        host.refused(&new("--count 1 --from-mnemonic words"), "content").await.says(fault).hides("junk");
     }
-    host.run(&new(&format!("--from-mnemonic {}", WORDS.replace(' ', "\t")))).await.ended(1).hides("junk");
+    host.run(&new(&format!("--count 1 --from-mnemonic {}", WORDS.replace(' ', "\t")))).await.ended(1).hides("junk");
     host.run(&new("--coinbase 0xF39Fd6e51aad88F6F4ce6aB8827279cffFb92266")).await.ended(2).says("checksum");
     let unseen = host.command(&new("--count 1")).stdout(File::create("/dev/full").unwrap()).status().await.unwrap();
     assert_eq!(unseen.code(), Some(1));
