@@ -41,6 +41,12 @@ impl Health {
             report.is_some_and(|report| report.age_ms.is_none_or(|age| age >= SILENT_MS))
         };
         let silent = status.members.iter().filter(|member| !member.reachable.unwrap_or_else(|| !is_old(member)));
+        // A follower that leaves elections to others goes on naming a leader that is long gone.
+        let (voters, lost) =
+            (status.members.iter().filter(|member| member.voter).count(), silent.clone().filter(|member| member.voter));
+        if status.halted.is_none() && lost.clone().any(|member| Some(member.id) == status.leader) && lost.count() * 2 >= voters {
+            return Self::NoQuorum(and_warnings("neither the leader nor enough other voters answer"));
+        }
         let silent = silent.map(|member| {
             // While a replica is healed its old id is a member too, and will never answer again.
             let is_double = status.members.iter().filter(|other| other.id == member.id).count() > 1;
@@ -98,6 +104,7 @@ mod tests {
             witness: false,
             reachable: Some(true),
             rules: None,
+            version: None,
             lag: Some(0),
         };
         let mut status = ClusterStatus {
@@ -145,6 +152,8 @@ mod tests {
         (status.leadership.replicas[0].class, status.leadership.replicas[0].reasons) =
             (Some(FitnessWord::Unable), vec!["the archiver is behind".to_owned()]);
         assert_eq!(Health::of(&status).reasons(), ["the leader cannot work a slot: the archiver is behind"]);
+        status.leadership.replicas = vec![report(1, Some(SILENT_MS)), report(2, Some(0)), report(3, Some(SILENT_MS))];
+        assert_eq!(Health::of(&status).exit_code(), 2, "the leader that it names is gone");
     }
 
     #[test]
