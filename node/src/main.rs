@@ -99,11 +99,14 @@ fn answered<E: Into<anyhow::Error>>(outcome: Result<ExitCode, E>, code: fn(&E) -
 /// once: another one would make the one that was shown worthless.
 fn start_anew() -> std::io::Error {
     match std::env::current_exe() {
-        Ok(program) => std::process::Command::new(program)
-            .args(std::env::args_os().skip(1).filter(|argument| !argument.to_string_lossy().starts_with("--reset-admin-api-key")))
-            // The file may say so as well; this comes before it.
-            .env("AZTEC_RESET_ADMIN_API_KEY", "false")
-            .exec(),
+        // After an upgrade of the package Linux calls the running file so; the new one is in its place.
+        Ok(program) => std::process::Command::new(
+            program.to_str().and_then(|path| path.strip_suffix(" (deleted)")).map_or(program.as_path(), std::path::Path::new),
+        )
+        .args(std::env::args_os().skip(1).filter(|argument| !argument.to_string_lossy().starts_with("--reset-admin-api-key")))
+        // The file may say so as well; this comes before it.
+        .env("AZTEC_RESET_ADMIN_API_KEY", "false")
+        .exec(),
         Err(error) => error,
     }
 }
