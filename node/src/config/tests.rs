@@ -202,7 +202,7 @@ fn all_faults_are_reported_at_once_with_key_value_and_rule() {
 fn other_networks_are_refused_by_name() {
     for name in ["testnet", "mainnet", "devnet", "alpha-testnet", "staging-public"] {
         let fault = only_fault(&[("NETWORK", name)]);
-        assert!(fault.ends_with(&format!("cannot yet check proofs, execute public calls or reach peers on {name}")), "{fault}");
+        assert!(fault.ends_with(&format!("cannot yet check proofs or reach peers on {name}")), "{fault}");
     }
     assert!(only_fault(&[("NETWORK", "moon")]).ends_with("Unknown network: moon"));
 }
