@@ -1,0 +1,1 @@
+//! The two ports of official nodes.
