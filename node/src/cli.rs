@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
+use ollin_config::{Modules, SettingFlags, StartRequest};
 use ollin_consensus::{FRAME_VERSION, Supported};
-
-use crate::config::{Modules, SettingFlags, StartRequest};
 
 /// A highly available sequencer for Aztec: several replicas, one identity.
 #[derive(Debug, Parser)]
@@ -64,7 +63,7 @@ pub(crate) struct StartArgs {
 }
 
 impl StartArgs {
-    /// What was asked for, for [`crate::config::NodeConfig::load`].
+    /// What was asked for, for [`ollin_config::NodeConfig::load`].
     pub(crate) fn request(&self) -> StartRequest {
         StartRequest {
             modules: Modules {

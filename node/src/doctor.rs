@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use ollin_config::{Modules, NodeConfig, SettingFlags, StartRequest};
 use ollin_doctor::{DiskNeeds, Rollup, Settings};
-
-use crate::config::{self, Modules, NodeConfig, SettingFlags, StartRequest};
 
 /// `ollin doctor`.
 #[derive(Debug, clap::Args)]
@@ -23,7 +22,7 @@ pub(crate) struct DoctorArgs {
 pub(crate) async fn run(arguments: &DoctorArgs) -> ExitCode {
     let modules = Modules { node: true, archiver: true, sequencer: true };
     let request = StartRequest { modules, file: arguments.config.clone(), flags: arguments.settings.clone() };
-    let loaded = NodeConfig::load(&request, &config::environment());
+    let loaded = NodeConfig::load(&request, &ollin_config::environment());
     let loaded = loaded.map(settings).map_err(|error| error.faults.iter().map(ToString::to_string).collect());
     ollin_doctor::run(loaded, &arguments.output, ollin_text::secret::hide_arguments).await
 }

@@ -4,7 +4,6 @@
 
 mod admin;
 mod cli;
-mod config;
 mod doctor;
 mod start;
 mod status;
@@ -16,8 +15,8 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Cli, Command};
-use config::NodeConfig;
 use ollin_command::refusal;
+use ollin_config::NodeConfig;
 use ollin_text::secret;
 
 fn main() -> ExitCode {
@@ -56,7 +55,7 @@ fn misunderstood(error: &clap::Error) -> ExitCode {
 fn run(cli: Cli) -> anyhow::Result<ExitCode> {
     match cli.command {
         Command::Start(arguments) => {
-            let config = NodeConfig::load(&arguments.request(), &config::environment())?;
+            let config = NodeConfig::load(&arguments.request(), &ollin_config::environment())?;
             if arguments.print_config {
                 print!("{}", config.print());
                 return Ok(ExitCode::SUCCESS);

@@ -9,6 +9,7 @@ use anyhow::{Context, bail};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use ollin_archiver::Archiver;
 use ollin_clock::Horizon;
+use ollin_config::{NodeConfig, RpcConfig};
 use ollin_consensus::{ClusterFile, ConsensusConfig, MemberKind, Role, SigningLog, require_unused};
 use ollin_evidence::EvidenceScan;
 use ollin_journal::audit_file::AuditFiles;
@@ -29,10 +30,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{NodeConfig, RpcConfig};
+use crate::admin;
 use crate::status::{Sources, StatusFeed};
 use crate::transactions::{PROOFS_CHECKED, Transactions};
-use crate::{admin, config};
 
 /// The official version that this node stands in for.
 const AZTEC_VERSION: &str = "4.1.2";
@@ -297,7 +297,7 @@ struct Reached {
 ///
 /// # Errors
 /// What waiting does not cure.
-async fn reach(config: &config::L1Config) -> anyhow::Result<Result<Reached, String>> {
+async fn reach(config: &ollin_config::L1Config) -> anyhow::Result<Result<Reached, String>> {
     let Ok(connected) = tokio::time::timeout(L1_WITHIN, connect(config)).await else {
         return Ok(Err(format!("no answer within {} s", L1_WITHIN.as_secs())));
     };
@@ -318,7 +318,7 @@ async fn reach(config: &config::L1Config) -> anyhow::Result<Result<Reached, Stri
 /// Tells when the process has to become another one: because it was added to the cluster, or because L1 answers, which it had not.
 async fn watch_for_new_start(
     mut admitted: watch::Receiver<bool>,
-    missing_l1: Option<config::L1Config>,
+    missing_l1: Option<ollin_config::L1Config>,
     anew: watch::Sender<bool>,
     shutdown: CancellationToken,
 ) {
@@ -352,7 +352,7 @@ async fn watch_for_new_start(
     shutdown.cancelled().await;
 }
 
-async fn connect(config: &config::L1Config) -> anyhow::Result<Reached> {
+async fn connect(config: &ollin_config::L1Config) -> anyhow::Result<Reached> {
     let l1 = L1::connect(ollin_l1::L1Config {
         rpc_urls: config.rpc_urls.clone(),
         consensus_urls: config.consensus_urls.clone(),
@@ -396,7 +396,7 @@ fn genesis(l1: &L1, configured: &GenesisSettings) -> anyhow::Result<Genesis> {
 
 /// Whether this replica holds keys is said twice, by its settings and by its cluster file: a witness must not get keys by a slip, and
 /// one that is counted on to act must have them.
-fn check_kind(cluster: &config::ClusterConfig) -> anyhow::Result<()> {
+fn check_kind(cluster: &ollin_config::ClusterConfig) -> anyhow::Result<()> {
     let path = cluster.directory.join("cluster.json");
     let file = ClusterFile::load(&path)?;
     let Some(own) = file.replica(cluster.replica) else { return Ok(()) };

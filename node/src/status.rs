@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_archiver::{ArchiverView, InSlot, Tip};
+use ollin_config::P2pConfig;
 use ollin_consensus::{ClusterFile, ClusterView, Evidence, MemberKind, Memory, Phase, Role, SigningLog, Supported};
 use ollin_guard::Duty;
 use ollin_journal::list::words;
@@ -24,7 +25,6 @@ use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::P2pConfig;
 use crate::transactions::Transactions;
 
 /// How often the status is gathered.

@@ -1,9 +1,8 @@
 //! Logs of this process.
 
 use anyhow::Context;
+use ollin_config::LogConfig;
 use tracing_subscriber::EnvFilter;
-
-use crate::config::LogConfig;
 
 /// Raft's own account of every step is for whoever asks for it by name; and it warns ten times a second and more of a replica that does
 /// not answer, which the status shows.

@@ -2,7 +2,7 @@
 
 use reqwest::Url;
 
-use super::setting::{Secrecy, Setting};
+use crate::setting::{Secrecy, Setting};
 
 /// Longer texts are cut.
 const SHOWN_CHARACTERS_MAX: usize = 80;

@@ -1,8 +1,8 @@
 //! Official variables that this version does not use: said, never silently ignored.
 
-use super::Environment;
-use super::fault::Fault;
-use super::setting::SETTINGS;
+use crate::fault::Fault;
+use crate::request::Environment;
+use crate::setting::SETTINGS;
 
 /// Variables of the official node begin so, or are one of [`NAMES`].
 const PREFIXES: [&str; 15] = [

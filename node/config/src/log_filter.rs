@@ -2,7 +2,7 @@
 //!
 //! Source: npm @aztec/foundation 4.1.2, `src/log/log-filters.ts`.
 
-use super::fault::Expected;
+use crate::fault::Expected;
 
 /// Libraries that say too much at `debug` and `trace`: they stay at `info` unless named.
 const LIBRARIES: [&str; 7] = ["h2", "hyper", "hyper_util", "openraft", "reqwest", "rustls", "tower"];

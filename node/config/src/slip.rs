@@ -4,16 +4,16 @@ use std::path::Path;
 
 use ollin_text::secret;
 
-use super::Environment;
-use super::fault::Expected;
+use crate::fault::Expected;
+use crate::request::Environment;
 
 /// This process's variables. Bytes that are not UTF-8 become U+FFFD, which [`check`] refuses in a setting.
-pub(crate) fn environment() -> Environment {
+pub fn environment() -> Environment {
     std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())).collect()
 }
 
 /// A value without the quotes around it, or around each item of a list.
-pub(super) fn unquoted(text: &str) -> String {
+pub(crate) fn unquoted(text: &str) -> String {
     fn inner(text: &str) -> &str {
         let text = text.trim();
         let within = |quote| text.strip_prefix(quote)?.strip_suffix(quote).filter(|inner| !inner.contains(quote));
@@ -30,7 +30,7 @@ pub(super) fn unquoted(text: &str) -> String {
 }
 
 /// Refuses what no setting means.
-pub(super) fn check(text: &str) -> Result<(), Expected> {
+pub(crate) fn check(text: &str) -> Result<(), Expected> {
     if text.contains(char::REPLACEMENT_CHARACTER) {
         return Err(Expected::rule("text in UTF-8"));
     }
@@ -45,7 +45,7 @@ pub(super) fn check(text: &str) -> Result<(), Expected> {
 }
 
 /// Why a path is surely not the one that was meant.
-pub(super) fn of_path(text: &str) -> Option<&'static str> {
+pub(crate) fn of_path(text: &str) -> Option<&'static str> {
     if text.starts_with('~') || text.split('/').any(|part| part.starts_with('$')) {
         Some("no shell has expanded it, write it in full")
     } else if text.starts_with(['"', '\'']) || text.ends_with(['"', '\'']) {
@@ -58,7 +58,7 @@ pub(super) fn of_path(text: &str) -> Option<&'static str> {
 }
 
 /// A folder of that very name may hold a signing log, which must not be left behind for an empty one.
-pub(super) fn is_in_use(text: &str) -> bool {
+pub(crate) fn is_in_use(text: &str) -> bool {
     Path::new(text).exists()
 }
 

@@ -1,4 +1,4 @@
-//! The sections of [`super::NodeConfig`], each with the rules between its own settings.
+//! The sections of [`crate::NodeConfig`], each with the rules between its own settings.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -18,9 +18,9 @@ use ollin_rpc::{AdminKeySource, KeyHash, Limits};
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
-use super::fault::Expected;
-use super::reader::Reader;
-use super::{log_filter, parse};
+use crate::fault::Expected;
+use crate::reader::Reader;
+use crate::{log_filter, parse};
 
 /// The development chain's id, on which L1 inclusion takes no more than a second.
 const DEVELOPMENT_CHAIN_ID: u64 = 31337;
@@ -36,15 +36,15 @@ const SHORTEST_STALL: Duration = Duration::from_secs(3);
 
 /// What is logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LogConfig {
+pub struct LogConfig {
     /// Directives for `EnvFilter`.
-    pub(crate) directives: String,
+    pub directives: String,
     /// One JSON object a line.
-    pub(crate) json: bool,
+    pub json: bool,
 }
 
 impl LogConfig {
-    pub(super) fn read(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<Self> {
         let filter = reader.required("log.level", log_filter::parse);
         let json = reader.required("log.json", parse::switch);
         let filter = filter?;
@@ -56,19 +56,19 @@ impl LogConfig {
 
 /// HTTP ports.
 #[derive(Clone, Debug)]
-pub(crate) struct RpcConfig {
+pub struct RpcConfig {
     /// Public port.
-    pub(crate) public: SocketAddr,
+    pub public: SocketAddr,
     /// Admin port.
-    pub(crate) admin: SocketAddr,
+    pub admin: SocketAddr,
     /// Where the admin key comes from.
-    pub(crate) admin_key: AdminKeySource,
+    pub admin_key: AdminKeySource,
     /// Bounds on requests.
-    pub(crate) limits: Limits,
+    pub limits: Limits,
 }
 
 impl RpcConfig {
-    pub(super) fn read(reader: &mut Reader<'_>, data_directory: Option<&Path>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>, data_directory: Option<&Path>) -> Option<Self> {
         let ip = reader.required("rpc.listen_address", parse::ip);
         let port = reader.required("rpc.port", parse::port);
         let admin_port = reader.required("rpc.admin_port", parse::port);
@@ -98,36 +98,36 @@ impl RpcConfig {
 
 /// L1 endpoints and contracts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct L1Config {
+pub struct L1Config {
     /// Execution endpoints, in order of use.
-    pub(crate) rpc_urls: Vec<Url>,
+    pub rpc_urls: Vec<Url>,
     /// Consensus endpoints, in order of use.
-    pub(crate) consensus_urls: Vec<BeaconEndpoint>,
+    pub consensus_urls: Vec<BeaconEndpoint>,
     /// Blob stores, in order of use.
-    pub(crate) blob_file_store_urls: Vec<Url>,
+    pub blob_file_store_urls: Vec<Url>,
     /// Time one endpoint has to answer.
-    pub(crate) request_timeout: Duration,
+    pub request_timeout: Duration,
     /// Chain id that every endpoint must have.
-    pub(crate) chain_id: u64,
+    pub chain_id: u64,
     /// The registry, from which all contracts are found.
-    pub(crate) registry: Address,
+    pub registry: Address,
     /// The rollup's version; `None` follows the registry.
-    pub(crate) rollup_version: Option<u64>,
+    pub rollup_version: Option<u64>,
     /// Seconds between L1 blocks.
-    pub(crate) slot_duration_s: u64,
+    pub slot_duration_s: u64,
     /// Who was funded when the rollup was deployed.
-    pub(crate) genesis: GenesisSettings,
+    pub genesis: GenesisSettings,
 }
 
 impl L1Config {
     /// Whether any of the settings is there that have no default.
-    pub(super) fn is_set(reader: &Reader<'_>) -> bool {
+    pub(crate) fn is_set(reader: &Reader<'_>) -> bool {
         ["l1.rpc_urls", "l1.consensus_urls", "l1.blob_file_store_urls", "l1.registry_address"]
             .iter()
             .any(|key| reader.is_set(key))
     }
 
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let rpc_urls = reader.required("l1.rpc_urls", parse::urls);
         let consensus_urls = beacon_endpoints(reader);
         let blob_file_store_urls = reader.optional("l1.blob_file_store_urls", parse::urls);
@@ -185,21 +185,21 @@ fn beacon_endpoints(reader: &mut Reader<'_>) -> Vec<BeaconEndpoint> {
 
 /// Proposer's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SequencerConfig {
+pub struct SequencerConfig {
     /// Make a checkpoint without transactions.
-    pub(crate) build_checkpoint_if_empty: bool,
+    pub build_checkpoint_if_empty: bool,
     /// Transactions that a block needs.
-    pub(crate) min_txs_per_block: u64,
+    pub min_txs_per_block: u64,
     /// The most of a block, which is the only one of its checkpoint.
-    pub(crate) max_txs: usize,
+    pub max_txs: usize,
     /// Part of a slot kept for inclusion on L1.
-    pub(crate) l1_publishing_time: Duration,
+    pub l1_publishing_time: Duration,
     /// Time one message takes to peers.
-    pub(crate) attestation_propagation_time: Duration,
+    pub attestation_propagation_time: Duration,
 }
 
 impl SequencerConfig {
-    pub(super) fn read(reader: &mut Reader<'_>, l1: Option<&L1Config>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>, l1: Option<&L1Config>) -> Option<Self> {
         let build_checkpoint_if_empty = reader.required("sequencer.build_checkpoint_if_empty", parse::switch);
         let min_txs_per_block = reader.required("sequencer.min_txs_per_block", parse::number(0, u64::from(u32::MAX)));
         let most =
@@ -219,13 +219,16 @@ impl SequencerConfig {
     }
 
     /// The deadlines of a slot with one block.
-    pub(crate) fn timetable(&self, schedule: &Schedule) -> anyhow::Result<Timetable> {
+    ///
+    /// # Errors
+    /// If they do not fit into a slot.
+    pub fn timetable(&self, schedule: &Schedule) -> anyhow::Result<Timetable> {
         Timetable::new(schedule, self.l1_publishing_time, self.attestation_propagation_time, None).context("the slot's timetable")
     }
 }
 
 /// The pool's settings.
-pub(super) fn pool(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<PoolConfig> {
+pub(crate) fn pool(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<PoolConfig> {
     let disabled = reader.required("pool.disabled", parse::switch);
     let asked = reader.required("pool.max_pending", parse::count);
     let min_age = reader.required("pool.min_age_ms", parse::milliseconds(0, DAY_S * 1000));
@@ -241,18 +244,18 @@ pub(super) fn pool(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<P
 
 /// What L1 transactions may cost, and when they are raised.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PublishingConfig {
+pub struct PublishingConfig {
     /// Caps.
-    pub(crate) caps: FeeCaps,
+    pub caps: FeeCaps,
     /// Time of L1 without inclusion after which an attempt is raised, in whole seconds.
-    pub(crate) stall: Duration,
+    pub stall: Duration,
     /// Raises in one slot.
-    pub(crate) max_raises: usize,
+    pub max_raises: usize,
 }
 
 impl PublishingConfig {
     /// Defaults: npm @aztec/ethereum 4.1.2, `src/l1_tx_utils/config.ts`. An L1 that is faster than Ethereum gets three seconds.
-    pub(super) fn read(reader: &mut Reader<'_>, l1: Option<&L1Config>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>, l1: Option<&L1Config>) -> Option<Self> {
         let max_fee = reader.required("publisher.gas_price_max_gwei", parse::gwei);
         let max_blob_fee = reader.required("publisher.blob_fee_max_gwei", parse::gwei);
         let transaction = reader.required("publisher.transaction_fee_cap_ether", parse::ether);
@@ -269,29 +272,29 @@ impl PublishingConfig {
 
 /// This replica's place in its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ClusterConfig {
+pub struct ClusterConfig {
     /// Its id in `cluster.json`.
-    pub(crate) replica: ReplicaId,
+    pub replica: ReplicaId,
     /// Whether it is a witness: it holds no keys.
-    pub(crate) witness: bool,
+    pub witness: bool,
     /// Holds `cluster.json`, `ca.pem`, `cert.pem`, `key.pem`.
-    pub(crate) directory: PathBuf,
+    pub directory: PathBuf,
     /// Where other replicas connect; `None`: all addresses, at the port of the own entry in `cluster.json`.
-    pub(crate) listen: Option<SocketAddr>,
+    pub listen: Option<SocketAddr>,
     /// Where the timers come from.
-    pub(crate) profile: TimerProfile,
+    pub profile: TimerProfile,
     /// Raft's timers: the profile's, or those that are set in their place.
-    pub(crate) timers: Timers,
+    pub timers: Timers,
     /// How long a hand-over waits for a moment at which no slot is half done.
-    pub(crate) hand_over_patience: Duration,
+    pub hand_over_patience: Duration,
     /// Where the local anchor is kept; `None`: where this machine keeps such things.
-    pub(crate) anchor_directory: Option<PathBuf>,
+    pub anchor_directory: Option<PathBuf>,
     /// Log entries between snapshots.
-    pub(crate) snapshot_every: u64,
+    pub snapshot_every: u64,
 }
 
 impl ClusterConfig {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let replica = reader.required("cluster.replica_id", parse::number(1, u64::MAX));
         let witness = reader.required("cluster.witness", parse::switch);
         let directory = reader.required("cluster.directory", parse::path);
@@ -333,18 +336,18 @@ fn timers(reader: &mut Reader<'_>, mut timers: Timers) -> Timers {
 
 /// Peer-to-peer settings: checked, not yet in use.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct P2pConfig {
+pub struct P2pConfig {
     /// External address.
-    pub(crate) ip: Option<IpAddr>,
+    pub ip: Option<IpAddr>,
     /// Port.
-    pub(crate) port: Option<u16>,
+    pub port: Option<u16>,
 }
 
 impl P2pConfig {
     /// Why p2p is not in use, for status and log.
-    pub(crate) const REASON: &'static str = "this version follows and publishes through L1 only";
+    pub const REASON: &'static str = "this version follows and publishes through L1 only";
 
-    pub(super) fn read(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<Self> {
         let ip = reader.optional("p2p.ip", parse::external_ip);
         let port = reader.optional("p2p.port", parse::port);
         let set = [("P2P_IP", ip.map(|ip| ip.to_string())), ("P2P_PORT", port.map(|port| port.to_string()))];

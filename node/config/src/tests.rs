@@ -8,13 +8,13 @@ use ollin_protocol::units::ReplicaId;
 use ollin_rpc::AdminKeySource;
 use tracing_subscriber::EnvFilter;
 
-use super::setting::SETTINGS;
 use super::*;
+use crate::setting::SETTINGS;
 
 const REGISTRY: &str = "0x5fbdb2315678afecb367f032d93f642f64180aa3";
 
 /// The guide's `.env` with its blanks filled in, and what a cluster needs beside it.
-pub(super) fn guide() -> Environment {
+pub(crate) fn guide() -> Environment {
     let pairs = [
         ("DATA_DIRECTORY", "./data"),
         ("KEY_STORE_DIRECTORY", "./keys"),
@@ -32,7 +32,7 @@ pub(super) fn guide() -> Environment {
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).into()
 }
 
-pub(super) fn request() -> StartRequest {
+pub(crate) fn request() -> StartRequest {
     StartRequest { modules: Modules { node: true, archiver: true, sequencer: true }, ..StartRequest::default() }
 }
 

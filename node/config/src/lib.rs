@@ -8,86 +8,63 @@ mod fault;
 mod layer;
 mod log_filter;
 mod network;
+mod origin;
 mod parse;
 mod print;
 mod reader;
 mod redaction;
+mod request;
 mod section;
 mod setting;
 mod slip;
 mod unused;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use fault::Expected;
-pub(crate) use fault::{ConfigError, Fault};
-pub(crate) use section::{ClusterConfig, L1Config, LogConfig, P2pConfig, PublishingConfig, RpcConfig, SequencerConfig};
-pub(crate) use setting::SettingFlags;
-pub(crate) use slip::environment;
+pub use fault::{ConfigError, Fault};
+pub use request::{Environment, Modules, StartRequest};
+pub use section::{ClusterConfig, L1Config, LogConfig, P2pConfig, PublishingConfig, RpcConfig, SequencerConfig};
+pub use setting::SettingFlags;
+pub use slip::environment;
 
 use layer::Layers;
 use reader::Reader;
 
-/// The environment, given as a value so that reading it is a pure function.
-pub(crate) type Environment = BTreeMap<String, String>;
-
 /// Everything a replica is started with.
 #[derive(Debug)]
-pub(crate) struct NodeConfig {
+pub struct NodeConfig {
     /// Where this replica keeps its stores. Never shared with another process.
-    pub(crate) data_directory: PathBuf,
+    pub data_directory: PathBuf,
     /// A keystore file, or a directory of them; `None` on a witness, which holds no keys.
-    pub(crate) keystore_path: Option<PathBuf>,
+    pub keystore_path: Option<PathBuf>,
     /// What is logged.
-    pub(crate) log: LogConfig,
+    pub log: LogConfig,
     /// HTTP ports.
-    pub(crate) rpc: RpcConfig,
+    pub rpc: RpcConfig,
     /// L1 endpoints and contracts; `None` on a witness that is given none: it votes and stores, and reads nothing of L1.
-    pub(crate) l1: Option<L1Config>,
+    pub l1: Option<L1Config>,
     /// Proposer's settings.
-    pub(crate) sequencer: SequencerConfig,
+    pub sequencer: SequencerConfig,
     /// Which transactions are kept.
-    pub(crate) pool: ollin_mempool::PoolConfig,
+    pub pool: ollin_mempool::PoolConfig,
     /// What L1 transactions may cost.
-    pub(crate) publishing: PublishingConfig,
+    pub publishing: PublishingConfig,
     /// This replica's place in its cluster.
-    pub(crate) cluster: ClusterConfig,
+    pub cluster: ClusterConfig,
     /// Peer-to-peer settings: checked, not yet in use.
-    pub(crate) p2p: P2pConfig,
+    pub p2p: P2pConfig,
     /// Where outlet records go, if anywhere.
-    pub(crate) outlet_record: Option<PathBuf>,
+    pub outlet_record: Option<PathBuf>,
     /// The folder of armed failpoints; only in a build that has them.
-    pub(crate) failpoints: Option<PathBuf>,
+    pub failpoints: Option<PathBuf>,
     /// The rule that is broken on purpose; only in a build that can.
-    pub(crate) planted: Option<ollin_planted::Fault>,
+    pub planted: Option<ollin_planted::Fault>,
     /// The versions of the rules that it supports; more than a release does only in a build that can.
-    pub(crate) rules: ollin_consensus::Supported,
+    pub rules: ollin_consensus::Supported,
     /// What the operator should know about these settings: logged once at start.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
     printed: String,
-}
-
-/// Which parts `ollin start` was asked for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Modules {
-    /// `--node`.
-    pub(crate) node: bool,
-    /// `--archiver`: without effect beside `--node`, which contains one.
-    pub(crate) archiver: bool,
-    /// `--sequencer`.
-    pub(crate) sequencer: bool,
-}
-
-/// What was said on the command line.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct StartRequest {
-    /// Parts.
-    pub(crate) modules: Modules,
-    /// `--config`.
-    pub(crate) file: Option<PathBuf>,
-    /// Settings given as flags.
-    pub(crate) flags: SettingFlags,
 }
 
 impl NodeConfig {
@@ -95,7 +72,7 @@ impl NodeConfig {
     ///
     /// # Errors
     /// [`ConfigError`] with every fault found.
-    pub(crate) fn load(request: &StartRequest, environment: &Environment) -> Result<Self, ConfigError> {
+    pub fn load(request: &StartRequest, environment: &Environment) -> Result<Self, ConfigError> {
         let environment = &environment.iter().map(|(name, value)| (name.clone(), slip::unquoted(value))).collect();
         let mut faults = Vec::new();
         faults.extend(request.modules.check());
@@ -171,26 +148,8 @@ impl NodeConfig {
     }
 
     /// The settings in force as TOML, each with its origin; secrets are hidden.
-    pub(crate) fn print(&self) -> &str {
+    pub fn print(&self) -> &str {
         &self.printed
-    }
-}
-
-impl Modules {
-    /// The official node's messages for combinations that make no replica.
-    ///
-    /// Source: npm @aztec/aztec 4.1.2, `src/cli/aztec_start_action.ts`.
-    fn check(self) -> Option<Fault> {
-        let message = match self {
-            Self { node: true, sequencer: true, .. } => return None,
-            Self { node: false, sequencer: true, .. } => "Cannot run a standalone sequencer without a node: add --node",
-            Self { node: true, sequencer: false, .. } => {
-                "--sequencer is not given, expected --node --sequencer: a replica of this version always takes duties"
-            }
-            Self { archiver: true, .. } => "--archiver is given alone, expected --node --archiver --sequencer",
-            Self { .. } => "No module specified to start: add --node --archiver --sequencer",
-        };
-        Some(Fault::plain(message))
     }
 }
 

@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use super::layer::Origin;
+use crate::origin::Origin;
 
 /// Every fault of one configuration.
 #[derive(Debug, thiserror::Error)]
-pub(crate) struct ConfigError {
+pub struct ConfigError {
     /// In the order of the settings; never empty.
-    pub(crate) faults: Vec<Fault>,
+    pub faults: Vec<Fault>,
 }
 
 impl fmt::Display for ConfigError {
@@ -21,7 +21,7 @@ impl fmt::Display for ConfigError {
 
 /// One fault, in words for the operator. Holds no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Fault(String);
+pub struct Fault(String);
 
 impl Fault {
     /// A fault that is not about one value.

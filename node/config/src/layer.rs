@@ -1,36 +1,17 @@
 //! The layers of settings, merged: for each key the strongest value and where it came from.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::fs;
 use std::path::Path;
 
-use super::fault::Fault;
-use super::setting::{SETTINGS, Setting};
-use super::{Environment, StartRequest, slip};
+use crate::fault::Fault;
+use crate::origin::Origin;
+use crate::request::{Environment, StartRequest};
+use crate::setting::{SETTINGS, Setting};
+use crate::slip;
 
 /// A configuration file larger than this is not one.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
-
-/// Where a value came from.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
-    Flag(&'static str),
-    Environment(&'static str),
-    File(String),
-    Default,
-}
-
-impl fmt::Display for Origin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Flag(flag) => write!(f, "--{flag}"),
-            Self::Environment(name) => f.write_str(name),
-            Self::File(path) => f.write_str(path),
-            Self::Default => f.write_str("default"),
-        }
-    }
-}
 
 /// A value as text, with its origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -158,11 +139,11 @@ fn suggestion(key: &str) -> String {
 }
 
 #[cfg(test)]
-pub(super) mod fuzz {
+pub(crate) mod fuzz {
     use super::*;
 
     /// What a file of these contents sets, or its faults.
-    pub(in crate::config) fn read_text(text: &str) -> (BTreeMap<&'static str, Sourced>, Vec<Fault>) {
+    pub(crate) fn read_text(text: &str) -> (BTreeMap<&'static str, Sourced>, Vec<Fault>) {
         let (path, mut values, mut faults) = (Path::new("ollin.toml"), BTreeMap::new(), Vec::new());
         match parse(path, text) {
             Ok(table) => flatten(path, "", &table, &mut values, &mut faults),

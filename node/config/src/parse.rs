@@ -10,8 +10,8 @@ use ollin_consensus::Supported;
 use ollin_lead::TimerProfile;
 use reqwest::Url;
 
-use super::fault::Expected;
-use super::slip;
+use crate::fault::Expected;
+use crate::slip;
 
 /// Endpoints in one list.
 const URLS_MAX: usize = 16;

@@ -1,6 +1,6 @@
 //! Networks that the official node knows, and the one that this version runs on.
 
-use super::fault::Expected;
+use crate::fault::Expected;
 
 /// Source: npm @aztec/foundation 4.1.2, `src/config/network_name.ts`.
 const OFFICIAL: [&str; 8] =

@@ -2,10 +2,10 @@
 
 use ollin_fuzz::Fuzz;
 
-use super::layer::fuzz::read_text;
-use super::setting::SETTINGS;
-use super::tests::{guide, request};
-use super::{Environment, NodeConfig};
+use crate::layer::fuzz::read_text;
+use crate::setting::SETTINGS;
+use crate::tests::{guide, request};
+use crate::{Environment, NodeConfig};
 
 /// In the guide's URL of an endpoint.
 const SECRET: &str = "SECRETKEY";

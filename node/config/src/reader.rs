@@ -1,9 +1,9 @@
 //! Takes typed values out of the layers and collects what is wrong with them.
 
-use super::fault::{Expected, Fault};
-use super::layer::Layers;
-use super::setting::Setting;
-use super::{redaction, slip};
+use crate::fault::{Expected, Fault};
+use crate::layer::Layers;
+use crate::setting::Setting;
+use crate::{redaction, slip};
 
 /// Reads settings one by one; a fault does not stop the reading.
 pub(crate) struct Reader<'a> {

@@ -221,11 +221,11 @@ pub(crate) static SETTINGS: &[Setting] = &[
 
 /// Settings given as flags, by key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct SettingFlags(BTreeMap<&'static str, String>);
+pub struct SettingFlags(BTreeMap<&'static str, String>);
 
 impl SettingFlags {
     /// The value given for a key.
-    pub(crate) fn get(&self, key: &str) -> Option<&str> {
+    pub fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }
 }

@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use super::layer::{Layers, Sourced};
-use super::redaction;
-use super::setting::{Form, SETTINGS, Setting};
+use crate::layer::{Layers, Sourced};
+use crate::redaction;
+use crate::setting::{Form, SETTINGS, Setting};
 
 /// One line a setting, by section, each with its origin.
 pub(crate) fn render(layers: &Layers) -> String {
