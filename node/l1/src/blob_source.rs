@@ -9,10 +9,11 @@ use alloy::primitives::{B256, Bytes, hex};
 use alloy::providers::Provider;
 use ollin_protocol::blob::{BLOB_BYTES, Blob, BlobError as DecodingError};
 
-use crate::client::{L1, answer};
+use crate::client::L1;
 use crate::config::BeaconEndpoint;
 use crate::error::L1Error;
 use crate::http::HttpError;
+use crate::reader::answer;
 use crate::redaction::redact;
 use crate::rollup::L1Block;
 

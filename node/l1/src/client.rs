@@ -5,20 +5,18 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use alloy::eips::{BlockId, BlockNumberOrTag};
-use alloy::network::{Ethereum, TransactionBuilder};
-use alloy::primitives::{Address, B256, Bytes};
+use alloy::network::Ethereum;
+use alloy::primitives::B256;
 use alloy::providers::{Provider, RootProvider};
-use alloy::rpc::client::RpcClient;
-use alloy::rpc::types::{Block, TransactionRequest};
+use alloy::rpc::types::Block;
 use alloy::sol_types::SolCall;
-use alloy::transports::TransportResult;
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::L1BlockNumber;
 use parking_lot::Mutex;
 
-use crate::committee::CommitteeCache;
+use crate::committee_cache::CommitteeCache;
 use crate::compatibility::{Incompatible, check_compatibility};
 use crate::config::L1Config;
 use crate::contract::{Call3, CallResult, IMulticall3};
@@ -27,6 +25,7 @@ use crate::endpoint::{EndpointHead, EndpointStatus};
 use crate::error::L1Error;
 use crate::pool::Pool;
 use crate::probe::{Prober, probe_due};
+use crate::reader::{Reader, answer, decode_returned};
 use crate::revert::Revert;
 
 /// How old the newest block of an L1 that is in sync may be: no chain that Aztec runs on ever stood still for so long.
@@ -176,7 +175,7 @@ impl L1 {
     }
 
     pub(crate) fn provider(&self) -> &RootProvider<Ethereum> {
-        &self.inner.reader.provider
+        self.inner.reader.provider()
     }
 
     /// Calls a function of the rollup at the latest block.
@@ -214,11 +213,6 @@ impl L1 {
     }
 }
 
-/// Names the call in a transport's error.
-pub(crate) fn answer<T>(call: &'static str, result: TransportResult<T>) -> Result<T, L1Error> {
-    result.map_err(|error| L1Error::from_transport(call, error))
-}
-
 /// How old a block of that second is by this machine's clock.
 pub(crate) fn age_hours(timestamp: u64) -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -237,53 +231,4 @@ fn require_synced(head: Option<EndpointHead>) -> Result<(), L1Error> {
 /// The HTTP client of endpoints, beacon nodes and file stores. Redirects are not followed: an endpoint is what was configured.
 pub(crate) fn http_client() -> Result<reqwest::Client, reqwest::Error> {
     reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).connect_timeout(Duration::from_secs(5)).build()
-}
-
-/// Reads contracts through the pool.
-#[derive(Clone, Debug)]
-pub(crate) struct Reader {
-    pub(crate) pool: Pool,
-    provider: RootProvider<Ethereum>,
-}
-
-impl Reader {
-    pub(crate) fn new(pool: Pool) -> Self {
-        let client = RpcClient::new(pool.clone(), false);
-        Self { pool, provider: RootProvider::new(client) }
-    }
-
-    pub(crate) fn provider(&self) -> &RootProvider<Ethereum> {
-        &self.provider
-    }
-
-    pub(crate) async fn chain_id(&self) -> Result<u64, L1Error> {
-        answer("eth_chainId", self.provider.get_chain_id().await)
-    }
-
-    pub(crate) async fn require_code(&self, what: &'static str, address: Address, chain_id: u64) -> Result<(), L1Error> {
-        let code = answer("eth_getCode", self.provider.get_code_at(address).await)?;
-        if code.is_empty() { Err(L1Error::NoContract { what, address, chain_id }) } else { Ok(()) }
-    }
-
-    /// Calls a contract at the latest block.
-    pub(crate) async fn call<C: SolCall>(&self, name: &'static str, to: Address, call: C) -> Result<C::Return, L1Error> {
-        self.call_at(name, to, call, BlockNumberOrTag::Latest.into()).await
-    }
-
-    /// Calls a contract at a given block.
-    pub(crate) async fn call_at<C: SolCall>(
-        &self,
-        name: &'static str,
-        to: Address,
-        call: C,
-        block: BlockId,
-    ) -> Result<C::Return, L1Error> {
-        let request = TransactionRequest::default().with_to(to).with_input(Bytes::from(call.abi_encode()));
-        decode_returned::<C>(name, &answer(name, self.provider.call(request).block(block).await)?)
-    }
-}
-
-pub(crate) fn decode_returned<C: SolCall>(name: &'static str, returned: &[u8]) -> Result<C::Return, L1Error> {
-    C::abi_decode_returns_validate(returned)
-        .map_err(|error| L1Error::Malformed { call: name, reason: format!("{} bytes returned: {error}", returned.len()) })
 }

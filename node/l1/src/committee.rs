@@ -1,13 +1,12 @@
 //! Committees, proposers and the questions that a proposer asks the rollup.
 
-use std::collections::BTreeMap;
-
 use alloy::primitives::{Address, B256, U256, keccak256};
 use ollin_protocol::field::Fr;
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::units::{CheckpointNumber, Epoch, Slot};
 
 use crate::client::L1;
+use crate::committee_cache::Basis;
 use crate::contract::IRollup;
 use crate::discovery::small;
 use crate::error::L1Error;
@@ -38,34 +37,6 @@ impl PastEpoch {
         let words = [U256::from(self.epoch.get()), U256::from(slot.get()), self.seed].map(|word| word.to_be_bytes::<32>());
         let index = U256::from_be_bytes(keccak256(words.concat()).0).checked_rem(U256::from(self.committee.len()))?;
         self.committee.get(usize::try_from(index).ok()?).copied()
-    }
-}
-
-/// Committee and proposers of one epoch, valid as long as the epoch is the current one on L1, or the head has not moved.
-#[derive(Debug, Default)]
-pub(crate) struct CommitteeCache {
-    epoch: Option<Epoch>,
-    basis: Option<Basis>,
-    committee: Option<Vec<Address>>,
-    proposers: BTreeMap<Slot, Option<Address>>,
-}
-
-/// Why a cached reading may be used again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Basis {
-    /// The epoch had begun on L1 when it was read: its seed and set are fixed.
-    Current,
-    /// The epoch lies ahead, where seed and set may still change: good for this head only.
-    Head(B256),
-}
-
-impl CommitteeCache {
-    /// Clears what was read for another epoch or on another basis.
-    fn enter(&mut self, epoch: Epoch, basis: Basis) -> &mut Self {
-        if self.epoch != Some(epoch) || self.basis != Some(basis) {
-            *self = Self { epoch: Some(epoch), basis: Some(basis), ..Self::default() };
-        }
-        self
     }
 }
 
@@ -196,17 +167,5 @@ mod tests {
         }
         let nobody = PastEpoch { epoch: Epoch::new(1), committee: vec![], seed: U256::ZERO };
         assert_eq!(nobody.proposer(Slot::new(32)), None);
-    }
-
-    #[test]
-    fn a_committee_read_ahead_of_its_epoch_is_forgotten_with_the_head() {
-        let (epoch, head) = (Epoch::new(7), Basis::Head(B256::repeat_byte(1)));
-        let mut cache = CommitteeCache::default();
-        cache.enter(epoch, head).committee = Some(vec![Address::ZERO]);
-        assert!(cache.enter(epoch, head).committee.is_some());
-        assert_eq!(cache.enter(epoch, Basis::Head(B256::repeat_byte(2))).committee, None);
-        cache.enter(epoch, Basis::Current).committee = Some(Vec::new());
-        assert!(cache.enter(epoch, Basis::Current).committee.is_some());
-        assert_eq!(cache.enter(Epoch::new(8), Basis::Current).committee, None);
     }
 }

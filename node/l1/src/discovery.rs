@@ -6,9 +6,9 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::multicall::MULTICALL3;
 use ollin_protocol::units::L1BlockNumber;
 
-use crate::client::Reader;
 use crate::contract::{IGovernance, IOwned, IRegistry, IRollup};
 use crate::error::L1Error;
+use crate::reader::Reader;
 
 /// Name whose hash is the first storage slot of the rollup's state-transition data.
 const STF_STORAGE: &str = "aztec.stf.storage";

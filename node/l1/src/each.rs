@@ -6,9 +6,10 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::client::{Inner, L1, Reader, SYNCED_WITHIN_HOURS, age_hours};
+use crate::client::{Inner, L1, SYNCED_WITHIN_HOURS, age_hours};
 use crate::endpoint::Endpoint;
 use crate::error::L1Error;
+use crate::reader::Reader;
 
 /// What one endpoint answered when nothing else could answer in its place.
 #[derive(Clone, Debug, PartialEq, Eq)]

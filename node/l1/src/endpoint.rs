@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use url::Url;
 
-use crate::logs::LogLimits;
+use crate::log_limits::LogLimits;
 use crate::redaction::redact;
 
 /// Pause before a failed endpoint is probed for the first time; doubled at each further failure.

@@ -1,7 +1,6 @@
 //! Logs from endpoints as people have them: some take a few blocks at a time, and some answer "none" for what they have pruned.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use alloy::eips::BlockId;
 use alloy::providers::Provider;
@@ -9,14 +8,13 @@ use alloy::rpc::types::{Filter, Log};
 use ollin_protocol::units::L1BlockNumber;
 use tokio::time::Instant;
 
-use crate::client::{L1, answer};
+use crate::client::L1;
 use crate::endpoint::{Endpoint, LAST_RESORT_REST};
 use crate::error::L1Error;
 use crate::pool::PoolExhausted;
+use crate::reader::answer;
 
 const CALL: &str = "eth_getLogs";
-/// For so long a limit that was met counts: plans change, and a slow moment looks like one.
-const REMEMBERED: Duration = Duration::from_secs(300);
 /// After so many pieces of one range a limit that was remembered is doubted.
 const WIDER_AFTER: u64 = 4;
 /// Blocks without any log, one after the other, that no public chain has.
@@ -40,28 +38,6 @@ pub struct Shown<T> {
     pub events: Vec<T>,
     /// No endpoint passed [`Scrutiny::Check`]: these are the most that one of them showed, and there may be more.
     pub is_partial: bool,
-}
-
-/// What was lately learnt of one endpoint's logs.
-#[derive(Debug, Default)]
-pub(crate) struct LogLimits {
-    /// The most blocks in one request.
-    span: Option<(u64, Instant)>,
-    lacked_logs: Option<Instant>,
-}
-
-impl LogLimits {
-    fn span(&self) -> u64 {
-        self.span.filter(|(_, learnt)| learnt.elapsed() < REMEMBERED).map_or(u64::MAX, |(span, _)| span)
-    }
-
-    fn learn(&mut self, span: u64) {
-        self.span = Some((span, Instant::now()));
-    }
-
-    fn lacks_logs(&self) -> bool {
-        self.lacked_logs.is_some_and(|learnt| learnt.elapsed() < REMEMBERED)
-    }
 }
 
 impl Shown<Log> {

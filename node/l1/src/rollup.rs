@@ -8,11 +8,12 @@ use alloy::sol_types::SolEvent;
 use ollin_protocol::field::Fr;
 use ollin_protocol::units::{CheckpointNumber, Epoch, L1BlockNumber};
 
-use crate::client::{L1, answer};
+use crate::client::L1;
 use crate::contract::{IEscapeHatch, IInbox, IRollup};
 use crate::discovery::{field, small};
 use crate::error::L1Error;
 use crate::logs::{Scrutiny, Shown};
+use crate::reader::answer;
 
 /// A block of L1, by number and hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,9 +16,10 @@ use alloy::sol_types::abi::token::{DynSeqToken, PackedSeqToken, WordToken};
 use alloy::transports::RpcError;
 use serde::Deserialize;
 
-use crate::client::{L1, answer};
+use crate::client::L1;
 use crate::contract::propose_position;
 use crate::error::L1Error;
+use crate::reader::answer;
 use crate::revert::Revert;
 
 /// Most gas of one transaction (EIP-7825).

@@ -7,8 +7,9 @@ use alloy::primitives::{Address, B256};
 use alloy::providers::Provider;
 use ollin_protocol::units::L1BlockNumber;
 
-use crate::client::{L1, answer};
+use crate::client::L1;
 use crate::error::L1Error;
+use crate::reader::answer;
 
 /// The mined transaction of one account at one nonce, as far as it tells whose it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,10 +12,11 @@ use alloy::rpc::types::TransactionRequest;
 use alloy::sol_types::SolCall;
 use serde::Serialize;
 
-use crate::client::{L1, answer, decode_returned};
+use crate::client::L1;
 use crate::contract::{Call3, IMulticall3, IRollup};
 use crate::discovery::small;
 use crate::error::L1Error;
+use crate::reader::{answer, decode_returned};
 use abi::{IErc20, IGovernance, IGse, IStaking};
 
 /// Entries of the queue in one call: at some 35,000 gas each, below what endpoints allow a call.

@@ -11,9 +11,10 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use ollin_protocol::units::L1BlockNumber;
 
-use crate::client::{L1, answer};
+use crate::client::L1;
 use crate::error::L1Error;
 use crate::pool::PoolExhausted;
+use crate::reader::answer;
 use crate::rollup::{CheckpointProposed, L1Block};
 
 /// Blocks over whose tips the market is read.

@@ -15,8 +15,8 @@ use ollin_world_state::{SealError, Tree};
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 
+use crate::outcome::{Pass, Retry};
 use crate::proposal::{self, AbandonReason, L1Inputs, Proposal, Recipients};
-use crate::sequencer::{Pass, Retry};
 
 /// What a permutation is taken to cost, with the reads around it, on a slow core.
 const HASH: Duration = Duration::from_micros(30);

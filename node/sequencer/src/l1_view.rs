@@ -5,8 +5,8 @@ use ollin_archiver::ArchiverHandle;
 use ollin_l1::L1;
 use ollin_protocol::units::Slot;
 
+use crate::outcome::Retry;
 use crate::proposal::L1Inputs;
-use crate::sequencer::Retry;
 
 /// L1 and what the archiver has read of it.
 #[derive(Clone, Debug)]

@@ -18,6 +18,7 @@ pub mod bundle;
 pub mod decide;
 mod executor;
 mod l1_view;
+mod outcome;
 pub mod proposal;
 mod readiness;
 mod rehearsal;
@@ -25,7 +26,8 @@ mod report;
 mod sequencer;
 
 pub use executor::{BlockPolicy, ExecutedBlock, Executor};
+pub use outcome::SlotOutcome;
 pub use readiness::{Protection, Readiness, Ready};
 pub use rehearsal::Rehearsal;
 pub use report::{Hindrance, SlotReport};
-pub use sequencer::{Sequencer, SequencerConfig, SlotOutcome};
+pub use sequencer::{Sequencer, SequencerConfig};

@@ -16,9 +16,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::executor::Executor;
 use crate::l1_view::L1View;
+use crate::outcome::{Pass, Retry};
 use crate::proposal::{L1Inputs, Proposal};
 use crate::readiness::{DRAFTS, Draft, NotReady, Ready};
-use crate::sequencer::{Pass, Retry};
 
 /// How long a replica may take to read L1 as far as the leader has.
 const READ: Duration = Duration::from_millis(250);

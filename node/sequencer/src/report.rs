@@ -5,7 +5,7 @@ use ollin_guard::Refusal;
 use ollin_protocol::units::Slot;
 
 use crate::decide::LeaveReason;
-use crate::sequencer::{Retry, SlotOutcome};
+use crate::outcome::{Retry, SlotOutcome};
 
 /// One obstacle in one slot. A later report of the same slot takes the place of an earlier one.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,0 +1,102 @@
+//! How a pass over a slot ends: for good, or to be tried again.
+
+use ollin_consensus::ClaimError;
+use ollin_guard::Refusal;
+use ollin_keystore::SignError;
+use ollin_l1::L1Error;
+use tokio::task::JoinError;
+
+use crate::bundle::BundleError;
+use crate::decide::LeaveReason;
+use crate::proposal::{AbandonReason, BuildError};
+
+/// How a slot ended for this replica.
+#[derive(Debug, thiserror::Error)]
+pub enum SlotOutcome {
+    /// Everything that the publisher needs is in the log.
+    #[error("bundle claimed")]
+    BundleClaimed,
+    /// Left by [`crate::decide::decide`].
+    #[error("left: {0:?}")]
+    Left(LeaveReason),
+    /// Given up although claimed: L1 moved under it, or its payload is not the one that execution gives.
+    #[error("given up: {0}")]
+    Abandoned(#[from] AbandonReason),
+    /// The log refuses, for good.
+    #[error("refused: {0}")]
+    Refused(Refusal),
+    /// The committee holds too few attesters of ours (others' attestations need the p2p network).
+    #[error("no bundle: {0}")]
+    NoBundle(#[from] BundleError),
+    /// The checkpoint cannot be built.
+    #[error("not built: {0}")]
+    NotBuilt(#[from] BuildError),
+    /// A key of ours failed.
+    #[error("not signed: {0}")]
+    NotSigned(#[from] SignError),
+}
+
+/// Why to try the same step again.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Retry {
+    #[error("L1 is not read up to the slot yet")]
+    NotSynced,
+    #[error("the contract does not take a proposal for the slot yet: {0}")]
+    NotProposable(String),
+    #[error(transparent)]
+    L1(#[from] L1Error),
+    #[error(transparent)]
+    Claim(#[from] ClaimError),
+    #[error("the archiver cannot be read: {0}")]
+    Archiver(#[from] ollin_archiver::ArchiverError),
+    #[error("the world state: {0}")]
+    State(#[from] ollin_world_state::SealError),
+    #[error("the pool: {0}")]
+    Pool(#[from] ollin_mempool::PoolError),
+    #[error("fewer transactions wait than SEQ_MIN_TX_PER_BLOCK, and SEQ_BUILD_CHECKPOINT_IF_EMPTY is off")]
+    TooFewTransactions,
+    #[error("leadership is about to go over: the next leader starts the slot")]
+    HandingOver,
+    #[error("another payload is bound, and is adopted if it is one for this slot: {0}")]
+    Adopt(Box<Refusal>),
+    #[error("not signed yet: {0}")]
+    Signer(SignError),
+    #[error("the log has answered fewer claims than were asked")]
+    Unanswered,
+    #[error("the execution was interrupted: {0}")]
+    Interrupted(#[from] JoinError),
+}
+
+impl Retry {
+    /// Whether L1, a signer, the pool or the disk would only be asked the same again at once.
+    pub(crate) const fn is_refusal(&self) -> bool {
+        matches!(
+            self,
+            Self::NotProposable(_)
+                | Self::L1(_)
+                | Self::Signer(_)
+                | Self::Pool(_)
+                | Self::State(_)
+                | Self::Archiver(_)
+                | Self::TooFewTransactions
+        )
+    }
+}
+
+/// How one pass over a slot ended.
+pub(crate) enum Pass {
+    Again(Retry),
+    Concluded(Box<SlotOutcome>),
+}
+
+impl Pass {
+    pub(crate) fn concluded(outcome: impl Into<SlotOutcome>) -> Self {
+        Self::Concluded(Box::new(outcome.into()))
+    }
+}
+
+impl<E: Into<Retry>> From<E> for Pass {
+    fn from(error: E) -> Self {
+        Self::Again(error.into())
+    }
+}
