@@ -25,10 +25,12 @@ use crate::transport::CallError;
 
 /// How long the leader's address has to show that somebody is there.
 const DIAL_BACK: Duration = Duration::from_millis(300);
-/// Rounds of pre-votes after a hint; then the timers rule.
+/// Quick rounds of pre-votes after a hint.
 const ROUNDS: u32 = 8;
 /// The least between two rounds, and between two campaigners.
 const ROUND: Duration = Duration::from_millis(25);
+/// Between the rounds after those, as long as the lease would have lasted.
+const SLOW_ROUND: Duration = Duration::from_secs(1);
 
 /// Campaigns early when the leader's process is seen to have ended.
 pub(crate) struct Suspicion {
@@ -89,13 +91,28 @@ impl Suspicion {
         runtime::sleep(round * before * 2).await;
         for _ in 0..ROUNDS {
             if self.leadership.metrics().vote != seen.vote || *stalled.borrow() || self.stop.is_cancelled() {
-                return;
+                break;
             }
             if let Err(error) = raft.trigger().elect(true).await {
                 tracing::error!(%error, "raft has stopped");
                 return;
             }
             runtime::sleep(round).await;
+        }
+        self.stop.run_until_cancelled(self.persist(seen, SLOW_ROUND + round * ROUNDS * before)).await;
+    }
+
+    /// On a busy host the quick rounds overtake their answers, or two campaigners split the votes. Short timers mend that at once; long ones
+    /// would leave the cluster without a leader.
+    async fn persist(&self, seen: &RaftMetrics<Raft>, pause: Duration) {
+        let Levers { raft, stalled, lease, .. } = &self.leadership.inner;
+        let started = runtime::now();
+        while runtime::elapsed(started) + pause < *lease {
+            let wait = raft.wait(Some(pause));
+            let is_led = wait.metrics(|now| now.vote.committed && now.vote != seen.vote, "a successor").await.is_ok();
+            if is_led || *stalled.borrow() || raft.trigger().elect(true).await.is_err() {
+                return;
+            }
         }
     }
 
