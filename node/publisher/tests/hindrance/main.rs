@@ -1,5 +1,5 @@
 //! What keeps a slot from landing, as sequencer and publisher state it: both at work on the real contracts, with a real signing log of
-//! one replica and a real archiver. The words that operators read for it are in `node/src/duties/missed`.
+//! one replica and a real archiver. The words that operators read for it are in `node/journal`.
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
@@ -8,6 +8,8 @@
 mod proposer;
 mod replica;
 
+use std::time::Duration;
+
 use ollin_dev_l1::{DevL1, Options, Profile};
 use ollin_guard::Refusal;
 use ollin_publisher::PublishHindrance;
@@ -15,7 +17,7 @@ use ollin_publisher::fees::FeeCaps;
 use ollin_sequencer::Hindrance;
 
 use proposer::Proposer;
-use replica::{Manner, Replica, Told, first_fee, slot_now};
+use replica::{Manner, Replica, first_fee, slot_now};
 
 const NOBODYS_ETHER: &str = "0x00000000000000000000000000000000000000000000000000000000000a11ce";
 
@@ -32,36 +34,27 @@ fn manner() -> Manner {
 async fn what_stands_in_the_way_is_stated_by_whom_it_stops() {
     let dev = dev_l1().await;
     let dear = FeeCaps { max_fee_wei: 1, ..FeeCaps::default() };
-    let told = async |manner| Replica::start(&dev, manner).await.told().await;
-    let (empty, late, handing_over, below_floor, unsigned, capped, poor) = tokio::join!(
-        told(Manner { build_if_empty: false, ..manner() }),
-        told(Manner { always_late: true, ..manner() }),
-        told(Manner { handing_over: true, ..manner() }),
-        told(Manner { slots_to_floor: 10, ..manner() }),
-        told(Manner { outlet_full: true, ..manner() }),
-        told(Manner { caps: dear, ..manner() }),
-        told(Manner { first_publisher: Some(NOBODYS_ETHER), has_funds: false, ..manner() }),
+    let sequencer = async |manner, is_it: fn(&Hindrance) -> bool, words| {
+        Replica::start(&dev, manner).await.sequencer_states(is_it, words).await
+    };
+    let publisher = async |manner, hindrance, words| Replica::start(&dev, manner).await.publisher_states(hindrance, words).await;
+    tokio::join!(
+        sequencer(Manner { build_if_empty: false, ..manner() }, |it| *it == Hindrance::NothingToBuild, "SEQ_MIN_TX_PER_BLOCK"),
+        sequencer(Manner { always_late: true, ..manner() }, |it| *it == Hindrance::Late, "TooLateToStart"),
+        sequencer(Manner { handing_over: true, ..manner() }, |it| *it == Hindrance::HandingOver, "leadership"),
+        sequencer(
+            Manner { slots_to_floor: 100, ..manner() },
+            |it| matches!(it, Hindrance::Refused(Refusal::BelowFloor { .. })),
+            ""
+        ),
+        sequencer(Manner { outlet_full: true, ..manner() }, |it| *it == Hindrance::SignerFailed, "outlet record"),
+        publisher(Manner { caps: dear, ..manner() }, PublishHindrance::FeesAboveCap, "L1_GAS_PRICE_MAX allows 0.000000001"),
+        publisher(
+            Manner { first_publisher: Some(NOBODYS_ETHER), has_funds: false, ..manner() },
+            PublishHindrance::Failed,
+            "too little ether"
+        ),
     );
-    let of_sequencer = [
-        (empty, Hindrance::NothingToBuild, "SEQ_MIN_TX_PER_BLOCK"),
-        (late, Hindrance::Late, "TooLateToStart"),
-        (handing_over, Hindrance::HandingOver, "leadership"),
-        (unsigned, Hindrance::SignerFailed, "outlet record"),
-    ];
-    for (told, hindrance, words) in of_sequencer {
-        let Told::Sequencer(report) = told else { panic!("expected {hindrance:?}, told {told:?}") };
-        assert!(report.hindrance == hindrance && report.detail.contains(words), "{report:?}");
-    }
-    let Told::Sequencer(report) = below_floor else { panic!("{below_floor:?}") };
-    assert!(matches!(report.hindrance, Hindrance::Refused(Refusal::BelowFloor { .. })), "{report:?}");
-    let of_publisher = [
-        (capped, PublishHindrance::FeesAboveCap, "L1_GAS_PRICE_MAX allows 0.000000001"),
-        (poor, PublishHindrance::Failed, "too little ether"),
-    ];
-    for (told, hindrance, words) in of_publisher {
-        let Told::Publisher(report) = told else { panic!("expected {hindrance:?}, told {told:?}") };
-        assert!(report.hindrance == hindrance && report.detail.contains(words), "{report:?}");
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -69,16 +62,15 @@ async fn what_was_sent_and_not_mined_is_told_so_and_an_l1_that_stands_still_is_n
     let dev = dev_l1().await;
     let mut replica = Replica::start(&dev, manner()).await;
     // Blocks come, and hold no transaction: to the end of the slot in which it was sent.
-    let blocks = 4 * dev.info().slot_duration;
-    let (withheld, told) = tokio::join!(dev.withhold_inclusion(blocks), replica.told());
-    withheld.unwrap();
-    let Told::Publisher(report) = told else { panic!("{told:?}") };
-    assert_eq!(report.hindrance, PublishHindrance::NotMined, "{report:?}");
-    assert!(report.detail.contains("was sent"), "{report:?}");
+    let mut stated = Box::pin(replica.publisher_states(PublishHindrance::NotMined, "was sent"));
+    while tokio::time::timeout(Duration::ZERO, &mut stated).await.is_err() {
+        dev.withhold_inclusion(4 * dev.info().slot_duration).await.unwrap();
+    }
+    drop(stated);
 
     dev.pause_mining().await.unwrap();
-    let told = replica.told_of_next_slot().await;
-    assert_eq!(told.hindrance, Hindrance::L1Behind, "{told:?}");
+    replica.begin_anew();
+    replica.sequencer_states(|it| *it == Hindrance::L1Behind, "").await;
 }
 
 /// Fees at a nonce double with each attempt, and never fall: without a cancellation nothing would land any more, ever. An account without

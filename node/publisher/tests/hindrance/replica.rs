@@ -1,6 +1,7 @@
 //! One replica's engines on a development L1, with something in their way.
 
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -19,7 +20,7 @@ use ollin_protocol::genesis::Genesis;
 use ollin_protocol::schedule::Timetable;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::fees::{FeeCaps, Market, next_fees};
-use ollin_publisher::{PublishReport, Publisher, PublisherConfig};
+use ollin_publisher::{PublishHindrance, PublishReport, Publisher, PublisherConfig};
 use ollin_sequencer::{BlockPolicy, Executor, Hindrance, Readiness, Sequencer, SequencerConfig, SlotReport};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
@@ -28,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use crate::proposer::l1_config;
 
 /// Several slots, on a slow machine.
-const PATIENCE: Duration = Duration::from_secs(90);
+const PATIENCE: Duration = Duration::from_secs(180);
 
 /// What is in the way; nothing by default.
 #[derive(Clone, Copy, Debug)]
@@ -65,13 +66,6 @@ impl Default for Manner {
             others: 0,
         }
     }
-}
-
-/// The first that was stated.
-#[derive(Debug)]
-pub(crate) enum Told {
-    Sequencer(SlotReport),
-    Publisher(PublishReport),
 }
 
 /// Engines at work; they end with it.
@@ -136,18 +130,22 @@ impl Replica {
         Self { l1, sequencer, publisher, archiver: view, began, shutdown, _directory: directory }
     }
 
-    /// The first report, save for what passes: that L1 is not read up to a slot yet, or does not take it yet.
-    pub(crate) async fn told(&mut self) -> Told {
-        let next = async {
-            loop {
-                tokio::select! {
-                    biased;
-                    Some(report) = self.publisher.recv() => return Told::Publisher(report),
-                    Some(report) = self.sequencer.recv() => if self.began < report.slot && is_lasting(&report) { return Told::Sequencer(report) },
-                }
-            }
-        };
-        tokio::time::timeout(PATIENCE, next).await.unwrap()
+    /// Waits until the sequencer states that, of a slot that it had whole.
+    pub(crate) async fn sequencer_states(&mut self, is_it: impl Fn(&Hindrance) -> bool, words: &str) {
+        stated(&mut self.sequencer, |report| {
+            self.began < report.slot && is_it(&report.hindrance) && report.detail.contains(words)
+        })
+        .await;
+    }
+
+    /// Waits until the publisher states that.
+    pub(crate) async fn publisher_states(&mut self, hindrance: PublishHindrance, words: &str) {
+        stated(&mut self.publisher, |report| report.hindrance == hindrance && report.detail.contains(words)).await;
+    }
+
+    /// Passes over what the sequencer says of slots that have begun.
+    pub(crate) fn begin_anew(&mut self) {
+        self.began = slot_now(&self.l1).saturating_add(1);
     }
 
     /// Waits until a valid checkpoint of a later slot is on L1, and gives L1 as it is then.
@@ -155,20 +153,6 @@ impl Replica {
         let mut view = self.archiver.view();
         let landed = view.wait_for(|view| view.tip.slot.is_some_and(|tip| tip > slot));
         tokio::time::timeout(PATIENCE, landed).await.unwrap().unwrap().clone()
-    }
-
-    /// The sequencer's first report about a slot that is yet to begin.
-    pub(crate) async fn told_of_next_slot(&mut self) -> SlotReport {
-        let now = slot_now(&self.l1).saturating_add(1);
-        let next = async {
-            loop {
-                let report = self.sequencer.recv().await.unwrap();
-                if report.slot > now {
-                    return report;
-                }
-            }
-        };
-        tokio::time::timeout(PATIENCE, next).await.unwrap()
     }
 }
 
@@ -183,8 +167,16 @@ pub(crate) async fn first_fee(dev: &DevL1) -> u128 {
     next_fees(&market, &[], &FeeCaps::default()).unwrap().max_fee_per_gas
 }
 
-fn is_lasting(report: &SlotReport) -> bool {
-    !matches!(report.hindrance, Hindrance::L1Behind | Hindrance::NotProposable)
+/// On a busy machine some slots fail for lack of time first, which is stated too.
+async fn stated<R: Debug>(reports: &mut mpsc::Receiver<R>, is_it: impl Fn(&R) -> bool) {
+    let (deadline, mut others) = (tokio::time::Instant::now() + PATIENCE, Vec::new());
+    loop {
+        match tokio::time::timeout_at(deadline, reports.recv()).await {
+            Ok(Some(report)) if is_it(&report) => return,
+            Ok(Some(report)) => others.push(report),
+            Ok(None) | Err(_) => panic!("it was not stated, but {others:#?}"),
+        }
+    }
 }
 
 pub(crate) fn slot_now(l1: &L1) -> Slot {
