@@ -35,6 +35,8 @@ pub mod message;
 #[cfg(feature = "full")]
 pub mod multicall;
 #[cfg(feature = "full")]
+pub mod official;
+#[cfg(feature = "full")]
 pub mod payload;
 #[cfg(feature = "full")]
 pub mod propose;

@@ -12,6 +12,7 @@ use crate::field::Fr;
 use crate::header::{BlockHeader, CheckpointHeader, GasFees};
 use crate::invalidation::Invalidation;
 use crate::multicall::{BundledCall, encode_aggregate3};
+use crate::official::HashForm;
 use crate::propose::{ProposeArgs, ProposeCall, modifier_word};
 use crate::signature::{RawSignature, Signature, eip191};
 use crate::units::{BlockIndex, CheckpointNumber, L1BlockNumber, SigningRoot, Slot};
@@ -41,6 +42,21 @@ pub enum DutyPayload {
     GovernanceVote(GovernanceSignal),
     /// A vote in a slashing round: its full typed data.
     SlashingVote(SlashingVote),
+    /// What an official node has built: only its hash is known here.
+    Opaque(OpaquePayload),
+}
+
+/// A message by its hash. Slot and kind are the word of the node that has built it (safety rule R26).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpaquePayload {
+    /// The slot of the duty.
+    pub slot: Slot,
+    /// The kind of duty.
+    pub kind: DutyKind,
+    /// The official message hash.
+    pub hash: B256,
+    /// How the hash becomes the root.
+    pub form: HashForm,
 }
 
 /// A block of a checkpoint.
@@ -131,21 +147,25 @@ pub struct BundlePayload {
 }
 
 impl DutyPayload {
-    /// The bytes whose keccak-256 is the official message hash.
-    pub fn message(&self) -> Vec<u8> {
-        match self {
+    /// The bytes whose keccak-256 is the official message hash; `None` of an opaque payload.
+    pub fn message(&self) -> Option<Vec<u8>> {
+        Some(match self {
             Self::Block(block) => block.message(),
             Self::Checkpoint(checkpoint) => checkpoint.message(),
             Self::Attestation(attestation) => attestation.propose_args().attestation_message().to_vec(),
             Self::Bundle(bundle) => attestations_and_signers_message(&bundle.attestations, &bundle.signers),
             Self::GovernanceVote(signal) => signal.message().to_vec(),
             Self::SlashingVote(vote) => vote.message().to_vec(),
-        }
+            Self::Opaque(_) => return None,
+        })
     }
 
     /// The official message hash: what the official HA log stores.
     pub fn message_hash(&self) -> B256 {
-        keccak256(self.message())
+        if let Self::Opaque(opaque) = self {
+            return opaque.hash;
+        }
+        keccak256(self.message().expect("only an opaque payload has no message"))
     }
 
     /// The 32 bytes that enter ECDSA: EIP-191 of the message hash, or for votes the EIP-712 digest, which is the message hash itself.
@@ -156,6 +176,7 @@ impl DutyPayload {
             Self::Block(_) | Self::Checkpoint(_) | Self::Attestation(_) | Self::Bundle(_) => eip191(self.message_hash()),
             Self::GovernanceVote(signal) => signal.signing_root(),
             Self::SlashingVote(vote) => vote.signing_root(),
+            Self::Opaque(opaque) => opaque.form.root(opaque.hash),
         }
     }
 
@@ -168,6 +189,7 @@ impl DutyPayload {
             Self::Bundle(_) => DutyKind::AttestationsAndSigners,
             Self::GovernanceVote(_) => DutyKind::GovernanceVote,
             Self::SlashingVote(_) => DutyKind::SlashingVote,
+            Self::Opaque(opaque) => opaque.kind,
         }
     }
 
@@ -180,6 +202,7 @@ impl DutyPayload {
             Self::Bundle(bundle) => bundle.propose.header.slot,
             Self::GovernanceVote(signal) => signal.slot,
             Self::SlashingVote(vote) => vote.slot,
+            Self::Opaque(opaque) => opaque.slot,
         }
     }
 }

@@ -4,6 +4,7 @@ use alloy_primitives::{Address, U256, keccak256};
 use alloy_sol_types::{Eip712Domain, SolCall, SolStruct};
 use serde::{Deserialize, Serialize};
 
+use crate::official::Family;
 use crate::signature::RawSignature;
 use crate::units::{SigningRoot, Slot};
 
@@ -67,6 +68,9 @@ pub enum SlashLevel {
 }
 
 impl GovernanceSignal {
+    /// The name in its domain.
+    pub const DOMAIN: &str = "EmpireBase";
+
     /// The EIP-712 digest.
     pub fn signing_root(&self) -> SigningRoot {
         SigningRoot::new(keccak256(self.message()))
@@ -75,7 +79,7 @@ impl GovernanceSignal {
     /// `0x1901 ‖ domain separator ‖ struct hash`, whose keccak-256 is the digest.
     pub fn message(&self) -> [u8; MESSAGE_BYTES] {
         let signal = abi::Signal { payload: self.payload, slot: U256::from(self.slot.get()), instance: self.instance };
-        message(&signal, &domain("EmpireBase", self.chain_id, self.verifying_contract))
+        message(&signal, &domain(Self::DOMAIN, self.chain_id, self.verifying_contract))
     }
 }
 
@@ -87,8 +91,17 @@ impl SlashingVote {
 
     /// `0x1901 ‖ domain separator ‖ struct hash`, whose keccak-256 is the digest.
     pub fn message(&self) -> [u8; MESSAGE_BYTES] {
+        self.message_in(Family::V4)
+    }
+
+    /// The digest on a rollup of `family`: the domain's name has changed with version 5.
+    pub fn signing_root_in(&self, family: Family) -> SigningRoot {
+        SigningRoot::new(keccak256(self.message_in(family)))
+    }
+
+    fn message_in(&self, family: Family) -> [u8; MESSAGE_BYTES] {
         let vote = abi::Vote { votes: self.votes.clone().into(), slot: U256::from(self.slot.get()) };
-        message(&vote, &domain("TallySlashingProposer", self.chain_id, self.verifying_contract))
+        message(&vote, &domain(family.slashing_domain(), self.chain_id, self.verifying_contract))
     }
 }
 

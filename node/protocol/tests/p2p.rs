@@ -89,7 +89,7 @@ fn signature_rule(entry: &Value) {
 
 /// Message, message hash, signing root and signer of a payload; and its stored form, whole, cut and extended.
 fn signed(entry: &Value, payload: &DutyPayload) {
-    assert_eq!(payload.message(), bytes(&entry["payloadToSign"]));
+    assert_eq!(payload.message().unwrap(), bytes(&entry["payloadToSign"]));
     assert_eq!(payload.message_hash(), word(&entry["payloadHash"]));
     assert_eq!(*payload.signing_root().get(), word(&entry["ethDigest"]));
     let signer = recover(&payload.signing_root(), &signature(&entry["signature"])).unwrap();
@@ -148,7 +148,7 @@ fn checkpoint_proposal(entry: &Value) -> CheckpointPayload {
     if !last.is_null() {
         let payload = DutyPayload::Block(last_block.clone());
         let extracted = &last["extractedBlockProposal"];
-        assert_eq!(payload.message(), bytes(&extracted["payloadToSign"]));
+        assert_eq!(payload.message().unwrap(), bytes(&extracted["payloadToSign"]));
         assert_eq!(*payload.signing_root().get(), word(&extracted["ethDigest"]));
         let signer = recover(&payload.signing_root(), &signature(&last["signature"])).unwrap();
         assert_eq!(signer, address(&entry["recovered"]), "block and checkpoint are signed by one key");
@@ -215,7 +215,7 @@ fn voted(entry: &Value, kind: DutyKind, payload: &DutyPayload) {
     assert_eq!(*root.get(), word(&entry["digest"]));
     assert_eq!(payload.message_hash(), word(&entry["haMessageHash"]));
     let parts = [word(&entry["domainSeparator"]), word(&entry["structHash"])];
-    assert_eq!(payload.message(), [&[0x19, 0x01][..], parts[0].as_slice(), parts[1].as_slice()].concat());
+    assert_eq!(payload.message().unwrap(), [&[0x19, 0x01][..], parts[0].as_slice(), parts[1].as_slice()].concat());
     assert_eq!(recover(&root, &signature(&entry["signature"])).unwrap(), address(&entry["recovered"]));
     let stored = payload.encode();
     assert_eq!(DutyPayload::decode(&stored).unwrap(), *payload);

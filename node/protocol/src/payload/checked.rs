@@ -132,6 +132,7 @@ impl DutyPayload {
                 check_slot(vote.slot)?;
                 check_count("bytes of votes", vote.votes.len(), MAX_VOTE_BYTES)
             }
+            Self::Opaque(_) => Ok(()),
         }
     }
 }

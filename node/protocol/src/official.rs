@@ -1,0 +1,181 @@
+//! What official nodes of 4.x, 5 and 6 have signed, as their database and their remote signer see it.
+//!
+//! Source: npm @aztec/validator-client 4.1.2, `src/key_store/ha_key_store.ts`; aztec-node v6.0.0-nightly.20260822,
+//! `stdlib/src/p2p/signature_utils.ts`, `ethereum/src/contracts/slashing_proposer.ts`.
+
+use std::fmt;
+use std::str::FromStr;
+
+use alloy_primitives::{Address, B256, U256, keccak256};
+use alloy_sol_types::Eip712Domain;
+use serde::{Deserialize, Serialize};
+
+use crate::duty_kind::DutyKind;
+use crate::signature::eip191;
+use crate::units::SigningRoot;
+
+/// The releases whose signers speak alike. A position is part of the log's format: append, never reorder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Family {
+    /// 4.1.2 and later releases of version 4.
+    #[serde(rename = "4.x")]
+    V4,
+    /// Versions 5 and 6.
+    #[serde(rename = "5/6")]
+    V5,
+}
+
+/// A name that no family bears.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("there is no family {0:?} of official nodes: expected 4.x or 5/6")]
+pub struct UnknownFamily(String);
+
+/// How a message hash becomes the root that is signed. A position is part of the stored form: append, never reorder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HashForm {
+    /// By EIP-191.
+    Prefixed,
+    /// The hash is an EIP-712 digest, and the root itself.
+    Digest,
+}
+
+/// The typed data of 5 and 6 in the rollup's own domain, each with the one field `bytes32 payloadHash`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RollupType {
+    /// A block.
+    BlockProposal,
+    /// A checkpoint.
+    CheckpointProposal,
+    /// An attestation.
+    CheckpointAttestation,
+    /// The bundle.
+    AttestationsAndSigners,
+    /// Transactions that travel with a proposal; no duty.
+    SignedTxs,
+}
+
+impl Family {
+    /// The version of the database's schema without which its nodes do not start.
+    pub const fn schema_version(self) -> i32 {
+        match self {
+            Self::V4 => 1,
+            Self::V5 => 2,
+        }
+    }
+
+    /// How many slots beyond that of the next L1 block its nodes build.
+    pub const fn slots_ahead(self) -> u64 {
+        match self {
+            Self::V4 => 0,
+            Self::V5 => 1,
+        }
+    }
+
+    /// The form of the message hash of a duty.
+    pub const fn form(self, kind: DutyKind) -> HashForm {
+        match (self, kind) {
+            (Self::V5, _) | (Self::V4, DutyKind::GovernanceVote | DutyKind::SlashingVote) => HashForm::Digest,
+            (Self::V4, _) => HashForm::Prefixed,
+        }
+    }
+
+    /// The name in the domain of a slashing vote.
+    pub const fn slashing_domain(self) -> &'static str {
+        match self {
+            Self::V4 => "TallySlashingProposer",
+            Self::V5 => "SlashingProposer",
+        }
+    }
+}
+
+impl fmt::Display for Family {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::V4 => "4.x",
+            Self::V5 => "5/6",
+        })
+    }
+}
+
+impl FromStr for Family {
+    type Err = UnknownFamily;
+
+    fn from_str(text: &str) -> Result<Self, UnknownFamily> {
+        [Self::V4, Self::V5].into_iter().find(|family| family.to_string() == text).ok_or_else(|| UnknownFamily(text.to_owned()))
+    }
+}
+
+impl HashForm {
+    /// The 32 bytes that enter ECDSA.
+    pub fn root(self, hash: B256) -> SigningRoot {
+        match self {
+            Self::Prefixed => eip191(hash),
+            Self::Digest => SigningRoot::new(hash),
+        }
+    }
+}
+
+impl RollupType {
+    /// The name in the rollup's domain.
+    pub const DOMAIN: &str = "Aztec Rollup";
+    /// All that a node asks for. `AttesterExit` has the same domain, and withdraws the stake.
+    pub const ALL: [Self; 5] = [
+        Self::BlockProposal,
+        Self::CheckpointProposal,
+        Self::CheckpointAttestation,
+        Self::AttestationsAndSigners,
+        Self::SignedTxs,
+    ];
+
+    /// The primary type.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::BlockProposal => "BlockProposal",
+            Self::CheckpointProposal => "CheckpointProposal",
+            Self::CheckpointAttestation => "CheckpointAttestation",
+            Self::AttestationsAndSigners => "AttestationsAndSigners",
+            Self::SignedTxs => "SignedTxs",
+        }
+    }
+
+    /// The type of a duty; `None` for votes, which have domains of their own.
+    pub const fn of(kind: DutyKind) -> Option<Self> {
+        match kind {
+            DutyKind::BlockProposal { .. } => Some(Self::BlockProposal),
+            DutyKind::CheckpointProposal => Some(Self::CheckpointProposal),
+            DutyKind::Attestation => Some(Self::CheckpointAttestation),
+            DutyKind::AttestationsAndSigners => Some(Self::AttestationsAndSigners),
+            DutyKind::GovernanceVote | DutyKind::SlashingVote => None,
+        }
+    }
+
+    /// The EIP-712 digest.
+    pub fn root(self, chain_id: u64, rollup: Address, payload_hash: B256) -> SigningRoot {
+        let domain =
+            Eip712Domain::new(Some(Self::DOMAIN.into()), Some("1".into()), Some(U256::from(chain_id)), Some(rollup), None);
+        let type_hash = keccak256(format!("{}(bytes32 payloadHash)", self.name()));
+        let struct_hash = keccak256([type_hash.0, payload_hash.0].concat());
+        SigningRoot::new(keccak256([&[0x19, 0x01], domain.separator().as_slice(), struct_hash.as_slice()].concat()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::{address, b256};
+
+    use super::*;
+
+    /// Computed by viem, for the rollup of version 6 on mainnet.
+    #[test]
+    fn the_digests_of_version_6_are_those_of_its_own_library() {
+        let rollup = address!("e37a2663cc9c119ba41572c40fab0bbb23a5402f");
+        let expected = [
+            b256!("b91107fe8295ad084d5c0c0aafd840447359a3423f8dd5c8eebcdfef553e2dc4"),
+            b256!("0181bf0a7c869d2afbddb5f57c5fd45a0751fb152b425b6ad62ff7e5ba868e67"),
+            b256!("0e7e743601b211586da7efc20afec60c1ad19feaa50dcc0c6c38c82b5ad8e4d0"),
+            b256!("1ee76a2a235d5d5a2399dfc6f4516d0782aa8cc786a567e80262057ff5805373"),
+            b256!("bcf670ab106e5591575b8020b298616f965b0fb7130b773ea6f84bce80c5d982"),
+        ];
+        assert_eq!(RollupType::ALL.map(|one| *one.root(1, rollup, B256::repeat_byte(0x11)).get()), expected);
+    }
+}
