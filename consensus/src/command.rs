@@ -1,11 +1,13 @@
 //! What the log can be asked to do, and what it answers.
 
 use ollin_guard::{Duty, GuardCommand, GuardReply};
+use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
 use crate::attempt::{AttemptRefusal, AttemptRequest, Outcome};
+use crate::holder::{DropInRefusal, Hold, HoldRefusal, Token};
 use crate::incarnation::{Incarnation, RaftId};
 use crate::membership::{EnlistRefusal, EnlistToken};
 use crate::rules::RulesVersion;
@@ -86,6 +88,17 @@ pub enum Command {
         /// The signature.
         signature: Signature,
     },
+    /// Which official nodes the cluster signs for, once and for good. This command and the next two need version 2 of the rules.
+    Family(Family),
+    /// An official node's claim together with its holder, so that one entry decides a race.
+    Hold(Hold),
+    /// A holder could not sign. The root stays: its signer may have.
+    GiveBack {
+        /// What it held.
+        duty: Duty,
+        /// Its token; another one changes nothing.
+        token: Token,
+    },
 }
 
 /// What applying a command answers.
@@ -103,6 +116,10 @@ pub enum Reply {
     Enlisted(Result<(), EnlistRefusal>),
     /// The version of the rules that is in force.
     Upgraded(RulesVersion),
+    /// Whether that is the cluster's family.
+    Family(Result<(), DropInRefusal>),
+    /// Whether the node may sign.
+    Held(Result<(), HoldRefusal>),
 }
 
 /// Why bytes in the log are not a command that this build knows. It stops before applying them.

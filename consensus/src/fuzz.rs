@@ -11,6 +11,7 @@ use alloy_primitives::{Address, B256};
 use bytes::Bytes;
 use ollin_fuzz::Fuzz;
 use ollin_guard::{Binding, Claim, Duty, DutyKind, GuardCommand, Usage};
+use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId, SigningRoot, Slot};
 use serde::de::DeserializeOwned;
@@ -22,6 +23,7 @@ use crate::audit::file::{AuditCheck, Header, record_line};
 use crate::chain::{Base, Chain, Position};
 use crate::command::{Command, Envelope, Origin};
 use crate::entry::{Body, Entry, EntryError, StoredMembership};
+use crate::holder::Hold;
 use crate::incarnation::RaftId;
 use crate::incarnation::tests::incarnation;
 use crate::membership::{EnlistToken, Member, MemberKind, MembershipRecord};
@@ -29,6 +31,7 @@ use crate::raft::VoteRecord;
 use crate::recovery::{Promise, Seen};
 use crate::rules::RulesVersion;
 use crate::sealed;
+use crate::state::drop_in::tests::{hold, word};
 use crate::state::{ApplyError, State};
 use crate::store::Identity;
 
@@ -59,6 +62,7 @@ pub(crate) fn commands() -> Vec<Command> {
     let duty = Duty { slot: SLOT, kind: DutyKind::AttestationsAndSigners, attester: ATTESTER };
     let claim = Claim::native(vec![duty], ROOT, vec![1, 2, 3]);
     let signature = Signature::new(B256::repeat_byte(1), B256::repeat_byte(2), 27).unwrap();
+    let held = Duty { attester: PUBLISHER, slot: Slot::new(21), ..duty };
     let mined = Outcome::Mined {
         publisher: PUBLISHER,
         nonce: 0,
@@ -77,10 +81,13 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::ReserveId { replica: ReplicaId::new(4) },
         Command::Enlist { id: RaftId::new(4), token: EnlistToken::new([7; 16]) },
         Command::Close { slot: Slot::new(5), settles: vec![incarnation(1, 11), incarnation(2, 22)] },
-        Command::Upgrade { version: RulesVersion::NEXT },
+        Command::Upgrade { version: RulesVersion::DROP_IN },
+        Command::Family(Family::V4),
         Command::Recover { retired: [9; 16], replica: ReplicaId::new(1), token: EnlistToken::new([8; 16]) },
         Command::Guard(GuardCommand::RaiseWatermark { slot: Slot::new(4) }),
         Command::Guard(GuardCommand::AddAttester { attester: PUBLISHER, usage: Usage::DropIn, floor: Slot::new(20) }),
+        Command::Hold(Hold { duty: held, ..hold(21, 1, "a") }),
+        Command::GiveBack { duty: held, token: word("a") },
         Command::Guard(GuardCommand::ReleaseAttester { attester: ATTESTER, last_slot: Slot::new(30) }),
     ]
 }

@@ -31,6 +31,7 @@ pub mod failpoint;
 mod fuzz;
 mod grant;
 mod halt;
+mod holder;
 mod incarnation;
 mod leadership;
 mod lineage;
@@ -41,6 +42,7 @@ mod outcome;
 mod program;
 mod raft;
 mod recovery;
+mod relayed;
 mod retired;
 mod role;
 mod rules;
@@ -57,6 +59,7 @@ mod submission;
 mod survivor;
 mod transport;
 mod view;
+mod waiver;
 mod writer;
 
 pub use admission::AdmissionRefusal;
@@ -69,15 +72,16 @@ pub use directory::{DirectoryError, require_unused};
 pub use discard::{DiscardError, discard_store};
 pub use entry::EntryError;
 pub use grant::{AttemptGrant, Grant};
+pub use holder::{DropInRefusal, Hold, HoldRefusal, Holder, NoWord, NodeId, Token, Word};
 pub use incarnation::{Incarnation, RaftId};
 pub use leadership::{Condition, HandOverError, HandedOver, Leadership};
 pub use log::{
-    AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, InvalidClaim, OpenError, Parts, ProceedError,
-    SendRefusal, SigningLog,
+    AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, DropIn, DutyRecord, HoldError, InvalidClaim,
+    OpenError, Parts, ProceedError, SendRefusal, SigningLog, Unready,
 };
 pub use membership::{MemberChanged, MemberKind, MemberOrder, MemberRefusal};
 pub use offline::{OfflineError, OfflineLog};
-pub use ollin_guard::{Binding, Duty, DutyKind, Evidence, Phase, Refusal, Sighting};
+pub use ollin_guard::{Binding, Duty, DutyKind, Evidence, Phase, Refusal, Sighting, Usage};
 pub use ollin_link::{ClusterFile, ClusterFileError, ReplicaAddress, certificates};
 pub use outcome::{CommandError, LogError, MemberError, UpgradeError};
 pub use program::Program;
@@ -91,3 +95,4 @@ pub use store::{Batch, Change, Disk, DiskError, Fatal, Record, StoreError, Table
 pub use survivor::{Confirmed, RecoverError, Recovered, recover_from_survivor};
 pub use transport::{FRAME_VERSION, Link, LinkError};
 pub use view::{ClusterView, MemberView};
+pub use waiver::{NoDuty, Waiver};

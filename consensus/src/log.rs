@@ -5,6 +5,7 @@ mod attempts;
 mod claim;
 mod close;
 mod create;
+mod drop_in;
 mod error;
 mod evidence;
 mod horizon;
@@ -12,6 +13,7 @@ mod members;
 mod open;
 mod order;
 mod rejoin;
+mod relay;
 #[cfg(test)]
 pub(crate) mod tests;
 mod upgrade;
@@ -51,6 +53,7 @@ use crate::writer::Writer;
 use horizon::Horizon;
 
 pub use claim::ClaimRequest;
+pub use drop_in::{DropIn, DutyRecord, HoldError, Unready};
 pub use error::{AttemptError, ClaimError, ClaimRejection, CreateError, InvalidClaim, OpenError, ProceedError, SendRefusal};
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) use open::Opened;
@@ -108,6 +111,27 @@ impl SigningLog {
     pub fn set_slot_horizon(&self, latest: Slot) {
         self.inner.horizon.set(latest, crate::runtime::now());
         self.inner.shared.recovery.demands().saw(latest);
+    }
+
+    /// Stops claims and closings until the horizon is set again: the clock and L1 contradict each other.
+    pub fn forget_slot_horizon(&self) {
+        self.inner.horizon.forget();
+    }
+
+    /// The floor for an attester that comes, goes or thaws. `begun` is the last slot that our own engines may have begun anywhere;
+    /// official nodes build further ahead. `binding` is the usage of an attester that is about to be bound.
+    pub fn with_lead(&self, begun: Slot, binding: Usage) -> Slot {
+        self.inner.state.read().with_lead(begun, binding)
+    }
+
+    /// Whether official nodes build that attester's duties, and our own engines must not.
+    pub fn is_drop_in(&self, attester: &Address) -> bool {
+        self.inner.state.read().guard().attester(attester).is_some_and(|standing| standing.usage == Usage::DropIn)
+    }
+
+    /// The log as official nodes use it.
+    pub fn drop_in(&self) -> DropIn {
+        DropIn { log: self.clone() }
     }
 
     /// What `duty` is bound to, as far as this replica has applied the log.
@@ -249,6 +273,11 @@ impl SigningLog {
         (Link { service, shared: shared.clone(), client: client.clone() }, shared.services.open(service))
     }
 
+    /// The cluster's id, 32 hexadecimal digits.
+    pub fn cluster_id(&self) -> &str {
+        &self.inner.cluster.cluster_id
+    }
+
     /// This replica's stable name.
     pub fn replica(&self) -> ReplicaId {
         self.inner.config.replica
@@ -281,6 +310,7 @@ impl SigningLog {
             frozen: state.guard().attesters().filter_map(|(_, standing)| standing.frozen).collect(),
             halted: inner.shared.halt.reason(),
             binding: state.guard().binding(),
+            family: state.family(),
         }
     }
 

@@ -4,7 +4,7 @@
 //! applied `Upgrade` raises it, by one, and that is proposed only when every member supports the next version ([`upgrade`]). A
 //! replica that meets a version that it does not support stops before it applies the entry, or takes the snapshot over.
 //!
-//! A program supports the newest version of its time and the one before, so that the replicas of a cluster are exchanged one by one
+//! A program supports the newest version of its time and all before, so that the replicas of a cluster are exchanged one by one
 //! and the version is raised when all are.
 
 pub(crate) mod upgrade;
@@ -23,9 +23,11 @@ pub struct RulesVersion(u16);
 impl RulesVersion {
     /// Every cluster begins with it.
     pub const FIRST: Self = Self(1);
+    /// Official nodes sign through the log: their family, and who of them holds a duty.
+    pub const DROP_IN: Self = Self(2);
     /// The next one, of which a release knows nothing: it exists to try out how a version is raised.
     #[cfg(any(test, feature = "next-rules"))]
-    pub(crate) const NEXT: Self = Self(2);
+    pub(crate) const NEXT: Self = Self(3);
 
     /// The version as a number.
     pub const fn get(self) -> u16 {
@@ -61,7 +63,7 @@ impl Supported {
     /// What the first release supports.
     pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
     /// What a release of this code supports.
-    pub const RELEASED: Self = Self::FIRST;
+    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::DROP_IN };
     /// What this build could support: a test build knows the next version, too. Only replicas that are told so support it.
     #[cfg(any(test, feature = "next-rules"))]
     pub const BUILD: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::NEXT };
@@ -105,14 +107,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_supports_one_version_or_two_and_no_others() {
-        let (released, build) = (Supported::RELEASED, Supported::BUILD);
-        assert!(released.includes(RulesVersion::FIRST) && !released.includes(RulesVersion::NEXT));
-        assert!(build.includes(RulesVersion::FIRST) && build.includes(RulesVersion::NEXT));
-        assert!(!build.includes(RulesVersion(0)) && !build.includes(RulesVersion(3)));
-        assert_eq!((released.to_string(), build.to_string()), ("version 1".to_owned(), "versions 1 to 2".to_owned()));
-        for supported in [released, build] {
-            assert!(supported.newest().get() - supported.oldest().get() <= 1, "the old rules are kept for one version");
-        }
+    fn a_program_supports_every_version_up_to_its_newest() {
+        let included =
+            |supported: Supported| (0..5).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
+        assert_eq!([Supported::FIRST, Supported::RELEASED, Supported::BUILD].map(included), [vec![1], vec![1, 2], vec![1, 2, 3]]);
+        assert_eq!([Supported::FIRST, Supported::RELEASED].map(|one| one.to_string()), ["version 1", "versions 1 to 2"]);
     }
 }

@@ -7,13 +7,15 @@ use std::sync::Weak;
 use std::time::Instant;
 
 use alloy_primitives::Address;
-use ollin_guard::Duty;
+use ollin_guard::{Duty, Usage};
 use ollin_planted::{Fault, planted};
+use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::signature::{Signature, SignatureError, recover};
 use ollin_protocol::units::SigningRoot;
 
 use crate::grant::Grant;
 use crate::outcome::{CommandError, LogError};
+use crate::relayed::Relayed;
 use crate::writer::Writer;
 use crate::{runtime, submission};
 
@@ -47,6 +49,8 @@ pub struct UnrecordedSignature {
     duty: Duty,
     root: SigningRoot,
     signature: Signature,
+    /// Of an official node, any replica records it; of our own engines, only the one that still leads.
+    usage: Usage,
     writer: Weak<Writer>,
 }
 
@@ -58,11 +62,18 @@ impl UnrecordedSignature {
     /// [`SignerError`]: it is not the signature of the duty's attester over the granted root.
     pub fn verified(grant: &Grant, signature: Signature) -> Result<Self, SignerError> {
         let (duty, root) = (*grant.duty(), *grant.root());
-        let recovered = recover(&root, &signature)?;
-        if recovered != duty.attester && !planted(Fault::OtherSignerRecorded) {
-            return Err(SignerError::Other { expected: duty.attester, recovered });
-        }
-        Ok(Self { duty, root, signature, writer: grant.writer() })
+        let usage = if matches!(**grant.payload(), DutyPayload::Opaque(_)) { Usage::DropIn } else { Usage::Native };
+        Self { duty, root, signature, usage, writer: grant.writer() }.checked(Fault::OtherSignerRecorded)
+    }
+
+    /// The same for a signature that an official node shows.
+    pub(crate) fn shown(duty: Duty, root: SigningRoot, signature: Signature, writer: Weak<Writer>) -> Result<Self, SignerError> {
+        Self { duty, root, signature, usage: Usage::DropIn, writer }.checked(Fault::UpdateUnchecked)
+    }
+
+    fn checked(self, unless: Fault) -> Result<Self, SignerError> {
+        let (expected, recovered) = (self.duty.attester, recover(&self.root, &self.signature)?);
+        if recovered == expected || planted(unless) { Ok(self) } else { Err(SignerError::Other { expected, recovered }) }
     }
 
     /// Records it in the log that gave the grant, and returns the signature that may leave: the first that was recorded for the duty,
@@ -71,9 +82,12 @@ impl UnrecordedSignature {
     /// # Errors
     /// [`CommandError`]. After [`LogError::Unknown`] it may still be recorded: nothing leaves; claim the duty again.
     pub async fn record(self, deadline: Instant) -> Result<Signature, CommandError> {
-        let (started, Self { duty, root, signature, writer }) = (runtime::now(), self);
+        let (started, Self { duty, root, signature, usage, writer }) = (runtime::now(), self);
         let writer = writer.upgrade().ok_or_else(|| LogError::Halted { reason: "the log is closed".to_owned() })?;
-        let outcome = writer.submit(submission::signature(duty, root, signature), deadline).await;
+        let outcome = match usage {
+            Usage::Native => writer.submit(submission::signature(duty, root, signature), deadline).await,
+            Usage::DropIn => writer.relay(&Relayed::Signature { duty, root, signature }, deadline).await.map(drop),
+        };
         if planted(Fault::SignatureUnrecorded) {
             return Ok(signature);
         }

@@ -1,11 +1,14 @@
-//! The replicated state: the guard, recorded signatures, the attempts, the members and their ids, and where in the log it stands.
+//! The replicated state: the guard, recorded signatures, holders, the attempts, the members and their ids, and where in the log it stands.
 
+pub(crate) mod drop_in;
+mod holder_register;
 mod signature_register;
 
 use std::collections::VecDeque;
 
-use ollin_guard::{Guard, GuardCommand, GuardReply, Phase, SnapshotError};
+use ollin_guard::{Guard, GuardCommand, GuardReply, Phase, SnapshotError, Usage};
 use ollin_planted::{Fault, planted};
+use ollin_protocol::official::Family;
 use serde::{Deserialize, Serialize};
 
 use crate::attempt::{AttemptContent, AttemptLedger};
@@ -18,6 +21,7 @@ use crate::lineage::Lineage;
 use crate::membership::Roster;
 use crate::rules::{RulesVersion, Supported};
 use crate::sealed::{self, SealError};
+use holder_register::HolderRegister;
 use signature_register::SignatureRegister;
 
 /// Settled demands that are remembered. One that comes up again after that costs another closing, and no more.
@@ -36,6 +40,8 @@ pub struct State {
     roster: Roster,
     settled: VecDeque<Incarnation>,
     lineage: Lineage,
+    family: Option<Family>,
+    holders: HolderRegister,
 }
 
 /// The answer to an applied command.
@@ -100,6 +106,9 @@ pub enum StateBytesError {
     /// A recorded signature is of no bound duty.
     #[error("a signature is recorded for a duty that is not bound")]
     Signatures,
+    /// A holder is of no bound duty, or a hash of two.
+    #[error("a holder is recorded for a root that is not bound")]
+    Holders,
     /// No sequence of commands leads to these attempts.
     #[error("the attempts break a rule of the ledger")]
     Attempts,
@@ -132,7 +141,8 @@ impl StateBytesError {
     }
 }
 
-/// The stored form, without and within the seal.
+/// The stored form, without and within the seal. Family and holders follow it from version 2 of the rules on: until then replicas of
+/// the first release read what later ones write.
 #[derive(Serialize, Deserialize)]
 struct Record {
     /// First: whoever does not support it reads no further.
@@ -210,6 +220,7 @@ impl State {
                 #[cfg(any(test, feature = "next-rules"))]
                 self.follow(command, index);
                 self.signatures.forget(self.guard.watermark());
+                self.holders.forget(self.guard.watermark());
                 Reply::Guard(reply)
             }
             Command::Attempt(request) => {
@@ -225,7 +236,8 @@ impl State {
             Command::Close { slot, settles } => {
                 // Before the log is open nothing was ever granted: there is nothing to close.
                 let open = self.guard.phase() == Phase::Open;
-                let close = GuardCommand::Close { slot: *slot };
+                // The lead is added here: a new leader proposes a closing before it has applied its whole log, and with it the family.
+                let close = GuardCommand::Close { slot: self.with_lead(*slot, Usage::Native) };
                 let reply = if open { self.audit.apply(&mut self.guard, &close, index) } else { GuardReply::Done };
                 self.settled.extend(settles.iter().copied());
                 self.settled.drain(..self.settled.len().saturating_sub(SETTLED_KEPT));
@@ -241,6 +253,12 @@ impl State {
                 self.signatures.record(&self.guard, duty, root, signature);
                 Reply::Guard(GuardReply::Done)
             }
+            Command::Family(family) => Reply::Family(self.declare(*family)),
+            Command::Hold(hold) => Reply::Held(self.hold(hold, index)),
+            Command::GiveBack { duty, token } => {
+                self.give_back(duty, token);
+                Reply::Guard(GuardReply::Done)
+            }
             Command::Recover { retired, replica, token } => {
                 self.lineage.retire(*retired, index);
                 let id = self.roster.reserve(*replica, index);
@@ -251,7 +269,7 @@ impl State {
         }
     }
 
-    /// The rule that version 2 adds, in test builds alone: behind a claim the floor follows what is bound, so that every replica
+    /// The rule that the next version adds, in test builds alone: behind a claim the floor follows what is bound, so that every replica
     /// shows by which rules it judges.
     #[cfg(any(test, feature = "next-rules"))]
     fn follow(&mut self, command: &GuardCommand, index: u64) {
@@ -315,7 +333,7 @@ impl State {
 
     /// The state as bytes, with version and checksum. Equal states give equal bytes.
     pub fn encode(&self) -> Vec<u8> {
-        sealed::seal(&Record {
+        let record = Record {
             rules: self.rules,
             applied: self.applied,
             membership: self.membership.clone(),
@@ -326,7 +344,12 @@ impl State {
             roster: self.roster.clone(),
             settled: self.settled.clone(),
             lineage: self.lineage.clone(),
-        })
+        };
+        if self.rules < RulesVersion::DROP_IN {
+            sealed::seal(&record)
+        } else {
+            sealed::seal(&(record, self.family, &self.holders))
+        }
     }
 
     /// The version of the rules of an encoded state, whether this program supports it or not.
@@ -346,7 +369,11 @@ impl State {
         if !Supported::BUILD.includes(version) {
             return Err(StateBytesError::Rules { version, supported: Supported::BUILD });
         }
-        let record: Record = sealed::open(bytes)?;
+        let (record, family, holders): (Record, _, _) = if version < RulesVersion::DROP_IN {
+            (sealed::open(bytes)?, None, HolderRegister::default())
+        } else {
+            sealed::open(bytes)?
+        };
         if !record.attempts.is_consistent() {
             return Err(StateBytesError::Attempts);
         }
@@ -363,11 +390,15 @@ impl State {
         if !record.signatures.is_consistent(&guard) {
             return Err(StateBytesError::Signatures);
         }
+        if !holders.is_consistent(&guard, family) {
+            return Err(StateBytesError::Holders);
+        }
         let Record { rules, applied, membership, signatures, attempts, audit, roster, settled, lineage, guard: _ } = record;
         if membership.set_by > applied.map(|applied| (applied.term, applied.index)) {
             return Err(StateBytesError::Membership);
         }
-        let state = Self { rules, applied, membership, guard, signatures, attempts, audit, roster, settled, lineage };
+        let state =
+            Self { rules, applied, membership, guard, signatures, attempts, audit, roster, settled, lineage, family, holders };
         // Equal states must have equal bytes on every replica, and postcard alone takes repeated keys and longer spellings of numbers.
         if state.settled.len() > SETTLED_KEPT || state.encode() != bytes {
             return Err(StateBytesError::NotCanonical);

@@ -1,11 +1,13 @@
 //! A command with the type of its answer: whoever submits one reads no reply of another kind.
 
 use ollin_guard::{Claim, CommandRejection, Duty, GuardCommand, GuardReply, Verdict};
+use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{ReplicaId, SigningRoot};
 
 use crate::attempt::{AttemptRefusal, AttemptRequest, Outcome};
 use crate::command::{Command, Reply};
+use crate::holder::{DropInRefusal, Hold, HoldRefusal, Token};
 use crate::incarnation::RaftId;
 use crate::membership::{EnlistRefusal, EnlistToken};
 use crate::rules::RulesVersion;
@@ -64,6 +66,20 @@ pub(crate) fn enlistment(id: RaftId, token: EnlistToken) -> Submission<Result<()
 pub(crate) fn upgrade(version: RulesVersion) -> Submission<RulesVersion> {
     let read = |reply| if let Reply::Upgraded(version) = reply { Some(version) } else { None };
     Submission { command: Command::Upgrade { version }, read }
+}
+
+pub(crate) fn family(family: Family) -> Submission<Result<(), DropInRefusal>> {
+    let read = |reply| if let Reply::Family(declared) = reply { Some(declared) } else { None };
+    Submission { command: Command::Family(family), read }
+}
+
+pub(crate) fn hold(hold: Hold) -> Submission<Result<(), HoldRefusal>> {
+    let read = |reply| if let Reply::Held(held) = reply { Some(held) } else { None };
+    Submission { command: Command::Hold(hold), read }
+}
+
+pub(crate) fn give_back(duty: Duty, token: Token) -> Submission<()> {
+    Submission { command: Command::GiveBack { duty, token }, read: |reply| of_guard(reply).map(drop) }
 }
 
 fn of_guard(reply: Reply) -> Option<GuardReply> {

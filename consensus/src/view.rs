@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ollin_guard::{Binding, Evidence, Phase};
+use ollin_protocol::official::Family;
 use ollin_protocol::units::{ReplicaId, Slot};
 use openraft::RaftMetrics;
 
@@ -61,6 +62,8 @@ pub struct ClusterView {
     pub halted: Option<String>,
     /// What the cluster signs for.
     pub binding: Option<Binding>,
+    /// The official nodes that it signs for, if any.
+    pub family: Option<Family>,
 }
 
 /// One member of the cluster as this replica sees it.

@@ -1,5 +1,7 @@
 //! Putting a command into the log and waiting until this process has applied it.
 
+mod relay;
+
 use std::future::IntoFuture;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,18 +16,19 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use crate::command::{Envelope, Origin, Reply};
 use crate::incarnation::RaftId;
 use crate::outcome::LogError;
 use crate::raft::{CommandBytes, Raft};
+use crate::relayed::Errand;
 use crate::role::{Role, Term};
 use crate::runtime;
 use crate::state::Applied;
 use crate::store::{Progress, SharedState, StateMachine};
 use crate::submission::Submission;
-use crate::transport::Shared;
+use crate::transport::{Client, Shared};
 
 /// Bytes of one encoded command: the guard's limit on payloads, with room for duties.
 pub(crate) const MAX_COMMAND_BYTES: usize = 8 << 20;
@@ -38,6 +41,9 @@ pub(crate) struct Writer {
     pub(crate) state: SharedState,
     pub(crate) progress: Progress,
     pub(crate) shared: Shared,
+    pub(crate) client: Client,
+    /// To this process as the leader of whoever relays.
+    pub(crate) errands: mpsc::Sender<Errand>,
     pub(crate) role: watch::Receiver<Role>,
     pub(crate) term: watch::Receiver<Term>,
     /// A write or sync of the log does not end.

@@ -286,7 +286,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::FloorWithoutMargin), rule: "R7", place: "node/clock/src/lib.rs", catchers: &[
         Test(Clock, "tests::whatever_clock_a_claim_was_admitted_by_a_later_floor_is_not_below_it", "admitted by"),
     ] },
-    Exhibit { fault: Switch(Fault::ClockAgainstL1), rule: "R7", place: "node/clock/src/lib.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::ClockAgainstL1), rule: "R7", place: "node/clock/src/present.rs", catchers: &[
         Test(Clock, "tests::the_latest_slot_follows_the_later_of_clock_and_l1_and_is_unknown_while_they_disagree", "L1 lags, or the clock jumped"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
@@ -452,6 +452,30 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::BundleUnchecked), rule: "R16", place: "node/sequencer/src/bundle.rs", catchers: &[
         Test(Sequencer, "bundle::tests::a_bundle_that_l1_would_refuse_is_not_made", "a bad bundle once claimed is final"),
+    ] },
+    Exhibit { fault: Switch(Fault::ReleasedRootForgotten), rule: "S1", place: "consensus/src/state/drop_in.rs", catchers: &[
+        Test(Consensus, "state::drop_in::tests::model::whatever_is_lost_or_repeated_one_hash_is_signed_and_no_duty_is_stuck", "two hashes were signed"),
+        Test(Consensus, "state::drop_in::tests::in_any_history_a_duty_has_one_root_and_one_holder_at_a_time", "two roots"),
+    ] },
+    Exhibit { fault: Switch(Fault::TakeOverUnnamed), rule: "R26", place: "consensus/src/state/drop_in.rs", catchers: &[
+        Test(Consensus, "state::drop_in::tests::of_two_that_find_a_holder_silent_one_takes_over", "a holds no more"),
+        Test(Consensus, "state::drop_in::tests::in_any_history_a_duty_has_one_root_and_one_holder_at_a_time", "two holders"),
+    ] },
+    Exhibit { fault: Switch(Fault::GrantFromLeadersWord), rule: "R3", place: "consensus/src/log/drop_in.rs", catchers: &[
+        Test(Consensus, "log::tests::drop_in::a_follower_grants_from_its_own_state_whatever_the_leader_says", "granted on the leader's word"),
+    ] },
+    Exhibit { fault: Switch(Fault::HashUnderTwoDuties), rule: "R26", place: "consensus/src/state/drop_in.rs", catchers: &[
+        Test(Consensus, "state::drop_in::tests::one_hash_is_bound_under_one_duty", "under two duties"),
+    ] },
+    Exhibit { fault: Switch(Fault::UnboundSignIn4), rule: "R26", place: "consensus/src/waiver.rs", catchers: &[
+        Test(Consensus, "state::drop_in::tests::a_bare_hash_is_signed_only_where_no_duty_looks_like_it", "a second block"),
+    ] },
+    Exhibit { fault: Switch(Fault::UpdateUnchecked), rule: "R4", place: "consensus/src/signature.rs", catchers: &[
+        Test(Consensus, "log::tests::drop_in::another_replica_takes_the_attesters_signature_of_the_bound_root_and_no_other", "does not recover"),
+    ] },
+    Exhibit { fault: Switch(Fault::FloorWithoutLead), rule: "R7", place: "consensus/src/state/drop_in.rs", catchers: &[
+        Test(Consensus, "state::drop_in::tests::floors_reach_a_slot_further_where_official_nodes_sign", "without the lead"),
+        Test(Consensus, "log::tests::drop_in::a_closing_by_a_slower_clock_reaches_what_a_faster_one_granted_and_all_forgot", "without the lead"),
     ] },
 ];
 

@@ -63,7 +63,8 @@ fn command(text: &str) -> Option<Vec<u8>> {
     let words: Vec<&str> = text.split(' ').collect();
     let command = match words.as_slice() {
         ["unknown"] => return Some(vec![u8::MAX]),
-        ["upgrade"] => Command::Upgrade { version: RulesVersion::FIRST.next() },
+        ["upgrade", "2"] => Command::Upgrade { version: RulesVersion::DROP_IN },
+        ["upgrade", "3"] => Command::Upgrade { version: RulesVersion::DROP_IN.next() },
         ["bind", attesters @ ..] => {
             let attesters = attesters.iter().map(|name| named(&ATTESTERS, name)).collect::<Option<Vec<_>>>()?;
             Command::Guard(GuardCommand::Bind(Binding::native(1, Address::ZERO, attesters)))
@@ -103,6 +104,7 @@ fn answer(reply: Option<Reply>) -> String {
         Some(Reply::Guard(GuardReply::Done)) => "done".to_owned(),
         Some(Reply::Guard(GuardReply::Rejected(rejection))) => format!("rejected: {rejection}"),
         Some(Reply::Guard(GuardReply::Verdicts(verdicts))) => verdicts.iter().map(verdict).collect::<Vec<_>>().join(", "),
+        Some(Reply::Upgraded(version)) => format!("version {version}"),
         reply => format!("{reply:?}"),
     }
 }

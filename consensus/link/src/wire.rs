@@ -40,6 +40,8 @@ pub enum Lane {
     Snapshot,
     /// What is not the log's.
     Link,
+    /// What official nodes ask of a follower, on its way to the leader.
+    Relay,
 }
 
 /// What is sent: a snapshot may be larger than any other frame.

@@ -270,6 +270,20 @@ faults! {
     DraftForgotten = "draft-forgotten",
     /// attestations are bundled without recovering their signers
     BundleUnchecked = "bundle-unchecked",
+    /// a duty that its holder has given back may be signed under another root
+    ReleasedRootForgotten = "released-root-forgotten",
+    /// a duty is taken from its holder by one that does not name the holder's token
+    TakeOverUnnamed = "take-over-unnamed",
+    /// a follower grants on the leader's word, before it has applied the claim
+    GrantFromLeadersWord = "grant-from-leaders-word",
+    /// one message hash is bound under two duties of an attester
+    HashUnderTwoDuties = "hash-under-two-duties",
+    /// an `eth_sign` that no claim backs is signed for nodes of 4.x
+    UnboundSignIn4 = "unbound-sign-in-4",
+    /// an official node's update is taken without recovering who has signed
+    UpdateUnchecked = "update-unchecked",
+    /// floors and closings do not reach the slot that official nodes build ahead
+    FloorWithoutLead = "floor-without-lead",
 }
 
 /// Whether `fault` is planted in this process. Never, without the feature.

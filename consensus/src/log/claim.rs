@@ -27,6 +27,7 @@ pub struct ClaimRequest {
 
 /// A request with its root.
 struct Asked {
+    usage: Usage,
     duties: Vec<Duty>,
     root: SigningRoot,
     payload: Arc<DutyPayload>,
@@ -78,6 +79,12 @@ impl SigningLog {
         }
     }
 
+    /// The grant for an official node whose claim was applied here; `None` as of [`grants`].
+    pub(super) fn grant_drop_in(&self, duty: Duty, payload: DutyPayload) -> Option<Result<Grant, Refusal>> {
+        let asked = Asked { usage: Usage::DropIn, duties: vec![duty], root: payload.signing_root(), payload: Arc::new(payload) };
+        self.grants(&[asked], vec![Verdict::Granted { newly_bound: false }])?.pop()
+    }
+
     fn grants(&self, asked: &[Asked], verdicts: Vec<Verdict>) -> Option<Vec<Result<Grant, Refusal>>> {
         let state = self.inner.state.read();
         let mut answers = grants(&state, self.closing_is_demanded(&state), asked, verdicts)?;
@@ -111,7 +118,7 @@ fn grants(
                     if bound.is_none() && !unchecked {
                         return None;
                     }
-                    match state.guard().refusal(duty, Usage::Native, &asked.root) {
+                    match state.guard().refusal(duty, asked.usage, &asked.root) {
                         Some(refusal) if !unchecked => Err(refusal),
                         Some(_) | None => {
                             let bytes = bound.and_then(|bound| bound.payload);
@@ -147,6 +154,9 @@ fn check_size(claims: &[Claim]) -> Result<(), InvalidClaim> {
 fn check(request: ClaimRequest) -> Result<Asked, InvalidClaim> {
     let ClaimRequest { duties, payload } = request;
     payload.check()?;
+    if matches!(payload, DutyPayload::Opaque(_)) {
+        return Err(InvalidClaim::Opaque);
+    }
     let (kind, slot) = (payload.kind(), payload.slot());
     if let Some(duty) = duties.iter().find(|duty| duty.kind != kind || duty.slot != slot) {
         return Err(InvalidClaim::Mismatch { duty: *duty, kind, slot });
@@ -157,7 +167,7 @@ fn check(request: ClaimRequest) -> Result<Asked, InvalidClaim> {
         count if kind != DutyKind::Attestation => return Err(InvalidClaim::ManyAttesters { count, kind }),
         _ => {}
     }
-    Ok(Asked { duties, root: payload.signing_root(), payload: Arc::new(payload) })
+    Ok(Asked { usage: Usage::Native, duties, root: payload.signing_root(), payload: Arc::new(payload) })
 }
 
 #[cfg(test)]

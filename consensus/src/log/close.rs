@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
@@ -62,7 +63,11 @@ impl Closer {
     }
 
     async fn propose(&self, term: Term, demands: Vec<Incarnation>) {
-        let highest = self.state.read().guard().highest_slot();
+        let highest = {
+            // The lead is added when the closing is applied: what was claimed ahead must not count twice.
+            let state = self.state.read();
+            state.guard().highest_slot().map(|slot| slot.saturating_sub(state.family().map_or(0, Family::slots_ahead)))
+        };
         let begun = self.shared.recovery.demands().begun();
         let Some(slot) = self.horizon.closing(highest, begun, runtime::now()) else {
             if !self.waits.swap(true, Ordering::Relaxed) {

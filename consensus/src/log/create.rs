@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use ollin_guard::interchange::{Doubt, Interchange};
-use ollin_guard::{Binding, Guard, GuardCommand, Phase};
+use ollin_guard::{Binding, Guard, GuardCommand, Phase, Usage};
 use ollin_link::Lane;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
@@ -20,7 +20,7 @@ use crate::runtime;
 use crate::transport::{Request, Response};
 
 /// How long creation may take.
-const DEADLINE: Duration = Duration::from_secs(30);
+pub(super) const DEADLINE: Duration = Duration::from_secs(30);
 /// How long a replica has to answer.
 const GREETING: Duration = Duration::from_secs(2);
 /// How often another leader is asked to hand over, and a step of the creation is asked for again.
@@ -60,8 +60,8 @@ impl SigningLog {
         Ok(())
     }
 
-    /// Walks the way in as far as the binding.
-    pub(super) async fn bind(&self, binding: Binding, deadline: Instant) -> Result<(), CreateError> {
+    /// Makes the replicas of `cluster.json` the members unless they are, and this one their leader.
+    pub(super) async fn assemble(&self, deadline: Instant) -> Result<(), CreateError> {
         let started = runtime::now();
         let own = self.inner.config.replica;
         if self.inner.state.read().guard().phase() == Phase::Open {
@@ -79,7 +79,16 @@ impl SigningLog {
         }
         // Also where an earlier creation was cut short: a store of before may have promised more since (safety rule R6).
         self.require_recovered(deadline).await?;
-        self.become_leader(started, deadline).await?;
+        self.become_leader(started, deadline).await
+    }
+
+    /// Walks the way in as far as the binding.
+    pub(super) async fn bind(&self, binding: Binding, deadline: Instant) -> Result<(), CreateError> {
+        let own = self.inner.config.replica;
+        if binding.attesters.values().any(|usage| *usage == Usage::DropIn) {
+            self.inner.state.read().require_family()?;
+        }
+        self.assemble(deadline).await?;
         let (phase, bound) = {
             let state = self.inner.state.read();
             (state.guard().phase(), state.guard().binding())

@@ -12,6 +12,7 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use crate::attempt::AttemptRefusal;
 use crate::config::ConfigError;
 use crate::directory::DirectoryError;
+use crate::holder::DropInRefusal;
 use crate::incarnation::RaftId;
 use crate::outcome::{CommandError, LogError};
 use crate::recovery::StartRefusal;
@@ -178,6 +179,9 @@ pub enum InvalidClaim {
     /// No request, or one without duties.
     #[error("a claim without duties")]
     Empty,
+    /// A hash is claimed for official nodes only: our own engines show what they sign.
+    #[error("an opaque payload for the cluster's own engines")]
+    Opaque,
     /// The payload holds what the protocol cannot carry.
     #[error(transparent)]
     Payload(#[from] PayloadError),
@@ -296,6 +300,9 @@ pub enum CreateError {
     /// The file with an earlier cluster's duties was refused; nothing was written.
     #[error(transparent)]
     Import(#[from] ImportRefusal),
+    /// The log is not ready for official nodes; nothing was bound.
+    #[error(transparent)]
+    DropIn(#[from] DropInRefusal),
     /// The first commands failed.
     #[error(transparent)]
     Command(#[from] CommandError),

@@ -4,22 +4,36 @@ use std::time::{Duration, Instant};
 
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 /// A horizon that was set longer ago says nothing of the present.
 const FRESH: Duration = Duration::from_secs(5);
 /// So many slots may lie between what two replicas take for the latest one.
 const APART: u64 = 2;
 
-/// Set on every tick by whoever reads the clock; read by claims and closings. The lock is held for one read or write.
+/// Set on every tick by whoever reads the clock; read by claims and closings. A lock is held for one read or write.
 #[derive(Debug, Default)]
 pub(super) struct Horizon {
     set: RwLock<Option<(Slot, Instant)>>,
+    /// The first claim just beyond the horizon that nobody was told of yet, and when it came.
+    early: Mutex<Option<(Slot, Instant)>>,
 }
 
 impl Horizon {
     pub(super) fn set(&self, latest: Slot, now: Instant) {
         *self.set.write() = Some((latest, now));
+    }
+
+    pub(super) fn forget(&self) {
+        *self.set.write() = None;
+    }
+
+    pub(super) fn note_early(&self, slot: Slot, now: Instant) {
+        self.early.lock().get_or_insert((slot, now));
+    }
+
+    pub(super) fn take_early(&self) -> Option<(Slot, Instant)> {
+        self.early.lock().take()
     }
 
     /// The latest admissible slot, as it was last set.

@@ -63,7 +63,7 @@ impl SigningLog {
     }
 
     /// Serves orders, one after the other, and finishes what an earlier leader has left; until the log stops.
-    pub(super) async fn serve_orders(self, mut orders: mpsc::Receiver<Order>) {
+    pub(super) async fn serve_orders(&self, mut orders: mpsc::Receiver<Order>) {
         let stop = self.inner.stop.clone();
         let mut looked = runtime::now();
         loop {

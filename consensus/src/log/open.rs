@@ -34,7 +34,6 @@ use crate::recovery::{
 };
 use crate::role::{Role, Term};
 use crate::rules::Supported;
-use crate::runtime;
 use crate::state::{State, StateBytesError};
 use crate::store::{
     Database, Disk, Durable, Fatal, LogStore, Progress, RetiredMark, RocksDisk, SharedState, StateMachine, StoreError, SyncQueue,
@@ -42,6 +41,7 @@ use crate::store::{
 };
 use crate::transport::{CallError, Client, LocalProcess, Network, Refused, Server, Shared, Sources, greet};
 use crate::writer::Writer;
+use crate::{relayed, runtime};
 
 /// How long another process under our id has to answer.
 const GREETING: Duration = Duration::from_millis(500);
@@ -204,6 +204,7 @@ impl SigningLog {
         let state: SharedState = Arc::new(RwLock::new(State::default()));
         let enlistment = Enlistment::new(&database, admitted.identity, admitted.has_id, halt.clone());
         let (orders, ordered) = mpsc::channel(ORDERS);
+        let (errands, relayed) = mpsc::channel(relayed::QUEUE);
         let (broken, suspects) = mpsc::channel(SUSPECTS);
         let server = Server::new(Sources {
             broken,
@@ -213,6 +214,7 @@ impl SigningLog {
             stored: membership.clone(),
             enlistment: enlistment.clone(),
             orders: orders.clone(),
+            errands: errands.clone(),
             rules: config.rules,
         });
         let stop = CancellationToken::new();
@@ -317,6 +319,8 @@ impl SigningLog {
             progress: progress.clone(),
             shared: shared.clone(),
             role: role_seen.clone(),
+            client: client.clone(),
+            errands,
             term: term_seen,
             stalled: stalled.clone(),
             sequence,
@@ -341,7 +345,10 @@ impl SigningLog {
             closed,
         };
         let log = Self { inner: Arc::new(inner) };
-        log.inner.tasks.lock().push(runtime::spawn(log.clone().serve_orders(ordered)));
+        let leader = log.clone();
+        log.inner.tasks.lock().push(runtime::spawn(async move {
+            futures::join!(leader.serve_orders(ordered), leader.serve_errands(relayed));
+        }));
         Ok(log)
     }
 }

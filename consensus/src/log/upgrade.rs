@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::SigningLog;
+use super::{CreateError, SigningLog};
 use crate::membership::rule::Situation;
 use crate::outcome::{LogError, UpgradeError};
-use crate::rules::upgrade::{Plan, Standing, plan};
+use crate::rules::upgrade::{FRESH_MS, Plan, Standing, plan};
 use crate::rules::{RulesVersion, UpgradeRefusal, Upgraded};
 use crate::transport::{Order, Request, Response};
 use crate::{runtime, submission};
@@ -14,6 +14,8 @@ use crate::{runtime, submission};
 const DEADLINE: Duration = Duration::from_secs(15);
 /// How long the leader has to answer when the order was passed on to it.
 const PASSED_ON: Duration = Duration::from_secs(20);
+/// Pause between two looks at what the members have reported.
+const POLL: Duration = Duration::from_millis(50);
 
 impl SigningLog {
     /// The version of the rules in this replica's applied state.
@@ -22,17 +24,31 @@ impl SigningLog {
     }
 
     /// Raises the version of the rules by one, if every member supports the next one. Any replica may be asked: one that does not lead
-    /// passes the order on.
+    /// passes the order on. Before the cluster is created, this makes the replicas of `cluster.json` its members, and leaves it sealed.
     ///
     /// # Errors
     /// [`UpgradeError`]. After [`LogError::Unknown`] it may have been raised; to ask again is safe.
     pub async fn upgrade(&self) -> Result<Upgraded, UpgradeError> {
+        if self.inner.shared.chain.read().last_position().is_none() {
+            self.assemble_for_upgrade().await.map_err(|error| UpgradeRefusal::NoMembers { reason: error.to_string() })?;
+        }
         match self.queue(|answer| Order::Upgrade { answer }, UpgradeRefusal::UnderWay).await {
             Err(LogError::NotLeader { .. }) => {}
             answer => return answer,
         }
         let read = |response| if let Response::Upgrade(answer) = response { Some(answer) } else { None };
         self.pass_on(Request::Upgrade, PASSED_ON, read, Some(UpgradeRefusal::FromWitness { replica: self.replica() })).await
+    }
+
+    /// Replicas that were started a moment ago have yet to tell each other what they run.
+    async fn assemble_for_upgrade(&self) -> Result<(), CreateError> {
+        self.assemble(runtime::now() + DEADLINE).await?;
+        let started = runtime::now();
+        let is_early = || matches!(plan(&self.standing()), Err(UpgradeRefusal::Unheard { .. } | UpgradeRefusal::UnderWay));
+        while is_early() && runtime::elapsed_ms(started) < FRESH_MS {
+            runtime::sleep(POLL).await;
+        }
+        Ok(())
     }
 
     /// Carries the order out, as leader. Changes of the members and enlistments come one at a time with it.
@@ -54,11 +70,11 @@ impl SigningLog {
     }
 
     fn standing(&self) -> Standing {
-        let (Situation { open, configurations, members, committed, leader, .. }, _) = self.situation();
+        let (Situation { configurations, members, committed, leader, .. }, _) = self.situation();
         let members = members
             .into_iter()
             .map(|(id, member)| (id, (member.name, self.inner.shared.program(id).map(|program| program.rules))))
             .collect();
-        Standing { open, settled: committed && configurations.len() == 1, version: self.rules(), leader, members }
+        Standing { settled: committed && configurations.len() == 1, version: self.rules(), leader, members }
     }
 }

@@ -15,8 +15,6 @@ pub(crate) const FRESH_MS: u64 = 3_000;
 /// What the leader knows when it is asked.
 #[derive(Clone, Debug)]
 pub(crate) struct Standing {
-    /// The cluster exists.
-    pub(crate) open: bool,
     /// The membership is committed, and no joint one.
     pub(crate) settled: bool,
     /// The version in force.
@@ -48,7 +46,7 @@ pub struct Upgraded {
 /// Why the version was not raised; nothing was logged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum UpgradeRefusal {
-    /// The cluster is not created yet.
+    /// The cluster is not created yet. Only a leader of the first release refuses for that.
     #[error("the cluster is not created: run `ollin cluster create` once")]
     Sealed,
     /// The members are changing, or an upgrade is on its way.
@@ -80,13 +78,19 @@ pub enum UpgradeRefusal {
         /// Its name.
         replica: ReplicaId,
     },
+    /// The cluster is not created, and its replicas could not be made members.
+    #[error("{reason}")]
+    NoMembers {
+        /// Why.
+        reason: String,
+    },
 }
 
 impl UpgradeRefusal {
     /// For programs: the case in a word.
     pub const fn code(&self) -> &'static str {
         match self {
-            Self::Sealed => "sealed",
+            Self::Sealed | Self::NoMembers { .. } => "sealed",
             Self::UnderWay => "under_way",
             Self::Unsupported { .. } => "unsupported",
             Self::Unheard { .. } => "unheard",
@@ -97,9 +101,6 @@ impl UpgradeRefusal {
 
 /// Decides about an upgrade.
 pub(crate) fn plan(now: &Standing) -> Result<Plan, UpgradeRefusal> {
-    if !now.open {
-        return Err(UpgradeRefusal::Sealed);
-    }
     if !now.settled {
         return Err(UpgradeRefusal::UnderWay);
     }
@@ -127,18 +128,18 @@ mod tests {
 
     use super::*;
 
-    const OLD: Supported = Supported::RELEASED;
-    const NEW: Supported = Supported::BUILD;
+    const OLD: Supported = Supported::FIRST;
+    const NEW: Supported = Supported::RELEASED;
 
     fn standing(supported: &[Option<Supported>]) -> Standing {
         let members = (1..).zip(supported).map(|(id, supported)| (RaftId::new(id), (ReplicaId::new(id), *supported))).collect();
-        Standing { open: true, settled: true, version: RulesVersion::FIRST, leader: RaftId::new(1), members }
+        Standing { settled: true, version: RulesVersion::FIRST, leader: RaftId::new(1), members }
     }
 
     #[test]
     fn the_version_is_raised_when_every_member_supports_the_next_one() {
-        assert_eq!(plan(&standing(&[Some(NEW); 4])), Ok(Plan::Raise(RulesVersion::NEXT)));
-        let raised = Standing { version: RulesVersion::NEXT, ..standing(&[Some(NEW); 4]) };
+        assert_eq!(plan(&standing(&[Some(NEW); 4])), Ok(Plan::Raise(RulesVersion::DROP_IN)));
+        let raised = Standing { version: RulesVersion::DROP_IN, ..standing(&[Some(NEW); 4]) };
         assert_eq!(plan(&raised), Ok(Plan::Newest));
         assert_eq!(plan(&standing(&[Some(OLD); 3])), Ok(Plan::Newest), "there is no newer one here");
     }
@@ -148,7 +149,7 @@ mod tests {
         let (two, four) = (ReplicaId::new(2), ReplicaId::new(4));
         let refused = plan(&standing(&[Some(NEW), Some(OLD), Some(NEW), Some(OLD)])).unwrap_err();
         let lacking = vec![(two, OLD), (four, OLD)];
-        assert_eq!(refused, UpgradeRefusal::Unsupported { version: RulesVersion::NEXT, lacking });
+        assert_eq!(refused, UpgradeRefusal::Unsupported { version: RulesVersion::DROP_IN, lacking });
         assert!(refused.to_string().contains("replica 2 (version 1), replica 4 (version 1)"), "{refused}");
         let silent = plan(&standing(&[Some(NEW), Some(NEW), Some(NEW), None]));
         assert_eq!(silent, Err(UpgradeRefusal::Unheard { replicas: vec![four] }), "a learner counts as a voter does");
@@ -157,9 +158,8 @@ mod tests {
     }
 
     #[test]
-    fn not_before_the_cluster_exists_nor_while_its_members_change() {
+    fn not_while_the_members_change() {
         let all = standing(&[Some(NEW); 3]);
-        assert_eq!(plan(&Standing { open: false, ..all.clone() }), Err(UpgradeRefusal::Sealed));
         assert_eq!(plan(&Standing { settled: false, ..all }), Err(UpgradeRefusal::UnderWay));
     }
 

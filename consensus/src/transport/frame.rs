@@ -16,6 +16,7 @@ use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, M
 use crate::program::Program;
 use crate::raft::VoteRecord;
 use crate::recovery::{Memory, Promise, Said, Seen};
+use crate::relayed::{Receipt, Relayed};
 use crate::rules::{Supported, UpgradeRefusal, Upgraded};
 use crate::sealed::{self, SealError};
 use crate::seen_signature::SeenSignature;
@@ -106,6 +107,8 @@ pub(crate) enum Request {
     Identify,
     /// What the sender runs; answered in kind.
     Program(Program),
+    /// Do this for an official node, if you lead.
+    Relay(Relayed),
 }
 
 /// Entries behind `prev`; none: a heartbeat.
@@ -156,6 +159,7 @@ pub(crate) enum Response {
     /// An order may or may not have been carried out. The first release cannot read this answer, and concludes the same.
     Unknown,
     Program(Program),
+    Receipt(Receipt),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -296,6 +300,7 @@ impl Response {
             | Self::Found
             | Self::Program(_)
             | Self::Unknown
+            | Self::Receipt(_)
             | Self::Enlist(_)
             | Self::Members(_)
             | Self::RollCall(_)

@@ -13,14 +13,17 @@ use crate::admission::{Standing, Testimony};
 use crate::chain::{Chain, Position};
 use crate::entry::Entry;
 use crate::fuzz::{check_sealed, log, members, state_after, stored_membership};
+use crate::holder::HoldRefusal;
 use crate::incarnation::RaftId;
 use crate::incarnation::tests::incarnation;
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberOrder, MemberRefusal};
 use crate::program::Program;
 use crate::raft::VoteRecord;
 use crate::recovery::{Memory, Promise, Seen, Succession, Successions};
+use crate::relayed::{Receipt, Relayed};
 use crate::rules::{RulesVersion, Supported, UpgradeRefusal};
 use crate::sealed;
+use crate::state::drop_in::tests::hold;
 
 const VOTE: VoteRecord = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
 
@@ -78,6 +81,7 @@ pub(super) fn requests() -> Vec<Request> {
         Request::RollCall,
         Request::Program(Program::own(Supported::BUILD)),
         Request::TakePart,
+        Request::Relay(Relayed::Hold(hold(9, 1, "a"))),
         Request::Draft(Inline::of(&[1, 0, 9]).unwrap()),
     ]
 }
@@ -93,6 +97,7 @@ fn responses() -> Vec<Response> {
     };
     vec![
         Response::Hello,
+        Response::Receipt(Receipt { applied: position(), refusal: Some(HoldRefusal::Held) }),
         Response::Append(Appended::Conflict),
         Response::Append(Appended::HigherVote(VOTE)),
         Response::Vote { vote: VOTE, granted: true, last: Some((3, 9)) },

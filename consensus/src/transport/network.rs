@@ -175,7 +175,7 @@ impl Peer {
         let request = Request::Append(AppendAsked { vote, prev, prev_chain, entries, commit, follows });
         let wait = match self.lane {
             Lane::Replication => option.soft_ttl().max(way_time(bytes)),
-            Lane::Heartbeat | Lane::Snapshot | Lane::Link => option.soft_ttl(),
+            Lane::Heartbeat | Lane::Snapshot | Lane::Link | Lane::Relay => option.soft_ttl(),
         };
         let Response::Append(appended) = self.call(request, RPCTypes::AppendEntries, wait).await? else {
             return Err(unexpected(RPCTypes::AppendEntries));

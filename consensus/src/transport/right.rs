@@ -1,7 +1,6 @@
 //! What a member may ask of another one (safety rule R24). Its certificate says who it is; what it may do follows from its kind.
 //!
-//! No request claims: a leader claims for its own process alone (R3), and a witness that leads does not (R11). What comes before a claim
-//! is a right of its own.
+//! A leader claims for its own engines, and for the official nodes of any full replica; a witness that leads does neither (R11).
 
 use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
@@ -16,7 +15,7 @@ pub(crate) enum Right {
     Status,
     /// To vote, and to store and hand on the log.
     Consensus,
-    /// To have a draft executed that is about to be claimed.
+    /// To have a draft executed that is about to be claimed, or an official node's claim logged.
     Claim,
     /// To have the cluster created, its members or its rules changed, or its leadership moved.
     Order,
@@ -54,7 +53,7 @@ const fn needed(request: &Request) -> Right {
         | Request::Enlist { .. }
         | Request::RollCall
         | Request::TakePart => Right::Consensus,
-        Request::Draft(_) => Right::Claim,
+        Request::Draft(_) | Request::Relay(_) => Right::Claim,
         Request::Found | Request::Yield | Request::Members(_) | Request::Upgrade | Request::Ask(_) => Right::Order,
     }
 }
@@ -87,12 +86,15 @@ mod tests {
             assert!(require(MemberKind::Full, request).is_ok(), "{request:?}");
             let gives_order =
                 matches!(request, Request::Found | Request::Yield | Request::Members(_) | Request::Upgrade | Request::Ask(_));
-            let lacks =
-                if gives_order { Some(Right::Order) } else { matches!(request, Request::Draft(_)).then_some(Right::Claim) };
+            let lacks = if gives_order {
+                Some(Right::Order)
+            } else {
+                matches!(request, Request::Draft(_) | Request::Relay(_)).then_some(Right::Claim)
+            };
             let expected = lacks.map_or(Ok(()), |right| Err(Refused::NotPermitted { kind: MemberKind::Witness, right }));
             assert_eq!(require(MemberKind::Witness, request), expected, "a witness asks: {request:?}");
         }
         let kinds: std::collections::HashSet<_> = all.iter().map(std::mem::discriminant).collect();
-        assert_eq!(kinds.len(), 19, "every kind of request is here");
+        assert_eq!(kinds.len(), 20, "every kind of request is here");
     }
 }

@@ -37,6 +37,7 @@ use crate::outcome::LogError;
 use crate::program::Program;
 use crate::raft::{Raft, RaftEntryOf, VoteRecord, from_log_id, log_id};
 use crate::recovery::{Memory, Said, seen};
+use crate::relayed::Errand;
 use crate::rules::{Supported, UpgradeRefusal, Upgraded};
 use crate::sealed;
 use crate::seen_signature::SeenSignature;
@@ -63,6 +64,7 @@ struct Inner {
     enlistment: Enlistment,
     /// To whoever puts commands of other replicas into the log.
     orders: mpsc::Sender<Order>,
+    errands: mpsc::Sender<Errand>,
     /// The versions of the rules that this program supports.
     rules: Supported,
     /// To whoever looks whether the leader has ended.
@@ -91,13 +93,14 @@ pub(crate) struct Sources {
     pub(crate) stored: StoredMembership,
     pub(crate) enlistment: Enlistment,
     pub(crate) orders: mpsc::Sender<Order>,
+    pub(crate) errands: mpsc::Sender<Errand>,
     pub(crate) rules: Supported,
     pub(crate) broken: mpsc::Sender<RaftId>,
 }
 
 impl Server {
     pub(crate) fn new(sources: Sources) -> Self {
-        let Sources { shared, client, state, stored, enlistment, orders, rules, broken } = sources;
+        let Sources { shared, client, state, stored, enlistment, orders, errands, rules, broken } = sources;
         Self {
             inner: Arc::new(Inner {
                 shared,
@@ -106,6 +109,7 @@ impl Server {
                 stored,
                 enlistment,
                 orders,
+                errands,
                 rules,
                 broken,
                 turns: Turns::new(),
@@ -413,8 +417,10 @@ impl Server {
             Request::Enlist { token, rules } => {
                 self.order(|answer| Order::Enlist { id: from, token, rules, answer }, Response::Enlist, None).await
             }
-            Request::Evidence(seen) if !seen.is_verified() => {
-                Err(Refused::Request { reason: "the signature is not the attester's".to_owned() })
+            Request::Evidence(seen) if !seen.is_verified() => Err(other_signer()),
+            Request::Relay(relayed) if !relayed.is_verified() => Err(other_signer()),
+            Request::Relay(relayed) => {
+                Ok(relayed.hand_to(&self.inner.errands).await.map_or(Response::Unknown, Response::Receipt))
             }
             Request::Evidence(seen) => self.order(|answer| Order::Evidence { seen, answer }, Response::Evidence, None).await,
             Request::Upgrade => {
@@ -495,6 +501,10 @@ fn membership_in_force(raft: &RaftHandle) -> Option<StoredMembership> {
     Some(StoredMembership { set_by: Some(set_by), membership: known.membership().into() })
 }
 
+fn other_signer() -> Refused {
+    Refused::Request { reason: "the signature is not the attester's".to_owned() }
+}
+
 fn request_refused(error: &dyn std::error::Error) -> Refused {
     Refused::Request { reason: error.to_string() }
 }
@@ -518,6 +528,7 @@ fn is_of_raft(request: &Request) -> bool {
         | Request::Members(_)
         | Request::Evidence(_)
         | Request::Upgrade
+        | Request::Relay(_)
         | Request::Draft(_)
         | Request::Report(_)
         | Request::Ask(_) => false,

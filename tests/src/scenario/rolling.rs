@@ -38,6 +38,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
         format!("what the first release cannot do names the way: {answer}"),
         exit == 3 && answer["error"]["code"] == "early_leader",
     );
+    let (exit, answer) = world.cluster_command(1, &["upgrade"], COMMAND).await?;
+    outcome.check(format!("the rules wait for the last one: {answer}"), exit == 3 && answer["error"]["code"] == "unsupported");
     exchange(world, 3).await?;
     let leader = world.settled(SETTLED).await?;
     protected_slot(world, leader).await?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::members::{COMMAND, NOTICE, status};
+use super::members::{COMMAND, NOTICE};
 use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::{World, last_json};
@@ -21,7 +21,9 @@ const WITHIN_SLOTS: u32 = 4;
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let mut outcome = Outcome::new("upgrade", &["programs", "exit", "answer"]);
     let leader = world.settled(super::SETTLED).await?;
-    let before = status(world, leader).await?.rules.version;
+    let today = ask(world, &mut outcome, leader, "as created").await?;
+    outcome.check("raised to the newest version of this release", today.exit == 0);
+    let before: u16 = today.said.parse()?;
     let nothing = ask(world, &mut outcome, leader, "none exchanged").await?;
     outcome
         .check("no member knows a newer version, and the answer says so", nothing.exit == 0 && nothing.word == Value::Bool(true));
@@ -34,7 +36,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let via = world.settled(super::SETTLED).await?;
     let Answer { exit, word, said } = ask(world, &mut outcome, via, &format!("all but {last}")).await?;
     outcome.check(format!("refused with {exit}, {word}"), exit == REFUSED && word == "unsupported");
-    outcome.check(format!("replica {last} is named: {said}"), said.contains(&format!("replica {last} (version {before})")));
+    outcome.check(format!("replica {last} is named: {said}"), said.contains(&format!("replica {last} (versions 1 to {before})")));
 
     exchange(world, *last).await?;
     let via = world.settled(super::SETTLED).await?;

@@ -31,7 +31,7 @@ use crate::wire::{Handler, MAX_ENVELOPE_BYTES, MAX_FRAME_BYTES, MAX_SNAPSHOT_BYT
 const HANDSHAKE: Duration = Duration::from_secs(5);
 /// The least time for reading a frame; a long one may take as long as its way does.
 const READ: Duration = Duration::from_secs(30);
-/// Connections at a time: four lanes for each of many members, with room for reconnecting ones.
+/// Connections at a time: five lanes for each of many members, with room for reconnecting ones.
 const CONNECTIONS: usize = 128;
 /// Unfinished handshakes at a time, of one address and of all. They have places of their own: whoever shows no certificate must not keep
 /// the members out.

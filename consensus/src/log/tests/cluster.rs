@@ -53,7 +53,7 @@ impl Cluster {
         Self::started_with([milliseconds(50), milliseconds(300), milliseconds(600)]).await
     }
 
-    async fn started_with(timers: [Duration; 3]) -> Self {
+    pub(super) async fn started_with(timers: [Duration; 3]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let reserved: Vec<TcpListener> = (0..3).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let ports: BTreeMap<u64, u16> = (1..).zip(reserved.iter().map(|held| held.local_addr().unwrap().port())).collect();
@@ -292,7 +292,7 @@ pub(super) async fn durably_bound(log: &SigningLog, payload: &DutyPayload) {
 }
 
 /// Waits until all that a replica applied is on its disk.
-async fn durable(log: &SigningLog) {
+pub(super) async fn durable(log: &SigningLog) {
     let durable = || log.inner.shared.recovery.promise().place().map(|(_, index)| index);
     until(|| durable() >= log.view().applied.map(crate::role::LogIndex::get)).await;
 }

@@ -10,6 +10,12 @@ fn name(number: u64) -> ReplicaId {
     ReplicaId::new(number)
 }
 
+async fn under_todays_rules() -> Cluster {
+    let cluster = Cluster::created().await;
+    assert_eq!(upgrade(&cluster).await.unwrap().version, RulesVersion::DROP_IN);
+    cluster
+}
+
 /// Starts a replica again with a program that knows the next version.
 async fn exchange(cluster: &mut Cluster, id: u64) {
     cluster.stop(name(id)).await;
@@ -33,9 +39,9 @@ async fn upgrade(cluster: &Cluster) -> Result<Upgraded, UpgradeError> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_version_is_raised_only_when_every_member_supports_it() {
-    let mut cluster = Cluster::created().await;
+    let mut cluster = under_todays_rules().await;
     let nothing_newer = upgrade(&cluster).await.unwrap();
-    assert_eq!(nothing_newer, Upgraded { version: RulesVersion::FIRST, already: true });
+    assert_eq!(nothing_newer, Upgraded { version: RulesVersion::DROP_IN, already: true });
     for id in [1, 2] {
         exchange(&mut cluster, id).await;
     }
@@ -85,7 +91,7 @@ async fn the_version_is_raised_only_when_every_member_supports_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_old_program_stops_in_front_of_the_new_rules() {
-    let mut cluster = Cluster::created().await;
+    let mut cluster = under_todays_rules().await;
     for id in 1..=3 {
         exchange(&mut cluster, id).await;
     }
@@ -100,7 +106,7 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
     let refused = cluster.start(follower).await.err().expect("the old program goes on");
     assert!(matches!(refused, OpenError::Apply { .. }), "{refused}");
     let reason = refused.to_string();
-    assert!(reason.contains("raises the rules to version 2") && reason.contains("supports version 1"), "{reason}");
+    assert!(reason.contains("raises the rules to version 3") && reason.contains("supports versions 1 to 2"), "{reason}");
     // By a snapshot of the others.
     cluster.wipe(follower);
     for slot in 100..150 {
@@ -111,7 +117,7 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
     cluster::eventually("a new id", async || cluster.leader().await.change_members(order.clone()).await.ok()).await;
     let old = cluster.start(follower).await.unwrap();
     let reason = old.view().halted.unwrap();
-    assert!(reason.contains("version 2 of the rules is in force") && reason.contains("supports version 1"), "{reason}");
+    assert!(reason.contains("version 3 of the rules is in force") && reason.contains("supports versions 1 to 2"), "{reason}");
     drop(old);
     cluster.kill(follower).await;
     cluster.set_rules(follower.get(), Supported::BUILD);
@@ -129,7 +135,7 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
 /// A learner counts as a voter does, and one that has no store yet may have any program.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_learner_is_waited_for_too() {
-    let mut cluster = Cluster::created().await;
+    let mut cluster = under_todays_rules().await;
     for id in 1..=3 {
         exchange(&mut cluster, id).await;
     }

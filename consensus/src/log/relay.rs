@@ -1,0 +1,80 @@
+//! The leader's part in what official nodes ask of any replica.
+
+use std::time::{Duration, Instant};
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use tokio::sync::mpsc;
+
+use super::{HoldError, SigningLog};
+use crate::holder::{Hold, HoldRefusal};
+use crate::outcome::LogError;
+use crate::relayed::{self, Errand, Receipt, Relayed};
+use crate::{runtime, submission};
+
+/// No official node waits longer.
+const DEADLINE: Duration = Duration::from_secs(3);
+
+impl SigningLog {
+    /// Serves errands side by side, so that one sync takes the claims of a whole committee; until the log stops.
+    pub(super) async fn serve_errands(&self, mut errands: mpsc::Receiver<Errand>) {
+        let mut at_work = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                biased;
+                () = self.inner.stop.cancelled() => return,
+                Some(()) = at_work.next() => {}
+                Some(errand) = errands.recv(), if at_work.len() < relayed::QUEUE => at_work.push(self.serve_errand(errand)),
+            }
+        }
+    }
+
+    async fn serve_errand(&self, (relayed, answer): Errand) {
+        if let Some(receipt) = self.receipt(relayed).await {
+            // Whoever asked may have gone; the outcome is in the log.
+            drop(answer.send(receipt));
+        }
+    }
+
+    async fn receipt(&self, relayed: Relayed) -> Option<Receipt> {
+        self.inner.role.borrow().active_term()?;
+        let refusal = match self.run_errand(relayed, runtime::now() + DEADLINE).await {
+            Ok(()) => None,
+            Err(LogError::Refused(refusal)) => Some(refusal),
+            Err(LogError::NotLeader { .. } | LogError::Unknown { .. } | LogError::Halted { .. }) => return None,
+        };
+        // Both under one lock: a closing is either still demanded, or lies before the position that the asker waits for (R7).
+        let state = self.inner.state.read();
+        let applied = state.applied().filter(|_| !self.closing_is_demanded(&state))?;
+        Some(Receipt { applied, refusal })
+    }
+
+    async fn run_errand(&self, relayed: Relayed, deadline: Instant) -> Result<(), HoldError> {
+        // Without a family, a member may run a program that stops in front of these commands (R13).
+        let family = self.inner.state.read().require_family().map_err(HoldRefusal::from)?;
+        let writer = &self.inner.writer;
+        match relayed {
+            Relayed::Position => Ok(()),
+            Relayed::Hold(hold) => {
+                self.admit_hold(&hold, family.slots_ahead())?;
+                Ok(writer.submit(submission::hold(hold), deadline).await??)
+            }
+            Relayed::GiveBack { duty, token } => writer.submit(submission::give_back(duty, token), deadline).await,
+            Relayed::Signature { duty, root, signature } => {
+                writer.submit(submission::signature(duty, root, signature), deadline).await
+            }
+        }
+    }
+
+    fn admit_hold(&self, hold: &Hold, slots_ahead: u64) -> Result<(), HoldRefusal> {
+        let (slot, horizon) = (hold.duty.slot, self.inner.horizon.latest().map(|latest| latest.saturating_add(slots_ahead)));
+        if Some(slot) <= horizon {
+            return Ok(());
+        }
+        // A slot further on says nothing of clocks.
+        if slot.previous() == horizon {
+            self.inner.horizon.note_early(slot, runtime::now());
+        }
+        Err(HoldRefusal::TooEarly { slot, horizon })
+    }
+}

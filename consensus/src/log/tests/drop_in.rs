@@ -1,0 +1,156 @@
+//! Claims of official nodes, at any replica (safety rules R3, R7, R26).
+
+use ollin_protocol::official::Family;
+
+use super::cluster::{durable, eventually, until};
+use super::*;
+use crate::command::Command;
+use crate::grant::Grant;
+use crate::holder::{DropInRefusal, Hold, HoldRefusal};
+use crate::outcome::LogError;
+use crate::signature::tests::signed;
+use crate::state::drop_in::tests::{binding, duty, execute, hold, root};
+
+/// A cluster for 5/6, made as an operator makes it, each step at another replica.
+async fn created() -> Cluster {
+    let cluster = Cluster::started_with([SECOND / 10, SECOND, SECOND * 2]).await;
+    let early = cluster.log(1).create_cluster(binding(), Slot::new(FLOOR)).await;
+    assert!(matches!(early, Err(CreateError::DropIn(DropInRefusal::Rules { .. }))), "{early:?}");
+    eventually("an upgrade", async || cluster.log(1).upgrade().await.ok()).await;
+    eventually("a family", async || cluster.log(2).drop_in().declare(Family::V5).await.ok()).await;
+    until(|| cluster.log(3).view().family.is_some()).await;
+    cluster.log(3).create_cluster(binding(), Slot::new(FLOOR)).await.unwrap();
+    for log in cluster.logs() {
+        log.set_slot_horizon(Slot::new(1000));
+        until(|| log.drop_in().ready().is_ok()).await;
+        durable(&log).await;
+    }
+    cluster
+}
+
+/// The leader, and the two others.
+async fn roles(cluster: &Cluster) -> [ReplicaId; 3] {
+    let (leader, mut ids) = (cluster.leader().await.replica(), cluster.ids());
+    ids.sort_by_key(|id| *id != leader);
+    ids.try_into().unwrap()
+}
+
+async fn ask(log: SigningLog, hold: Hold) -> Result<Grant, HoldError> {
+    log.drop_in().hold(hold, deadline()).await
+}
+
+fn deadline() -> Instant {
+    Instant::now() + SECOND * 30
+}
+
+fn is_closed(answer: &Result<Grant, HoldError>) -> bool {
+    matches!(answer, Err(LogError::Refused(HoldRefusal::Guard(refusal))) if matches!(**refusal, Refusal::Closed { .. }))
+}
+
+/// Stops replicas, saves their disks, and starts them again.
+async fn back_up(cluster: &mut Cluster, replicas: &[ReplicaId]) {
+    for replica in replicas {
+        cluster.kill(*replica).await;
+        cluster.save(*replica);
+    }
+    for replica in replicas {
+        cluster.start(*replica).await.unwrap();
+    }
+}
+
+/// Their machines come back with the disks that were saved.
+async fn roll_back(cluster: &mut Cluster, replicas: &[ReplicaId]) {
+    for replica in replicas {
+        cluster.kill(*replica).await;
+        cluster.restore(*replica);
+        cluster.forget_anchor(*replica);
+    }
+    for replica in replicas {
+        cluster.start(*replica).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn one_of_a_race_at_all_replicas_wins_and_the_leaders_death_is_a_wait() {
+    let mut cluster = created().await;
+    let race = (1..=9).map(|node| ask(cluster.log(u64::from(node % 3) + 1), hold(10, node % 2, &node.to_string())));
+    assert_eq!(futures::future::join_all(race).await.iter().flatten().count(), 1);
+    let [leader, follower, _] = roles(&cluster).await;
+    let early = ask(cluster.log(follower.get()), hold(1002, 7, "a")).await;
+    assert!(matches!(early, Err(LogError::Refused(HoldRefusal::TooEarly { .. }))), "{early:?}");
+    cluster.kill(leader).await;
+    assert_eq!(*ask(cluster.log(follower.get()), hold(1001, 7, "a")).await.unwrap().root(), root(7));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_follower_grants_from_its_own_state_whatever_the_leader_says() {
+    let cluster = created().await;
+    let follower = cluster.log(roles(&cluster).await[1].get());
+    execute(&mut follower.inner.state.write(), Command::Guard(GuardCommand::Close { slot: Slot::new(10) }));
+    assert!(is_closed(&ask(follower, hold(10, 1, "a")).await), "granted on the leader's word");
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn another_replica_takes_the_attesters_signature_of_the_bound_root_and_no_other() {
+    let cluster = created().await;
+    let [_, first, second] = roles(&cluster).await;
+    ask(cluster.log(first.get()), hold(10, 1, "a")).await.unwrap();
+    let log = cluster.log(second.get()).drop_in();
+    log.catch_up(deadline()).await.unwrap();
+    assert!(log.accept(duty(10), signed(&root(2), 0)).is_none(), "it does not recover to the attester");
+    for nonce in [0, 1] {
+        let recorded = log.accept(duty(10), signed(&root(1), nonce)).unwrap().record(deadline()).await;
+        assert_eq!(recorded.unwrap(), signed(&root(1), 0));
+    }
+    drop(log);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_closing_by_a_slower_clock_reaches_what_a_faster_one_granted_and_all_forgot() {
+    let mut cluster = created().await;
+    let all = cluster.ids();
+    back_up(&mut cluster, &all).await;
+    let leader = cluster.leader().await;
+    cluster.logs().iter().for_each(|log| log.set_slot_horizon(Slot::new(1001)));
+    ask(leader, hold(1002, 1, "a")).await.unwrap();
+    roll_back(&mut cluster, &all).await;
+    let leader = cluster.leader().await;
+    assert_eq!((leader.bound(&duty(1002)), leader.closed()), (None, Some(Slot::new(1002))), "without the lead");
+    cluster.logs().iter().for_each(|log| log.set_slot_horizon(Slot::new(1001)));
+    assert!(is_closed(&ask(leader, hold(1002, 2, "b")).await));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_deposed_leaders_entry_that_outlives_a_signed_block_is_not_granted_to_its_token() {
+    let mut cluster = created().await;
+    let [deposed, others @ ..] = roles(&cluster).await;
+    let (block_a, block_b) = (hold(1000, 1, "a"), hold(1000, 2, "b"));
+    let log = cluster.log(deposed.get());
+    let before = log.view().last_log.unwrap().get();
+    others.iter().for_each(|id| cluster.log(id.get()).inner.shared.halt.halt("cut off by the test".to_owned()));
+    tokio::select! {
+        answer = ask(log.clone(), block_b.clone()) => panic!("without a quorum: {answer:?}"),
+        () = until(|| log.inner.shared.recovery.promise().place().is_some_and(|(_, index)| index > before)) => {}
+    }
+    drop(log);
+    cluster.kill(deposed).await;
+    back_up(&mut cluster, &others).await;
+    ask(cluster.leader().await, block_a).await.unwrap();
+
+    roll_back(&mut cluster, &others).await;
+    let log = cluster.start(deposed).await.unwrap().drop_in();
+    until(|| log.record(&duty(1000)).is_some_and(|record| record.root == root(2))).await;
+    // Nobody knows the present yet, so that the closing stays demanded.
+    let demanded = log.hold(block_b.clone(), Instant::now() + SECOND / 2).await;
+    assert!(matches!(demanded, Err(LogError::Unknown { .. })), "{demanded:?}");
+    assert!(log.accept(duty(1000), signed(&root(2), 0)).is_none());
+    cluster.leader().await;
+    assert!(is_closed(&log.hold(block_b, deadline()).await));
+    assert!(log.accept(duty(1000), signed(&root(2), 0)).is_none());
+    drop(log);
+    cluster.shutdown().await;
+}

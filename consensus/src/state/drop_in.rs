@@ -1,0 +1,104 @@
+//! What version 2 of the rules adds: the commands of official nodes (safety rule R26).
+
+use ollin_guard::{Claim, Duty, GuardCommand, GuardReply, Usage, Verdict};
+use ollin_planted::{Fault, planted};
+use ollin_protocol::official::Family;
+use ollin_protocol::units::Slot;
+
+use super::State;
+use super::holder_register::HolderRegister;
+use crate::holder::{DropInRefusal, Hold, HoldRefusal, Token};
+use crate::rules::RulesVersion;
+
+/// How much further floors and closings reach where official nodes sign: as far as any of them builds ahead (safety rule R7).
+const LEAD: u64 = Family::V5.slots_ahead();
+
+impl State {
+    /// The official nodes that the cluster signs for, if any.
+    pub fn family(&self) -> Option<Family> {
+        self.family
+    }
+
+    pub(crate) fn holders(&self) -> &HolderRegister {
+        &self.holders
+    }
+
+    pub(crate) fn require_family(&self) -> Result<Family, DropInRefusal> {
+        if self.rules < RulesVersion::DROP_IN {
+            return Err(DropInRefusal::Rules { version: self.rules });
+        }
+        self.family.ok_or(DropInRefusal::NoFamily)
+    }
+
+    /// Whether `requested` is the family, or may become it.
+    pub(crate) fn admits_family(&self, requested: Family) -> Result<(), DropInRefusal> {
+        match self.require_family() {
+            Ok(bound) if bound != requested => Err(DropInRefusal::OtherFamily { bound, requested }),
+            Ok(_) | Err(DropInRefusal::NoFamily) => Ok(()),
+            Err(refusal) => Err(refusal),
+        }
+    }
+
+    /// `begun`, with the lead where official nodes sign or an attester is about to be bound for them.
+    pub(crate) fn with_lead(&self, begun: Slot, binding: Usage) -> Slot {
+        let leads = (self.family.is_some() || binding == Usage::DropIn) && !planted(Fault::FloorWithoutLead);
+        if leads { begun.saturating_add(LEAD) } else { begun }
+    }
+
+    pub(super) fn declare(&mut self, family: Family) -> Result<(), DropInRefusal> {
+        self.admits_family(family)?;
+        self.family = Some(family);
+        Ok(())
+    }
+
+    pub(super) fn hold(&mut self, hold: &Hold, index: u64) -> Result<(), HoldRefusal> {
+        let Hold { duty, hash, holder, replaces } = hold;
+        if holder.is_none() && self.holders.of(duty).is_none() {
+            return Err(HoldRefusal::Unclaimed);
+        }
+        if !(planted(Fault::ReleasedRootForgotten) && self.holders.of(duty).is_some_and(|holding| holding.given_back)) {
+            self.bind(hold, index)?;
+        }
+        let holds = self.holders.token(duty);
+        let Some(holder) = holder.as_ref().filter(|holder| Some(&holder.token) != holds) else { return Ok(()) };
+        let is_free = holds.is_none() || holds == replaces.as_ref() || planted(Fault::TakeOverUnnamed) && replaces.is_some();
+        if !is_free || self.signatures.of(duty).is_some() {
+            return Err(HoldRefusal::Held);
+        }
+        self.holders.seat(*duty, *hash, holder.clone());
+        Ok(())
+    }
+
+    /// Has the guard bind the root, unless the hash is that of another duty.
+    fn bind(&mut self, hold: &Hold, index: u64) -> Result<(), HoldRefusal> {
+        let (duty, payload) = (hold.duty, hold.payload(self.require_family()?));
+        let root = payload.signing_root();
+        if let Some(other) = self.holders.duty_of(duty.attester, hold.hash).filter(|other| *other != duty)
+            && !planted(Fault::HashUnderTwoDuties)
+        {
+            return Err(self
+                .guard
+                .refusal(&duty, Usage::DropIn, &root)
+                .map_or(HoldRefusal::SameHash { other }, HoldRefusal::from));
+        }
+        let claim = Claim { usage: Usage::DropIn, duties: vec![duty], root, payload: payload.encode() };
+        let verdict = match self.audit.apply(&mut self.guard, &GuardCommand::Claim(vec![claim]), index) {
+            GuardReply::Rejected(rejection) => return Err(HoldRefusal::Rejected(Box::new(rejection))),
+            GuardReply::Verdicts(mut verdicts) => verdicts.pop(),
+            GuardReply::Done => None,
+        };
+        match verdict.ok_or(HoldRefusal::Unclaimed)? {
+            Verdict::Granted { .. } => Ok(()),
+            Verdict::Refused(refusal) => Err(refusal.into()),
+        }
+    }
+
+    pub(super) fn give_back(&mut self, duty: &Duty, token: &Token) {
+        if self.signatures.of(duty).is_none() {
+            self.holders.give_back(duty, token);
+        }
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

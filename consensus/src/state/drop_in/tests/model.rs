@@ -1,0 +1,103 @@
+//! Two official nodes and two hashes for one duty, on the real state machine: every order of events.
+//!
+//! A change of leader is what it does to a request: it is applied late, twice or never, with or without an answer. A crash is a node that
+//! begins anew, while its requests and its signer's call are still under way.
+
+use std::collections::BTreeSet;
+
+use super::{duty, execute, hold, open, record, word};
+use crate::command::Command;
+use crate::holder::{Hold, Token};
+use crate::sealed;
+use crate::state::{Family, State};
+
+const SLOT: u64 = 9;
+/// One insert of each node, and one more after a crash, a failure or a poll.
+const TOKENS: [&str; 3] = ["a", "b", "c"];
+
+#[derive(Clone)]
+struct World {
+    state: State,
+    inserts: Vec<Insert>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Insert {
+    hash: u8,
+    replaces: Option<Token>,
+    progress: Progress,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Progress {
+    Asked,
+    /// It was told to sign, and has sent its update.
+    Signed,
+    /// It was told to sign, and has sent its delete; its signer may have signed all the same.
+    Failed,
+}
+
+impl World {
+    fn successors(&self) -> Vec<Self> {
+        let mut next = Vec::new();
+        if self.inserts.len() < TOKENS.len() {
+            // A replica that lags may take any earlier insert for a silent holder.
+            for replaces in TOKENS[..self.inserts.len()].iter().map(|token| Some(word(token))).chain([None]) {
+                let asked = |hash| Insert { hash, replaces: replaces.clone(), progress: Progress::Asked };
+                next.extend([1, 2].map(|hash| self.after(|world| world.inserts.push(asked(hash)))));
+            }
+        }
+        next.extend((0..self.inserts.len()).flat_map(|number| self.deliveries(number)));
+        next
+    }
+
+    /// What follows if a request of one insert is applied now.
+    fn deliveries(&self, number: usize) -> Vec<Self> {
+        let Insert { hash, replaces, progress } = self.inserts[number].clone();
+        let mut unanswered = self.clone();
+        let is_granted = unanswered.state.hold(&Hold { replaces, ..hold(SLOT, hash, TOKENS[number]) }, 0).is_ok();
+        let applied = |command| vec![self.after(|world| drop(execute(&mut world.state, command)))];
+        let mut next = match progress {
+            Progress::Asked if is_granted => [Progress::Signed, Progress::Failed]
+                .map(|told| unanswered.after(|world| world.inserts[number].progress = told))
+                .into(),
+            Progress::Asked => Vec::new(),
+            Progress::Signed => applied(record(SLOT, hash)),
+            Progress::Failed => applied(Command::GiveBack { duty: duty(SLOT), token: word(TOKENS[number]) }),
+        };
+        next.push(unanswered);
+        next
+    }
+
+    fn after(&self, change: impl FnOnce(&mut Self)) -> Self {
+        let mut world = self.clone();
+        change(&mut world);
+        world
+    }
+
+    fn check(mut self) {
+        let told = self.inserts.iter().filter(|insert| insert.progress != Progress::Asked);
+        assert!(told.map(|insert| insert.hash).collect::<BTreeSet<_>>().len() <= 1, "two hashes were signed");
+        let (state, duty) = (&mut self.state, duty(SLOT));
+        let hash = state.guard.bound(&duty).map_or(1, |bound| bound.root.get()[0]);
+        let rescue = Hold { replaces: state.holders.token(&duty).cloned(), ..hold(SLOT, hash, "z") };
+        assert_ne!(state.hold(&rescue, 0).is_ok(), state.signatures.of(&duty).is_some(), "a duty is signed or can be taken over");
+    }
+}
+
+#[test]
+fn whatever_is_lost_or_repeated_one_hash_is_signed_and_no_duty_is_stuck() {
+    let (mut seen, mut open) = (BTreeSet::new(), vec![World { state: open(Family::V5), inserts: Vec::new() }]);
+    while let Some(world) = open.pop() {
+        let State { holders, signatures, guard, .. } = &world.state;
+        if seen.insert((world.inserts.clone(), sealed::to_bytes(&(holders, signatures, guard.encode())))) {
+            open.extend(world.successors());
+            world.check();
+        }
+    }
+    println!("{} states", seen.len());
+    assert!(
+        seen.iter()
+            .any(|(inserts, _)| inserts.iter().filter(|insert| insert.progress == Progress::Signed).count() == TOKENS.len())
+    );
+}

@@ -1,0 +1,81 @@
+//! The holder of each duty that an official node has claimed.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::{Address, B256};
+use ollin_guard::{Duty, Guard};
+use ollin_protocol::official::Family;
+use ollin_protocol::units::Slot;
+use serde::{Deserialize, Serialize};
+
+use crate::holder::{Holder, Token};
+
+/// Each holding stays as long as its duty is bound.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "BTreeMap<Duty, Holding>")]
+pub(crate) struct HolderRegister {
+    holdings: BTreeMap<Duty, Holding>,
+    /// A signer is told neither slot nor index.
+    #[serde(skip)]
+    by_hash: BTreeMap<(Address, B256), Duty>,
+}
+
+/// The last holder of a duty.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Holding {
+    pub(crate) hash: B256,
+    pub(crate) holder: Holder,
+    pub(crate) given_back: bool,
+}
+
+impl HolderRegister {
+    pub(crate) fn of(&self, duty: &Duty) -> Option<&Holding> {
+        self.holdings.get(duty)
+    }
+
+    pub(crate) fn duties(&self) -> impl DoubleEndedIterator<Item = &Duty> {
+        self.holdings.keys()
+    }
+
+    /// The token of whoever holds the duty now.
+    pub(crate) fn token(&self, duty: &Duty) -> Option<&Token> {
+        self.of(duty).filter(|holding| !holding.given_back).map(|holding| &holding.holder.token)
+    }
+
+    pub(crate) fn duty_of(&self, attester: Address, hash: B256) -> Option<Duty> {
+        self.by_hash.get(&(attester, hash)).copied()
+    }
+
+    pub(super) fn seat(&mut self, duty: Duty, hash: B256, holder: Holder) {
+        self.by_hash.insert((duty.attester, hash), duty);
+        self.holdings.insert(duty, Holding { hash, holder, given_back: false });
+    }
+
+    pub(super) fn give_back(&mut self, duty: &Duty, token: &Token) {
+        if let Some(holding) = self.holdings.get_mut(duty).filter(|holding| holding.holder.token == *token) {
+            holding.given_back = true;
+        }
+    }
+
+    /// Forgets what the guard has forgotten: everything at or below its watermark.
+    pub(super) fn forget(&mut self, watermark: Option<Slot>) {
+        while let Some(first) = self.holdings.first_entry().filter(|first| Some(first.key().slot) <= watermark) {
+            let (duty, holding) = first.remove_entry();
+            self.by_hash.remove(&(duty.attester, holding.hash));
+        }
+    }
+
+    pub(super) fn is_consistent(&self, guard: &Guard, family: Option<Family>) -> bool {
+        let is_bound = |(duty, holding): (&Duty, &Holding)| {
+            guard.bound(duty).zip(family).is_some_and(|(bound, family)| bound.root == family.form(duty.kind).root(holding.hash))
+        };
+        self.by_hash.len() == self.holdings.len() && self.holdings.iter().all(is_bound)
+    }
+}
+
+impl From<BTreeMap<Duty, Holding>> for HolderRegister {
+    fn from(holdings: BTreeMap<Duty, Holding>) -> Self {
+        let by_hash = holdings.iter().map(|(duty, holding)| ((duty.attester, holding.hash), *duty)).collect();
+        Self { holdings, by_hash }
+    }
+}
