@@ -1,4 +1,4 @@
-//! The keys of one replica, bound to one chain and rollup, and the two ways to use them.
+//! The keys of one replica, bound to one chain and rollup, and the ways to use them.
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
@@ -8,37 +8,24 @@ use std::time::Instant;
 
 use alloy_primitives::Address;
 use futures::future::join_all;
-use ollin_consensus::{AttemptGrant, CommandError, Duty, Grant, RecordedAttempt};
+use ollin_consensus::{AttemptGrant, CommandError, Duty, Grant, NoDuty, RecordedAttempt, Waiver};
 use ollin_planted::{Fault, planted};
-use ollin_protocol::field::Fr;
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::signature::Signature;
-use ollin_protocol::units::SigningRoot;
+use ollin_protocol::units::{ReplicaId, SigningRoot};
 use parking_lot::Mutex;
 
+use crate::attester::AttesterEntry;
 use crate::fault::KeystoreError;
 use crate::file::{self, UnboundKeystore};
 use crate::key::{Key, KeyError};
-use crate::outlet::{OutletError, Outlets, TransactionPlace};
-use crate::remote::{self, RemoteError, RemoteSigner};
+use crate::outlet::{OutletContext, OutletError, OutletRecord, Outlets, TransactionPlace};
+use crate::remote::{self, Asking, RemoteError, RemoteSigner};
 use crate::signer::Signer;
 use crate::transaction::{self, Bound, SignedTransaction, TransactionError, TransactionParts, Unsigned};
 
 /// Fewer signatures are not worth a thread.
 const SHARE_MIN: usize = 16;
-
-/// What an attester's file says beside its key.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AttesterEntry {
-    /// Its identity.
-    pub address: Address,
-    /// L1 recipient of rewards; its own address where the file names none.
-    pub coinbase: Address,
-    /// L2 recipient of fees.
-    pub fee_recipient: Fr,
-    /// Accounts that may pay for its L1 transactions, in order of preference; never empty.
-    pub publishers: Vec<Address>,
-}
 
 /// Keys, reachable by grants only.
 #[derive(Debug)]
@@ -139,6 +126,21 @@ impl SignError {
     }
 }
 
+impl UnboundKeystore {
+    /// Ties the keys to one replica, chain and rollup. `record` is where everything that leaves is written, if anywhere.
+    pub fn bind(self, replica: ReplicaId, chain_id: u64, rollup: Address, record: Option<OutletRecord>) -> Keystore {
+        let context = OutletContext { replica, chain_id, rollup };
+        let outlets = Outlets { context, record };
+        Keystore {
+            attesters: self.attesters,
+            publishers: self.publishers,
+            client: OnceLock::new(),
+            unreachable: Mutex::default(),
+            outlets,
+        }
+    }
+}
+
 impl Keystore {
     /// Reads a keystore file, or a directory of them.
     ///
@@ -185,9 +187,36 @@ impl Keystore {
     /// # Errors
     /// [`SignError`]; then nothing has left.
     pub async fn sign(&self, grant: Grant, deadline: Instant) -> Result<Signed, SignError> {
-        match self.signer(&grant)? {
+        self.sign_as_asked(grant, None, deadline).await
+    }
+
+    /// The same for an official node. The log holds only the digest of its `typed_data`, which a remote signer gets as it came; a
+    /// signature of anything but the granted root is not taken from there.
+    ///
+    /// # Errors
+    /// [`SignError`]; then nothing has left.
+    pub async fn sign_as_asked(&self, grant: Grant, typed_data: Option<&str>, deadline: Instant) -> Result<Signed, SignError> {
+        match self.signer(grant.duty().attester)? {
             Signer::Deterministic(key) => self.sign_here(key, &grant),
-            Signer::Varying(remote) => self.sign_there(remote, &grant, deadline).await,
+            Signer::Varying(remote) => self.sign_there(remote, &grant, typed_data, deadline).await,
+        }
+    }
+
+    /// Signs what is no duty, and so has no line in the outlet record.
+    ///
+    /// # Errors
+    /// [`SignError`]; then nothing has left.
+    pub async fn sign_waived(&self, waiver: Waiver, typed_data: Option<&str>, deadline: Instant) -> Result<Signature, SignError> {
+        let Bound { chain_id, rollup } = self.bound();
+        let message @ (NoDuty::Authentication(hash) | NoDuty::Transactions(hash)) = waiver.message();
+        let root = message.root(chain_id, rollup);
+        match self.signer(waiver.attester())? {
+            Signer::Deterministic(key) => key.sign(&root).map_err(|error| failed(key, &error)),
+            Signer::Varying(remote) => {
+                let signed =
+                    remote.sign_waived(self.client.get_or_init(remote::client), Asking { root, hash, typed_data }, deadline);
+                signed.await.map_err(|error| not_signed(remote.address, &error))
+            }
         }
     }
 
@@ -197,7 +226,7 @@ impl Keystore {
     pub async fn sign_all(&self, grants: Vec<Grant>, deadline: Instant) -> Vec<Result<Signed, SignError>> {
         let (mut answers, mut here, mut there) = (Vec::new(), Vec::new(), Vec::new());
         for (place, grant) in grants.into_iter().enumerate() {
-            match self.signer(&grant) {
+            match self.signer(grant.duty().attester) {
                 Ok(Signer::Deterministic(key)) => here.push((place, grant, key)),
                 Ok(Signer::Varying(remote)) => there.push((place, grant, remote)),
                 Err(error) => answers.push((place, Err(error))),
@@ -206,7 +235,7 @@ impl Keystore {
         answers.extend(self.sign_all_here(here));
         let asked = there
             .into_iter()
-            .map(|(place, grant, remote)| async move { (place, self.sign_there(remote, &grant, deadline).await) });
+            .map(|(place, grant, remote)| async move { (place, self.sign_there(remote, &grant, None, deadline).await) });
         answers.extend(join_all(asked).await);
         answers.sort_unstable_by_key(|(place, _)| *place);
         answers.into_iter().map(|(_, answer)| answer).collect()
@@ -234,8 +263,7 @@ impl Keystore {
         })
     }
 
-    fn signer(&self, grant: &Grant) -> Result<&Signer, SignError> {
-        let address = grant.duty().attester;
+    fn signer(&self, address: Address) -> Result<&Signer, SignError> {
         self.attesters.get(&address).map(|(_, signer)| signer).ok_or(SignError::NoKey { address })
     }
 
@@ -250,13 +278,19 @@ impl Keystore {
     }
 
     /// Releases the signature that the log holds for the duty, which is asked for only if there is none.
-    async fn sign_there(&self, remote: &RemoteSigner, grant: &Grant, deadline: Instant) -> Result<Signed, SignError> {
+    async fn sign_there(
+        &self,
+        remote: &RemoteSigner,
+        grant: &Grant,
+        typed_data: Option<&str>,
+        deadline: Instant,
+    ) -> Result<Signed, SignError> {
         self.check(grant)?;
         let recorded = match grant.recorded() {
             Some(recorded) => recorded,
             None => {
                 let client = self.client.get_or_init(remote::client);
-                let signed = remote.sign(client, grant, deadline).await;
+                let signed = remote.sign(client, grant, typed_data, deadline).await;
                 let unrecorded = signed.map_err(|error| not_signed(remote.address, &error))?;
                 let recorded = unrecorded.record(deadline).await;
                 recorded.map_err(|error| SignError::Unrecorded(Box::new(error)))?
@@ -290,7 +324,11 @@ impl Keystore {
         let (found, instance) = match payload {
             DutyPayload::GovernanceVote(signal) => (signal.chain_id, signal.instance),
             DutyPayload::SlashingVote(vote) => (vote.chain_id, rollup),
-            DutyPayload::Block(_) | DutyPayload::Checkpoint(_) | DutyPayload::Attestation(_) | DutyPayload::Bundle(_) => {
+            DutyPayload::Block(_)
+            | DutyPayload::Checkpoint(_)
+            | DutyPayload::Attestation(_)
+            | DutyPayload::Bundle(_)
+            | DutyPayload::Opaque(_) => {
                 return Ok(());
             }
         };

@@ -4,8 +4,8 @@
 //! [`Keystore`] signs.
 //!
 //! Invariants:
-//! - a guarded key is reached only through a [`ollin_consensus::Grant`] or a [`ollin_consensus::AttemptGrant`]; no function signs
-//!   bytes that a caller chose (safety R27);
+//! - a guarded key is reached only through a [`ollin_consensus::Grant`], a [`ollin_consensus::AttemptGrant`] or a
+//!   [`ollin_consensus::Waiver`]; no function signs a root that a duty could have and no claim backs (safety R26, R27);
 //! - before it signs, the keystore computes the root from the payload again; after, it recovers the signer (R18);
 //! - one grant, however often it is given, leads to the same bytes: a key on this host signs deterministically (RFC 6979), and what a
 //!   remote signer signs leaves only as the log has recorded it, the first signature for ever (R18);
@@ -16,6 +16,7 @@
 //!
 //! Sources: npm @aztec/node-keystore 4.1.2, `src/{schemas,loader,keystore_manager,signer}.ts`.
 
+mod attester;
 mod fault;
 mod file;
 #[cfg(test)]
@@ -29,8 +30,9 @@ mod remote;
 mod signer;
 mod transaction;
 
+pub use attester::AttesterEntry;
 pub use fault::{Fault, KeystoreError};
 pub use file::{BlsSource, UnboundKeystore, Warning};
-pub use keystore::{AttesterEntry, Keystore, SignError, Signed};
+pub use keystore::{Keystore, SignError, Signed};
 pub use outlet::{OutletError, OutletRecord};
 pub use transaction::{SignedTransaction, TransactionError, TransactionParts};

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use alloy_primitives::{Address, B256};
 use ollin_consensus::{Grant, SignerError, UnrecordedSignature};
 use ollin_planted::{Fault, planted};
-use ollin_protocol::duty_kind::DutyKind;
-use ollin_protocol::signature::{Signature, SignatureError};
+use ollin_protocol::signature::{Signature, SignatureError, eip191, recover};
+use ollin_protocol::units::SigningRoot;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 use serde::Deserialize;
@@ -30,6 +30,14 @@ const ACCOUNTS_WAIT: Duration = Duration::from_secs(2);
 pub(crate) struct RemoteSigner {
     pub(crate) address: Address,
     pub(crate) url: Url,
+}
+
+/// A root, and what a signer could compute it from.
+#[derive(Clone, Copy)]
+pub(crate) struct Asking<'a> {
+    pub(crate) root: SigningRoot,
+    pub(crate) hash: B256,
+    pub(crate) typed_data: Option<&'a str>,
 }
 
 /// Why there is no signature that may be used.
@@ -78,20 +86,34 @@ impl RemoteSigner {
         &self,
         client: &Client,
         grant: &Grant,
+        typed_data: Option<&str>,
         deadline: Instant,
     ) -> Result<UnrecordedSignature, RemoteError> {
-        if let DutyKind::GovernanceVote | DutyKind::SlashingVote = grant.payload().kind() {
-            return Err(RemoteError::Vote);
-        }
-        let deadline = if planted(Fault::SignerWithoutDeadline) { deadline + Duration::from_secs(3600) } else { deadline };
-        let asked = tokio::time::timeout_at(deadline.into(), self.ask(client, grant.payload().message_hash())).await;
-        let text = asked.unwrap_or(Err(RemoteError::Timeout))?;
-        Ok(UnrecordedSignature::verified(grant, text.parse::<Signature>()?)?)
+        let asking = Asking { root: *grant.root(), hash: grant.payload().message_hash(), typed_data };
+        Ok(UnrecordedSignature::verified(grant, self.ask(client, asking, deadline).await?)?)
     }
 
-    /// `eth_sign` of a message hash, to which the signer adds the EIP-191 prefix.
-    async fn ask(&self, client: &Client, message_hash: B256) -> Result<String, RemoteError> {
-        call(client, &self.url, "eth_sign", json!([self.address, message_hash]), ANSWER_BYTES_MAX).await
+    /// Has a root signed that is no duty's.
+    pub(crate) async fn sign_waived(
+        &self,
+        client: &Client,
+        asking: Asking<'_>,
+        deadline: Instant,
+    ) -> Result<Signature, RemoteError> {
+        let signature = self.ask(client, asking, deadline).await?;
+        let (expected, recovered) = (self.address, recover(&asking.root, &signature)?);
+        if recovered == expected { Ok(signature) } else { Err(SignerError::Other { expected, recovered }.into()) }
+    }
+
+    async fn ask(&self, client: &Client, asking: Asking<'_>, deadline: Instant) -> Result<Signature, RemoteError> {
+        let (method, params) = if eip191(asking.hash) == asking.root {
+            ("eth_sign", json!([self.address, asking.hash]))
+        } else {
+            ("eth_signTypedData", json!([self.address, asking.typed_data.ok_or(RemoteError::Vote)?]))
+        };
+        let deadline = if planted(Fault::SignerWithoutDeadline) { deadline + Duration::from_secs(3600) } else { deadline };
+        let asked = tokio::time::timeout_at(deadline.into(), call::<String>(client, &self.url, method, params, ANSWER_BYTES_MAX));
+        Ok(asked.await.unwrap_or(Err(RemoteError::Timeout))?.parse()?)
     }
 }
 

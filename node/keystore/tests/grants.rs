@@ -11,11 +11,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
-use alloy_primitives::{Address, address, hex};
+use alloy_primitives::{Address, B256, address, hex};
 use axum::routing::post;
 use axum::{Json, Router};
 use ollin_consensus::{
-    AttemptContent, AttemptRequest, Binding, ClaimRequest, ConsensusConfig, Duty, DutyKind, Fees, Grant, SigningLog, certificates,
+    AttemptContent, AttemptRequest, Binding, ClaimRequest, ConsensusConfig, Duty, DutyKind, Fees, Grant, Hold, Holder, NoDuty,
+    SigningLog, certificates,
 };
 use ollin_keystore::{Keystore, OutletRecord, SignError, Signed, TransactionParts};
 use ollin_protocol::attestations::CommitteeAttestations;
@@ -23,10 +24,11 @@ use ollin_protocol::blob::{BlobCommitment, encode_blob_input};
 use ollin_protocol::field::Fr;
 use ollin_protocol::header::CheckpointHeader;
 use ollin_protocol::multicall::MULTICALL3;
+use ollin_protocol::official::Family;
 use ollin_protocol::payload::{AttestationPayload, BundlePayload, DutyPayload};
 use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::signature::{Signature, eip191, recover};
-use ollin_protocol::units::{CheckpointNumber, ReplicaId, Slot};
+use ollin_protocol::units::{CheckpointNumber, ReplicaId, SigningRoot, Slot};
 use ollin_protocol::vote::{GovernanceSignal, SlashingVote};
 use secp256k1::{Message, SECP256K1, SecretKey};
 use serde_json::{Value, json};
@@ -113,8 +115,13 @@ impl VaryingSigner {
         let (secret, asked): (SecretKey, _) = (secret[2..].parse().unwrap(), Arc::new(AtomicU8::new(0)));
         let count = Arc::clone(&asked);
         let answer = move |Json(call): Json<Value>| async move {
-            assert_eq!(call["method"], "eth_sign");
-            let root = eip191(call["params"][1].as_str().unwrap().parse().unwrap());
+            // Typed data is passed on unread, so here it is its own digest.
+            let hash = call["params"][1].as_str().unwrap().parse().unwrap();
+            let root = match call["method"].as_str().unwrap() {
+                "eth_sign" => eip191(hash),
+                "eth_signTypedData" => SigningRoot::new(hash),
+                other => panic!("asked for {other}"),
+            };
             let nonce = [count.fetch_add(1, Ordering::SeqCst) + 1; 32];
             let digest = Message::from_digest(root.get().0);
             let (id, bytes) = SECP256K1.sign_ecdsa_recoverable_with_noncedata(&digest, &secret, &nonce).serialize_compact();
@@ -361,5 +368,34 @@ async fn a_remote_signer_is_not_waited_for_beyond_the_deadline() {
     let signed = tokio::time::timeout(Duration::from_secs(10), signed).await;
     let passing = matches!(&signed, Ok(Err(error @ SignError::NoAnswer { .. })) if error.may_pass());
     assert!(passing, "it is waited for beyond the deadline: {signed:?}");
+    world.log.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_remote_signer_gets_an_official_nodes_typed_data_and_only_a_signature_of_the_permitted_root_is_taken() {
+    let (world, signer, attester) = (World::created().await, VaryingSigner::start(KEY_1).await, PUBLISHER);
+    let log = world.log.drop_in();
+    world.log.upgrade().await.unwrap();
+    log.declare(Family::V5).await.unwrap();
+    log.add_attester(attester, Slot::new(5), deadline()).await.unwrap();
+    let validators = json!([{"attester": {"address": attester, "remoteSignerUrl": signer.url}, "publisher": [KEY_0]}]);
+    let path = world.directory.path().join("keystore.json");
+    fs::write(&path, json!({"schemaVersion": 2, "feeRecipient": B256::ZERO, "validators": validators}).to_string()).unwrap();
+    let keystore = Keystore::load(&path).unwrap().bind(ReplicaId::new(1), CHAIN, ROLLUP, None);
+
+    let (hash, other) = (B256::repeat_byte(1), B256::repeat_byte(2));
+    let holder = Holder { node: "node".to_owned().try_into().unwrap(), token: "a".to_owned().try_into().unwrap(), since_ms: 0 };
+    let hold =
+        Hold { duty: Duty { attester, slot: SLOT, kind: DutyKind::Attestation }, hash, holder: Some(holder), replaces: None };
+    let sign = async |typed: B256| {
+        keystore.sign_as_asked(log.hold(hold.clone(), deadline()).await.unwrap(), Some(&typed.to_string()), deadline()).await
+    };
+    assert!(matches!(sign(other).await, Err(SignError::Signer { .. })));
+    assert_eq!(sign(hash).await.unwrap(), sign(hash).await.unwrap(), "the same request gets the same bytes");
+
+    let waived =
+        async |message| keystore.sign_waived(log.waive(attester, message).unwrap(), Some(&other.to_string()), deadline()).await;
+    assert_eq!(recover(&eip191(hash), &waived(NoDuty::Authentication(hash)).await.unwrap()), Ok(attester));
+    assert!(matches!(waived(NoDuty::Transactions(hash)).await, Err(SignError::Signer { .. })), "it may be a duty's digest");
     world.log.shutdown().await;
 }

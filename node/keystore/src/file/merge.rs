@@ -13,10 +13,10 @@ use super::account::PlacedSigner;
 use super::bls::BlsSource;
 use super::document::{self, Document, Recipient, Validator};
 use super::reading::Reading;
+use crate::attester::AttesterEntry;
 use crate::fault::Place;
 use crate::json::Json;
 use crate::key::Key;
-use crate::keystore::AttesterEntry;
 use crate::signer::Signer;
 
 /// What all files stand for.

@@ -16,18 +16,14 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 
 use alloy_primitives::Address;
-use ollin_protocol::units::ReplicaId;
-use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
+use crate::attester::AttesterEntry;
 use crate::fault::{KeystoreError, Place};
 use crate::json::Json;
 use crate::key::Key;
-use crate::keystore::{AttesterEntry, Keystore};
-use crate::outlet::{OutletContext, OutletRecord, Outlets};
 use crate::signer::Signer;
 pub use bls::BlsSource;
 use reading::Reading;
@@ -42,8 +38,8 @@ const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// Loaded keys that cannot sign yet: they are not bound to a chain and rollup.
 #[derive(Debug, Default)]
 pub struct UnboundKeystore {
-    attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
-    publishers: BTreeMap<Address, Key>,
+    pub(crate) attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
+    pub(crate) publishers: BTreeMap<Address, Key>,
     bls: BTreeMap<Address, BlsSource>,
     warnings: Vec<Warning>,
 }
@@ -82,19 +78,6 @@ impl UnboundKeystore {
     pub fn lasting_warnings(&self) -> Vec<&'static str> {
         let is_open = self.warnings.iter().any(|warning| warning.code == MODE);
         if is_open { vec![MODE] } else { Vec::new() }
-    }
-
-    /// Ties the keys to one replica, chain and rollup. `record` is where everything that leaves is written, if anywhere.
-    pub fn bind(self, replica: ReplicaId, chain_id: u64, rollup: Address, record: Option<OutletRecord>) -> Keystore {
-        let context = OutletContext { replica, chain_id, rollup };
-        let outlets = Outlets { context, record };
-        Keystore {
-            attesters: self.attesters,
-            publishers: self.publishers,
-            client: OnceLock::new(),
-            unreachable: Mutex::default(),
-            outlets,
-        }
     }
 }
 
