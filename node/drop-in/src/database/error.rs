@@ -1,0 +1,76 @@
+//! Errors as PostgreSQL's clients know them.
+
+use alloy_primitives::Address;
+use ollin_consensus::{DropInRefusal, HoldError};
+use ollin_protocol::official::Family;
+use pgwire::messages::PgWireBackendMessage;
+use pgwire::messages::response::ErrorResponse;
+
+use crate::desk::Unavailable;
+use crate::listener::CONNECTIONS;
+
+/// Why a statement or a connection is refused.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SqlError {
+    #[error("Ollin answers the statements of official nodes of {family}, and this is none: {beginning}")]
+    Statement { family: Family, beginning: String },
+    #[error("{column}: expected {rule}")]
+    Parameter { column: &'static str, rule: &'static str },
+    #[error("{found} parameters, expected {expected}")]
+    Count { found: usize, expected: usize },
+    #[error("the node is on rollup {found}, and this cluster signs for rollup {bound}: each rollup needs a cluster of its own")]
+    OtherRollup { found: Address, bound: Address },
+    #[error("no transaction is begun here: nothing in the signing log can be migrated or dropped")]
+    ReadOnly,
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+    #[error(transparent)]
+    DropIn(#[from] DropInRefusal),
+    #[error(transparent)]
+    Log(#[from] HoldError),
+    #[error("wrong user or password: they are a line of OLLIN_PORTS_SECRET_FILE")]
+    Login,
+    #[error("this port demands TLS: add sslmode=verify-full to the URL")]
+    NoTls,
+    #[error(
+        "this cluster's database is {name}, and the URL names another: see that its host has the addresses of one cluster only"
+    )]
+    OtherDatabase { name: String },
+    #[error("more than {CONNECTIONS} connections: lower VALIDATOR_HA_POOL_MAX")]
+    TooManyConnections,
+    #[error("a frame of {bytes} bytes, expected at most {limit}")]
+    Frame { bytes: usize, limit: usize },
+    #[error("{0}")]
+    Protocol(&'static str),
+}
+
+impl SqlError {
+    /// For status and metrics.
+    pub(super) const fn reason(&self) -> &'static str {
+        self.class().1
+    }
+
+    /// `severity` is `ERROR`, or `FATAL` where the connection ends.
+    pub(super) fn response(&self, severity: &str) -> PgWireBackendMessage {
+        let message = self.to_string();
+        let hint = matches!(self, Self::Statement { .. }).then_some((b'H', "`ollin duties list` shows what is signed"));
+        let fields = [(b'S', severity), (b'V', severity), (b'C', self.class().0), (b'M', &message)].into_iter().chain(hint);
+        PgWireBackendMessage::ErrorResponse(ErrorResponse::new(fields.map(|(code, text)| (code, text.to_owned())).collect()))
+    }
+
+    /// SQLSTATE and reason.
+    const fn class(&self) -> (&'static str, &'static str) {
+        match self {
+            Self::Statement { .. } => ("0A000", "statement"),
+            Self::Parameter { .. } | Self::Count { .. } => ("22023", "parameters"),
+            Self::OtherRollup { .. } => ("42501", "other_rollup"),
+            Self::ReadOnly => ("25006", "statement"),
+            Self::Unavailable(_) | Self::DropIn(_) | Self::Log(_) => ("55000", "unavailable"),
+            Self::Login => ("28P01", "login"),
+            Self::NoTls => ("28000", "login"),
+            Self::OtherDatabase { .. } => ("3D000", "other_database"),
+            Self::TooManyConnections => ("53300", "connections"),
+            Self::Frame { .. } | Self::Protocol(_) => ("08P01", "protocol"),
+        }
+    }
+}

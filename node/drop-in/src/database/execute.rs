@@ -1,0 +1,65 @@
+//! What each statement does. No delete withdraws protection: only the watermark forgets.
+
+use alloy_primitives::Address;
+use ollin_protocol::official::Family;
+
+use super::error::SqlError;
+use super::parameters::Parameters;
+use super::row;
+use super::session::{Answer, Portal};
+use super::statement::Statement;
+use crate::desk::Desk;
+
+/// Duties that the guide's queries look at: an hour of a whole committee is some 3,000.
+const LISTED: usize = 20_000;
+const NOTHING_DELETED: Answer = Answer::Done("DELETE 0");
+
+pub(super) async fn execute(desk: &Desk, portal: &Portal) -> Result<Answer, SqlError> {
+    let (family, mut parameters) = (portal.family, Parameters::new(&portal.values));
+    desk.can_finish()?;
+    Ok(match portal.statement {
+        Statement::Insert => {
+            let asked = parameters.insert(family)?;
+            require_rollup(desk, asked.rollup)?;
+            desk.takes_insert(&asked.insert.token)?;
+            let inserted = desk.insert(&asked.insert).await?;
+            Answer::Rows(vec![row::inserted(&asked, &inserted, desk.now_ms())])
+        }
+        Statement::Update => {
+            let (signature, held) = (parameters.signature()?, parameters.held()?);
+            let is_taken = held.rollup == desk.chain()?.rollup && desk.update(held.duty, signature).await?;
+            Answer::Done(if is_taken { "UPDATE 1" } else { "UPDATE 0" })
+        }
+        Statement::GiveBack => {
+            let held = parameters.held()?;
+            let is_free = held.rollup == desk.chain()?.rollup && desk.give_back(held.duty, held.token).await?;
+            if is_free { Answer::Done("DELETE 1") } else { NOTHING_DELETED }
+        }
+        Statement::DeleteOtherRollups => require_rollup(desk, parameters.rollup()?).map(|()| NOTHING_DELETED)?,
+        Statement::DeleteStuck => {
+            // It comes every two slots, duties or not: a sign of life.
+            desk.activity.heard(parameters.node()?.to_string());
+            NOTHING_DELETED
+        }
+        Statement::DeleteOld => NOTHING_DELETED,
+        Statement::SchemaVersion => column(&[&family.schema_version().to_string()]),
+        Statement::Migrations => column(match family {
+            Family::V4 => &["1_initial-schema"],
+            Family::V5 => &["1_initial-schema", "2_add-checkpoint-number"],
+        }),
+        Statement::Begin => return Err(SqlError::ReadOnly),
+        Statement::Rollback => Answer::Done("ROLLBACK"),
+        Statement::LatestDuties => Answer::Rows(row::latest(&desk.log.latest(LISTED))),
+        Statement::DutiesByNode => Answer::Rows(row::by_node(&desk.log.latest(LISTED), desk.now_ms())),
+        Statement::Constant(_, value) => column(&[value]),
+    })
+}
+
+fn require_rollup(desk: &Desk, found: Address) -> Result<(), SqlError> {
+    let bound = desk.chain()?.rollup;
+    if found == bound { Ok(()) } else { Err(SqlError::OtherRollup { found, bound }) }
+}
+
+fn column(values: &[&str]) -> Answer {
+    Answer::Rows(values.iter().map(|value| vec![Some((*value).to_owned())]).collect())
+}

@@ -1,0 +1,110 @@
+//! Hostile frames, log-ins, statements and parameters.
+
+use alloy_primitives::{Address, B256};
+use bytes::{Bytes, BytesMut};
+use ollin_fuzz::Fuzz;
+use ollin_protocol::official::Family;
+use pgwire::messages::extendedquery::{Bind, Close, Describe, Execute, Parse, Sync};
+use pgwire::messages::simplequery::Query;
+use pgwire::messages::startup::{PasswordMessageFamily, SASLInitialResponse, SASLResponse, Startup};
+use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
+
+use super::parameters::Parameters;
+use super::session::{Answer, Next, Session};
+use super::statement::{Statement, texts};
+use super::wire::{Stage, decode};
+use super::{login, row};
+use crate::desk::Inserted;
+use crate::secrets::Login;
+
+/// pgwire reserves room for as many parameters as a `Bind` announces: up to 65,535 of 32 bytes, for a moment.
+const ANNOUNCED: usize = 3 << 20;
+
+fn encoded(messages: impl IntoIterator<Item = Frontend>) -> Vec<u8> {
+    let mut bytes = BytesMut::new();
+    messages.into_iter().for_each(|message| message.encode(&mut bytes).unwrap());
+    bytes.into()
+}
+
+#[test]
+fn every_sync_is_answered_and_every_answer_can_be_written() {
+    let seed = |(statement, text): &(Statement, String)| {
+        encoded([
+            Frontend::Parse(Parse::new(None, text.clone(), vec![])),
+            Frontend::Bind(Bind::new(None, None, vec![0], vec![Some("1".into()); statement.parameters(Family::V5)], vec![])),
+            Frontend::Describe(Describe::new(b'P', None)),
+            Frontend::Execute(Execute::new(None, 0)),
+            Frontend::Close(Close::new(b'S', None)),
+            Frontend::Sync(Sync::new()),
+            Frontend::Query(Query::new("SELECT 1;".to_owned())),
+        ])
+    };
+    Fuzz::new("database-frames").seeds(texts(Family::V5).iter().map(seed)).free_bytes(ANNOUNCED).run(|bytes| {
+        let (mut inbox, mut session) = (BytesMut::from(bytes), Session::default());
+        while let Ok(Some(message)) = decode(&mut inbox, Stage::Statements) {
+            let (is_sync, mut out) = (matches!(message, Frontend::Sync(_)), Vec::new());
+            match session.step(message, Ok(Family::V5), &mut out) {
+                Ok(Next::Read | Next::End) => {}
+                Ok(Next::Execute(_)) => session.conclude(Ok(Answer::Rows(vec![vec![None]])), &mut out),
+                Err(error) => session.conclude(Err(error), &mut out),
+            }
+            assert!(!is_sync || matches!(out[..], [Backend::ReadyForQuery(_)]));
+            out.iter().for_each(|answer| answer.encode(&mut BytesMut::new()).unwrap());
+        }
+    });
+}
+
+#[test]
+fn nobody_logs_in_without_the_secret() {
+    let first = SASLInitialResponse::new("SCRAM-SHA-256".to_owned(), Some("n,,n=*,r=abcd".into()));
+    let last = SASLResponse::new("c=biws,r=NONCE,p=AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=".into());
+    let passwords = [PasswordMessageFamily::SASLInitialResponse(first), PasswordMessageFamily::SASLResponse(last)];
+    let mut startup = Startup::new();
+    startup.parameters.insert("user".to_owned(), "a".to_owned());
+    let seed = encoded([Frontend::Startup(startup)].into_iter().chain(passwords.map(Frontend::PasswordMessageFamily)));
+    let (login, cancel) = (Login::decoy(), vec![0, 0, 0, 16, 4, 210, 22, 46, 0, 0, 0, 1, 0, 0, 0, 2]);
+    let is_let_in = |bytes: &[u8]| {
+        let mut inbox = BytesMut::from(bytes);
+        decode(&mut inbox, Stage::Startup).ok()??;
+        let mut password = || {
+            if let Ok(Some(Frontend::PasswordMessageFamily(one))) = decode(&mut inbox, Stage::Password) {
+                Some(one)
+            } else {
+                None
+            }
+        };
+        let (challenge, waiting) = login::challenge(password()?, &login)?;
+        let last = String::from_utf8_lossy(&password()?.into_sasl_response().ok()?.data).replacen(
+            "r=NONCE",
+            challenge.split(',').next()?,
+            1,
+        );
+        Some(waiting.on_client_final_message(last.as_bytes()).is_ok())
+    };
+    assert_eq!(is_let_in(&seed), Some(false));
+    Fuzz::new("database-login").seeds([seed, cancel]).free_bytes(ANNOUNCED).run(|bytes| assert_ne!(is_let_in(bytes), Some(true)));
+}
+
+#[test]
+fn no_text_is_the_insert_of_both_families() {
+    let seeds = [Family::V4, Family::V5].into_iter().flat_map(texts).map(|(_, text)| text.clone().into_bytes());
+    Fuzz::new("database-statement").seeds(seeds).words(&[";", "\n", "--"]).run(|bytes| {
+        let meanings = [Family::V4, Family::V5].map(|family| Statement::of(&String::from_utf8_lossy(bytes), family));
+        assert_ne!(meanings, [Some(Statement::Insert); 2]);
+    });
+}
+
+#[test]
+fn the_row_of_an_insert_names_the_duty_that_was_claimed() {
+    let (address, hash) = (Address::repeat_byte(0xab), B256::repeat_byte(1));
+    let seeds = ["0|BLOCK_PROPOSAL", "-1|ATTESTATION"]
+        .map(|kind| format!("{address}|{address}|7|8|{kind}|{hash}|node|token").into_bytes());
+    Fuzz::new("database-parameters").seeds(seeds).words(&["|", "-", "9223372036854775808", "SLASHING_VOTE"]).run(|bytes| {
+        let values: Vec<_> = bytes.split(|byte| *byte == b'|').take(9).map(|value| Some(Bytes::copy_from_slice(value))).collect();
+        let Ok(asked) = Parameters::new(&values).insert(Family::V4) else { return };
+        let row = row::inserted(&asked, &Inserted::Granted, 0);
+        assert_eq!(row.len(), Statement::Insert.columns(Family::V4).len());
+        let held = Parameters::new(&[0, 1, 2, 5, 4, 10].map(|column| row[column].clone().map(Bytes::from))).held().unwrap();
+        assert_eq!((held.rollup, held.duty, held.token), (asked.rollup, asked.insert.duty, asked.insert.token));
+    });
+}

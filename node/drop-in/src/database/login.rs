@@ -1,0 +1,106 @@
+//! From a connection to a client that is known: TLS, SCRAM-SHA-256, the database's name.
+
+use std::io;
+use std::time::Duration;
+
+use pgwire::api::auth::sasl::SCRAM_SHA_256_METHOD;
+use pgwire::api::auth::sasl::scram::{ScramServerAuth, ScramServerAuthWaitingForClientFinal};
+use pgwire::messages::response::{ReadyForQuery, TransactionStatus};
+use pgwire::messages::startup::{
+    Authentication, GssEncRequest, NegotiateProtocolVersion, ParameterStatus, PasswordMessageFamily, SslRequest,
+};
+use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend, ProtocolVersion};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::sleep;
+use tokio_rustls::TlsAcceptor;
+
+use super::error::SqlError;
+use super::wire::{Ended, Stage, Wire};
+use crate::listener::Access;
+use crate::secrets::Login;
+
+/// Before a wrong password is answered.
+const PENALTY: Duration = Duration::from_secs(1);
+/// What `psql` wants to know.
+const PARAMETERS: [(&str, &str); 3] =
+    [("server_version", "15.0 (Ollin)"), ("client_encoding", "UTF8"), ("standard_conforming_strings", "on")];
+
+/// The name of a cluster's database, by which a node never strays to another cluster behind the same host name.
+pub fn database_name(cluster_id: &str) -> String {
+    format!("ollin-{cluster_id:.8}")
+}
+
+/// Answers the requests for encryption. Exactly their bytes are read, so that nothing sent in the clear counts as sent under TLS.
+pub(super) async fn negotiate(mut stream: TcpStream, tls: Option<&TlsAcceptor>) -> Option<Wire> {
+    let mut head = [0; 8];
+    loop {
+        stream.read_exact(&mut head).await.ok()?;
+        let wants_tls = SslRequest::is_ssl_request_packet(&head);
+        if let Some(tls) = tls.filter(|_| wants_tls) {
+            stream.write_u8(b'S').await.ok()?;
+            let mut wire = Wire::new(tls.accept(stream).await.ok()?, &[]);
+            wire.is_encrypted = true;
+            return Some(wire);
+        }
+        if !wants_tls && !GssEncRequest::is_gss_enc_request_packet(&head) {
+            return Some(Wire::new(stream, &head));
+        }
+        stream.write_u8(b'N').await.ok()?;
+    }
+}
+
+/// The secret that the client has proven; `None` where the ports have none.
+pub(super) async fn log_in(wire: &mut Wire, access: &Access, database: &str) -> Result<Option<Login>, Ended> {
+    // The only other frame that can come first cancels a statement, and none takes long.
+    let Frontend::Startup(startup) = wire.receive().await? else { return Err(Ended::Closed) };
+    wire.stage = Stage::Password;
+    if access.tls.is_some() && !wire.is_encrypted {
+        return Err(SqlError::NoTls.into());
+    }
+    if startup.protocol_number_minor > 0 {
+        wire.outbox.push(Backend::NegotiateProtocolVersion(NegotiateProtocolVersion::new(
+            ProtocolVersion::PROTOCOL3_0.into(),
+            Vec::new(),
+        )));
+    }
+    let parameter = |name: &str| startup.parameters.get(name).map_or("", String::as_str);
+    let login = access.secrets.as_ref().map(|secrets| secrets.login(parameter("user")).unwrap_or_else(Login::decoy));
+    if let Some(login) = &login {
+        prove(wire, login).await?;
+    }
+    if parameter("database") == database { Ok(login) } else { Err(SqlError::OtherDatabase { name: database.to_owned() }.into()) }
+}
+
+pub(super) async fn welcome(wire: &mut Wire) -> io::Result<()> {
+    wire.stage = Stage::Statements;
+    wire.outbox.push(Backend::Authentication(Authentication::Ok));
+    wire.outbox.extend(
+        PARAMETERS.map(|(name, value)| Backend::ParameterStatus(ParameterStatus::new(name.to_owned(), value.to_owned()))),
+    );
+    wire.outbox.push(Backend::ReadyForQuery(ReadyForQuery::new(TransactionStatus::Idle)));
+    wire.flush().await
+}
+
+async fn prove(wire: &mut Wire, login: &Login) -> Result<(), Ended> {
+    let first = ask(wire, Authentication::SASL(vec![SCRAM_SHA_256_METHOD.to_owned()])).await?;
+    let (challenge, waiting) =
+        challenge(first, login).ok_or(SqlError::Protocol("expected the first message of SCRAM-SHA-256"))?;
+    let last = ask(wire, Authentication::SASLContinue(challenge.into())).await?;
+    let Ok(proof) = last.into_sasl_response().and_then(|last| waiting.on_client_final_message(&last.data)) else {
+        sleep(PENALTY).await;
+        return Err(SqlError::Login.into());
+    };
+    wire.outbox.push(Backend::Authentication(Authentication::SASLFinal(proof.into())));
+    Ok(())
+}
+
+pub(super) fn challenge(first: PasswordMessageFamily, login: &Login) -> Option<(String, ScramServerAuthWaitingForClientFinal)> {
+    let first = first.into_sasl_initial_response().ok().filter(|first| first.auth_method == SCRAM_SHA_256_METHOD)?;
+    ScramServerAuth::new().on_client_first_message_with_secret(&first.data?, login.scram()).ok()
+}
+
+async fn ask(wire: &mut Wire, question: Authentication) -> Result<PasswordMessageFamily, Ended> {
+    wire.outbox.push(Backend::Authentication(question));
+    if let Frontend::PasswordMessageFamily(answer) = wire.receive().await? { Ok(answer) } else { Err(SqlError::Login.into()) }
+}

@@ -1,0 +1,129 @@
+//! A statement's parameters, from text to types that cannot be wrong.
+
+use std::str::FromStr;
+
+use alloy_primitives::Address;
+use bytes::Bytes;
+use ollin_consensus::{Duty, DutyKind, NodeId, Token};
+use ollin_protocol::official::Family;
+use ollin_protocol::signature::Signature;
+use ollin_protocol::units::{BlockIndex, Slot};
+
+use super::error::SqlError;
+use crate::desk::Insert;
+
+const ADDRESS: &str = "0x and 40 hexadecimal digits";
+const INDEX: (&str, &str) = ("block_index_within_checkpoint", "0 to 2^31-1 for a block, and -1 for every other duty");
+const DUTY_TYPE: (&str, &str) =
+    ("duty_type", "BLOCK_PROPOSAL, CHECKPOINT_PROPOSAL, ATTESTATION, ATTESTATIONS_AND_SIGNERS, GOVERNANCE_VOTE or SLASHING_VOTE");
+
+/// Reads parameters in their order. No error repeats a value.
+pub(super) struct Parameters<'a>(std::slice::Iter<'a, Option<Bytes>>);
+
+/// The parameters of an insert.
+#[derive(Debug)]
+pub(super) struct InsertParameters {
+    pub(super) rollup: Address,
+    pub(super) insert: Insert,
+    /// Block number and, in 5/6, checkpoint number: repeated in the row, and no part of a duty.
+    pub(super) numbers: Vec<u64>,
+}
+
+/// What an update and a delete name.
+pub(super) struct Held {
+    pub(super) rollup: Address,
+    pub(super) duty: Duty,
+    pub(super) token: Token,
+}
+
+impl<'a> Parameters<'a> {
+    pub(super) fn new(values: &'a [Option<Bytes>]) -> Self {
+        Self(values.iter())
+    }
+
+    pub(super) fn insert(mut self, family: Family) -> Result<InsertParameters, SqlError> {
+        let (rollup, attester, slot) = self.place()?;
+        let mut numbers = vec![self.number("block_number")?];
+        if family == Family::V5 {
+            numbers.push(self.number("checkpoint_number")?);
+        }
+        let index = self.next(INDEX, |text| text.parse().ok())?;
+        let duty = Duty { slot, kind: kind(self.next(DUTY_TYPE, Some)?, index)?, attester };
+        let hash = self.next(("message_hash", "0x and 64 hexadecimal digits"), hexadecimal)?;
+        Ok(InsertParameters { rollup, insert: Insert { duty, hash, node: self.node()?, token: self.token()? }, numbers })
+    }
+
+    pub(super) fn held(mut self) -> Result<Held, SqlError> {
+        let (rollup, attester, slot) = self.place()?;
+        let kind = kind(self.next(DUTY_TYPE, Some)?, self.next(INDEX, |text| text.parse().ok())?)?;
+        Ok(Held { rollup, duty: Duty { slot, kind, attester }, token: self.token()? })
+    }
+
+    /// `None` for text that is no signature, and so is not the attester's.
+    pub(super) fn signature(&mut self) -> Result<Option<Signature>, SqlError> {
+        self.next(("signature", "text"), |text| Some(hexadecimal(text)))
+    }
+
+    pub(super) fn rollup(&mut self) -> Result<Address, SqlError> {
+        self.next(("rollup_address", ADDRESS), hexadecimal)
+    }
+
+    pub(super) fn node(&mut self) -> Result<NodeId, SqlError> {
+        self.next(("node_id", "1 to 255 bytes without control characters"), |text| text.to_owned().try_into().ok())
+    }
+
+    fn token(&mut self) -> Result<Token, SqlError> {
+        self.next(("lock_token", "1 to 64 bytes without control characters"), |text| text.to_owned().try_into().ok())
+    }
+
+    fn place(&mut self) -> Result<(Address, Address, Slot), SqlError> {
+        Ok((self.rollup()?, self.next(("validator_address", ADDRESS), hexadecimal)?, Slot::new(self.number("slot")?)))
+    }
+
+    fn number(&mut self, column: &'static str) -> Result<u64, SqlError> {
+        self.next((column, "a number from 0 to 2^63-1"), |text| text.parse::<i64>().ok()?.try_into().ok())
+    }
+
+    fn next<T>(
+        &mut self,
+        expected: (&'static str, &'static str),
+        read: impl FnOnce(&'a str) -> Option<T>,
+    ) -> Result<T, SqlError> {
+        self.0.next().and_then(|value| str::from_utf8(value.as_ref()?).ok()).and_then(read).ok_or(wrong(expected))
+    }
+}
+
+/// The official name of a kind of duty.
+pub(super) const fn duty_type(kind: DutyKind) -> &'static str {
+    match kind {
+        DutyKind::BlockProposal { .. } => "BLOCK_PROPOSAL",
+        DutyKind::CheckpointProposal => "CHECKPOINT_PROPOSAL",
+        DutyKind::Attestation => "ATTESTATION",
+        DutyKind::AttestationsAndSigners => "ATTESTATIONS_AND_SIGNERS",
+        DutyKind::GovernanceVote => "GOVERNANCE_VOTE",
+        DutyKind::SlashingVote => "SLASHING_VOTE",
+    }
+}
+
+fn kind(name: &str, index: i32) -> Result<DutyKind, SqlError> {
+    let block = DutyKind::BlockProposal { index: BlockIndex::new(index.unsigned_abs().into()) };
+    let kinds = [
+        block,
+        DutyKind::CheckpointProposal,
+        DutyKind::Attestation,
+        DutyKind::AttestationsAndSigners,
+        DutyKind::GovernanceVote,
+        DutyKind::SlashingVote,
+    ];
+    let kind = kinds.into_iter().find(|kind| duty_type(*kind) == name).ok_or(wrong(DUTY_TYPE))?;
+    let fits = if kind == block { index >= 0 } else { index == -1 };
+    if fits { Ok(kind) } else { Err(wrong(INDEX)) }
+}
+
+fn hexadecimal<T: FromStr>(text: &str) -> Option<T> {
+    text.parse().ok().filter(|_| text.starts_with("0x"))
+}
+
+const fn wrong((column, rule): (&'static str, &'static str)) -> SqlError {
+    SqlError::Parameter { column, rule }
+}

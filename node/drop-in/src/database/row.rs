@@ -1,0 +1,85 @@
+//! The log's records as rows of the table `validator_duties`, all values as text.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use ollin_consensus::{Duty, DutyKind, DutyRecord};
+use time::OffsetDateTime;
+
+use super::parameters::{InsertParameters, duty_type};
+use crate::desk::{Insert, Inserted};
+
+const HOUR_MS: u64 = 3_600_000;
+
+/// `None` is NULL.
+pub(super) type Row = Vec<Option<String>>;
+
+/// The answer to an insert. Whatever a node must leave alone for good is `signed`, and no error: after an error it throws away the
+/// signatures of all its attesters in that attestation.
+pub(super) fn inserted(asked: &InsertParameters, inserted: &Inserted, now_ms: u64) -> Row {
+    let Insert { duty, hash, node, token } = &asked.insert;
+    let (status, record) = match inserted {
+        Inserted::Granted => ("signing", None),
+        Inserted::Held(record) => ("signing", Some(record)),
+        Inserted::Signed(record) | Inserted::OtherRoot(record) => ("signed", Some(record)),
+        Inserted::Refused(_) => ("signed", None),
+    };
+    let holder = record.and_then(|record| record.holder.as_ref());
+    let (node, token, is_new) = match (inserted, holder) {
+        (Inserted::Granted, _) => (node.to_string(), token.to_string(), "t"),
+        (Inserted::Refused(refusal), _) => (format!("ollin: {refusal}"), String::new(), "f"),
+        (_, Some(holder)) => (holder.node.to_string(), String::new(), "f"),
+        (_, None) => ("ollin: not claimed here by an official node".to_owned(), String::new(), "f"),
+    };
+    let hash = if let Inserted::OtherRoot(record) = inserted { record.hash.unwrap_or(*record.root.get()) } else { *hash };
+    // Only what would be granted now shows its signature (safety rule R4).
+    let signature = if let Inserted::Signed(record) = inserted { record.signature.map(|one| one.to_string()) } else { None };
+    let index = if let DutyKind::BlockProposal { index } = duty.kind { index.to_string() } else { "-1".to_owned() };
+    let started = timestamp(holder.map_or(now_ms, |holder| holder.since_ms));
+    let completed = started.clone().filter(|_| status == "signed");
+
+    let mut row = Vec::from([format!("{:#x}", asked.rollup), format!("{:#x}", duty.attester), duty.slot.to_string()].map(Some));
+    row.extend(asked.numbers.iter().map(|number| Some(number.to_string())));
+    row.extend([index, duty_type(duty.kind).to_owned(), status.to_owned(), hash.to_string()].map(Some));
+    row.extend([signature, Some(node), Some(token), started, completed, None, Some(is_new.to_owned())]);
+    row
+}
+
+/// The ten duties that were begun last.
+pub(super) fn latest(duties: &[(Duty, DutyRecord)]) -> Vec<Row> {
+    let mut held: Vec<_> = duties.iter().filter_map(|(duty, record)| Some((duty, record, record.held_by()?))).collect();
+    held.sort_by_key(|(_, _, holder)| Reverse(holder.since_ms));
+    let rows = held.into_iter().take(10).map(|(duty, record, holder)| {
+        let status = if record.signature.is_some() { "signed" } else { "signing" };
+        let values = [
+            format!("{:#x}", duty.attester),
+            duty.slot.to_string(),
+            duty_type(duty.kind).to_owned(),
+            holder.node.to_string(),
+            status.to_owned(),
+        ];
+        values.into_iter().map(Some).chain([timestamp(holder.since_ms)]).collect()
+    });
+    rows.collect()
+}
+
+/// How many duties of each type each node has begun and signed in the last hour.
+pub(super) fn by_node(duties: &[(Duty, DutyRecord)], now_ms: u64) -> Vec<Row> {
+    let mut counts = BTreeMap::<_, (u64, u64)>::new();
+    for (duty, record) in duties {
+        let Some(holder) = record.held_by().filter(|holder| now_ms.saturating_sub(holder.since_ms) < HOUR_MS) else { continue };
+        let (begun, signed) = counts.entry((duty_type(duty.kind), &holder.node)).or_default();
+        *begun += 1;
+        *signed += u64::from(record.signature.is_some());
+    }
+    let values = counts
+        .into_iter()
+        .map(|((kind, node), (begun, signed))| [kind.to_owned(), node.to_string(), begun.to_string(), signed.to_string()]);
+    values.map(|values| values.map(Some).into()).collect()
+}
+
+/// In UTC.
+fn timestamp(ms: u64) -> Option<String> {
+    let at = OffsetDateTime::from_unix_timestamp_nanos(i128::from(ms) * 1_000_000).ok()?;
+    Some(format!("{} {:02}:{:02}:{:02}.{:03}", at.date(), at.hour(), at.minute(), at.second(), at.millisecond()))
+}

@@ -1,0 +1,185 @@
+//! The simple and the extended query protocol, as a state machine without IO.
+
+use std::collections::BTreeMap;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use ollin_consensus::DropInRefusal;
+use ollin_protocol::official::Family;
+use pgwire::api::Type;
+use pgwire::messages::data::{DataRow, FieldDescription, NoData, ParameterDescription, RowDescription};
+use pgwire::messages::extendedquery::{
+    Bind, BindComplete, CloseComplete, Describe, Parse, ParseComplete, TARGET_TYPE_BYTE_STATEMENT,
+};
+use pgwire::messages::response::{CommandComplete, ReadyForQuery, TransactionStatus};
+use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
+
+use super::error::SqlError;
+use super::row::Row;
+use super::statement::Statement;
+use crate::activity::excerpt;
+
+/// Prepared statements of a connection, and bytes of the name of one. Official nodes use the unnamed one alone.
+const PREPARED: usize = 64;
+const NAME_BYTES: usize = 63;
+const NO_PORTAL: SqlError = SqlError::Protocol("nothing is bound to that portal");
+
+/// What a connection has prepared and bound.
+#[derive(Default)]
+pub(super) struct Session {
+    prepared: BTreeMap<Option<String>, Statement>,
+    /// The last one that was bound, with its name. It is executed once.
+    portal: Option<(Option<String>, Portal)>,
+    mode: Mode,
+}
+
+/// A statement with as many parameters as it takes.
+pub(super) struct Portal {
+    pub(super) family: Family,
+    pub(super) statement: Statement,
+    pub(super) values: Vec<Option<Bytes>>,
+}
+
+/// What the caller does after a frame. After `Execute`, and after an error, it calls [`Session::conclude`].
+pub(super) enum Next {
+    Read,
+    Execute(Portal),
+    End,
+}
+
+/// What a statement came to.
+pub(super) enum Answer {
+    Rows(Vec<Row>),
+    /// The command tag, such as `DELETE 0`.
+    Done(&'static str),
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Mode {
+    #[default]
+    Extended,
+    /// A `Query` is under way, which needs no `Sync`.
+    Simple,
+    /// Everything up to the next `Sync` is skipped.
+    Failed,
+}
+
+impl Session {
+    pub(super) fn step(
+        &mut self,
+        message: Frontend,
+        family: Result<Family, DropInRefusal>,
+        out: &mut Vec<Backend>,
+    ) -> Result<Next, SqlError> {
+        match (message, self.mode) {
+            (Frontend::Terminate(_), _) => return Ok(Next::End),
+            (Frontend::Sync(_), _) => self.ready(out),
+            (Frontend::Flush(_), _) | (_, Mode::Failed) => {}
+            (Frontend::Query(query), _) => {
+                self.mode = Mode::Simple;
+                let portal = Portal::new(family?, recognise(&query.query, family?)?, Vec::new())?;
+                out.extend(description(portal.statement, portal.family));
+                return Ok(Next::Execute(portal));
+            }
+            (Frontend::Parse(parse), _) => out.push(self.parse(parse, family?)?),
+            (Frontend::Bind(bind), _) => out.push(self.bind(bind, family?)?),
+            (Frontend::Describe(describe), _) => self.describe(&describe, family?, out)?,
+            (Frontend::Execute(execute), _) => {
+                return self
+                    .portal
+                    .take_if(|(name, _)| *name == execute.name)
+                    .map(|(_, portal)| Next::Execute(portal))
+                    .ok_or(NO_PORTAL);
+            }
+            (Frontend::Close(close), _) => {
+                if close.target_type == TARGET_TYPE_BYTE_STATEMENT {
+                    self.prepared.remove(&close.name);
+                }
+                out.push(Backend::CloseComplete(CloseComplete::new()));
+            }
+            _ => return Err(SqlError::Protocol("a frame that belongs to no query")),
+        }
+        Ok(Next::Read)
+    }
+
+    pub(super) fn conclude(&mut self, outcome: Result<Answer, SqlError>, out: &mut Vec<Backend>) {
+        let complete = |tag| Backend::CommandComplete(CommandComplete::new(tag));
+        match &outcome {
+            Ok(Answer::Rows(rows)) => out.extend(rows.iter().map(data_row).chain([complete(format!("SELECT {}", rows.len()))])),
+            Ok(Answer::Done(tag)) => out.push(complete((*tag).to_owned())),
+            Err(error) => out.push(error.response("ERROR")),
+        }
+        if self.mode == Mode::Simple {
+            self.ready(out);
+        } else if outcome.is_err() {
+            self.mode = Mode::Failed;
+        }
+    }
+
+    fn ready(&mut self, out: &mut Vec<Backend>) {
+        (self.mode, self.portal) = (Mode::Extended, None);
+        out.push(Backend::ReadyForQuery(ReadyForQuery::new(TransactionStatus::Idle)));
+    }
+
+    fn parse(&mut self, parse: Parse, family: Family) -> Result<Backend, SqlError> {
+        // A refused text must not leave the one before it under its name.
+        self.prepared.remove(&parse.name);
+        if self.prepared.len() >= PREPARED || parse.name.as_ref().is_some_and(|name| name.len() > NAME_BYTES) {
+            return Err(SqlError::Protocol("too many prepared statements, or too long a name"));
+        }
+        self.prepared.insert(parse.name, recognise(&parse.query, family)?);
+        Ok(Backend::ParseComplete(ParseComplete::new()))
+    }
+
+    fn bind(&mut self, bind: Bind, family: Family) -> Result<Backend, SqlError> {
+        if bind.parameter_format_codes.iter().chain(&bind.result_column_format_codes).any(|format| *format != 0) {
+            return Err(SqlError::Parameter { column: "parameters and results", rule: "the text format, not the binary one" });
+        }
+        self.portal = Some((bind.portal_name, Portal::new(family, self.statement(&bind.statement_name)?, bind.parameters)?));
+        Ok(Backend::BindComplete(BindComplete::new()))
+    }
+
+    fn describe(&self, describe: &Describe, family: Family, out: &mut Vec<Backend>) -> Result<(), SqlError> {
+        let statement = if describe.target_type == TARGET_TYPE_BYTE_STATEMENT {
+            let statement = self.statement(&describe.name)?;
+            out.push(Backend::ParameterDescription(ParameterDescription::new(vec![
+                Type::TEXT.oid();
+                statement.parameters(family)
+            ])));
+            statement
+        } else {
+            self.portal.as_ref().filter(|(name, _)| *name == describe.name).ok_or(NO_PORTAL)?.1.statement
+        };
+        out.push(description(statement, family).unwrap_or(Backend::NoData(NoData::new())));
+        Ok(())
+    }
+
+    fn statement(&self, name: &Option<String>) -> Result<Statement, SqlError> {
+        self.prepared.get(name).copied().ok_or(SqlError::Protocol("no statement of that name is prepared"))
+    }
+}
+
+impl Portal {
+    fn new(family: Family, statement: Statement, values: Vec<Option<Bytes>>) -> Result<Self, SqlError> {
+        let (found, expected) = (values.len(), statement.parameters(family));
+        if found == expected { Ok(Self { family, statement, values }) } else { Err(SqlError::Count { found, expected }) }
+    }
+}
+
+fn recognise(text: &str, family: Family) -> Result<Statement, SqlError> {
+    Statement::of(text, family).ok_or_else(|| SqlError::Statement { family, beginning: excerpt(text) })
+}
+
+fn description(statement: Statement, family: Family) -> Option<Backend> {
+    let field = |(name, kind): (&str, Type)| FieldDescription::new(name.to_owned(), 0, 0, kind.oid(), -1, -1, 0);
+    let fields: Vec<_> = statement.columns(family).into_iter().map(field).collect();
+    (!fields.is_empty()).then(|| Backend::RowDescription(RowDescription::new(fields)))
+}
+
+fn data_row(row: &Row) -> Backend {
+    let mut bytes = BytesMut::new();
+    for value in row {
+        bytes.put_i32(value.as_ref().map_or(-1, |text| text.len().try_into().expect("a value has some hundred bytes")));
+        bytes.put_slice(value.as_deref().unwrap_or_default().as_bytes());
+    }
+    Backend::DataRow(DataRow::new(bytes, row.len().try_into().expect("a row has up to 16 values")))
+}

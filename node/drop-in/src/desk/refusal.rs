@@ -1,0 +1,39 @@
+//! Refusals for good, in an operator's words.
+
+use ollin_consensus::{HoldRefusal, Refusal};
+use ollin_protocol::units::Slot;
+
+/// Why a duty will never be granted as it was asked for.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+pub(crate) struct FinalRefusal {
+    /// For status and metrics.
+    pub(crate) reason: &'static str,
+    text: String,
+}
+
+impl FinalRefusal {
+    pub(super) fn over(slot: Slot, current: Slot) -> Self {
+        Self { reason: "slot_over", text: format!("slot {slot} is over, it is slot {current}") }
+    }
+
+    /// `None` for what may pass, and for the loser of a race.
+    pub(super) fn of(refusal: &HoldRefusal) -> Option<Self> {
+        if let HoldRefusal::SameHash { .. } = refusal {
+            return Some(Self { reason: "same_hash", text: format!("{refusal}; a rollup without a committee is not served") });
+        }
+        let HoldRefusal::Guard(refusal) = refusal else { return None };
+        let (reason, remedy) = match **refusal {
+            Refusal::Conflict { .. } | Refusal::Sealed => return None,
+            Refusal::BelowFloor { .. } => ("floor", ""),
+            Refusal::BelowWatermark { .. } => ("watermark", ""),
+            Refusal::Closed { .. } => ("closed", ""),
+            Refusal::Thawed { .. } => ("frozen", ""),
+            Refusal::Frozen { .. } => ("frozen", "; see `ollin status`"),
+            Refusal::Released { .. } => ("released", ""),
+            Refusal::Unbound { .. } => ("unbound", ": `ollin attester add ADDRESS --drop-in`"),
+            Refusal::OtherUsage { .. } => ("native", "; take its key off the official node"),
+        };
+        Some(Self { reason, text: format!("{refusal}{remedy}") })
+    }
+}

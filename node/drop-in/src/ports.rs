@@ -1,0 +1,127 @@
+//! Both ports, open while this replica can serve.
+
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::activity::Activity;
+use crate::config::{PortsConfig, PortsError};
+use crate::desk::{Desk, Parts};
+use crate::listener::{Access, Listener};
+use crate::secrets::Secrets;
+use crate::{database, signer};
+
+/// How long a replica that stops waits for its clients, whose pools close a connection 10 s after its last use.
+pub const DRAIN: Duration = Duration::from_secs(11);
+/// Pause between two looks at whether this replica can serve.
+const TICK: Duration = Duration::from_millis(50);
+/// Pause between two readings of the secrets.
+const REFRESH: Duration = Duration::from_secs(1);
+
+/// The ports of one replica, with their settings checked.
+pub struct Ports {
+    database: Listener,
+    signer: Listener,
+    access: Arc<Access>,
+    activity: Activity,
+    connections: JoinSet<()>,
+}
+
+impl Ports {
+    /// Reads secrets and certificate, and tries the addresses. Nothing listens before [`Ports::run`].
+    ///
+    /// # Errors
+    /// [`PortsError`].
+    pub fn open(config: PortsConfig) -> Result<Self, PortsError> {
+        let access = Arc::new(config.access()?);
+        let addresses = [config.database_port, config.signer_port].map(|port| Some(SocketAddr::new(config.listen, port?)));
+        // Held together, so that one port for both is refused too.
+        let mut tried = Vec::new();
+        for (setting, address) in ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT"].into_iter().zip(addresses) {
+            let Some(address) = address else { continue };
+            tried.push(TcpListener::bind(address).map_err(|source| PortsError::Listen { setting, address, source })?);
+        }
+        let [database, signer] = addresses.map(Listener::new);
+        Ok(Self { database, signer, access, activity: Activity::default(), connections: JoinSet::new() })
+    }
+
+    /// What happens at them.
+    pub fn activity(&self) -> Activity {
+        self.activity.clone()
+    }
+
+    /// Serves until `stop`, and then until the clients have closed their connections, for at most [`DRAIN`]. The log must run as long.
+    pub async fn run(mut self, parts: Parts, stop: CancellationToken) {
+        let (desk, recorder) = Desk::new(parts, self.activity.clone(), stop.clone());
+        let refreshing = stop.run_until_cancelled(refresh(Arc::clone(&self.access), self.activity.clone()));
+        let serving = async {
+            // The recorder ends once the desk is gone.
+            let desk = Arc::new(desk);
+            self.serve_until(&desk, |_| stop.is_cancelled()).await;
+            if timeout(DRAIN, self.serve_until(&desk, JoinSet::is_empty)).await.is_err() {
+                tracing::warn!(count = self.connections.len(), "connections of official nodes are still open, and are severed");
+            }
+            self.connections.shutdown().await;
+        };
+        tokio::join!(serving, recorder.run(), refreshing);
+    }
+
+    async fn serve_until(&mut self, desk: &Arc<Desk>, is_done: impl Fn(&JoinSet<()>) -> bool) {
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => {
+                    while self.connections.try_join_next().is_some() {}
+                    self.follow(desk).await;
+                    if is_done(&self.connections) {
+                        return;
+                    }
+                }
+                () = self.accept(desk) => {}
+            }
+        }
+    }
+
+    async fn accept(&mut self, desk: &Arc<Desk>) {
+        let (access, desk) = (Arc::clone(&self.access), Arc::clone(desk));
+        tokio::select! {
+            arrival = self.database.accept() => self.connections.spawn(database::serve(arrival, access, desk)),
+            arrival = self.signer.accept() => self.connections.spawn(signer::serve(arrival, access, desk)),
+        };
+    }
+
+    /// Opens or closes the sockets, as this replica is now.
+    async fn follow(&mut self, desk: &Arc<Desk>) {
+        desk.tell_early();
+        let closed = match desk.availability() {
+            Ok(()) => self.database.open().await.and(self.signer.open().await).err().map(|error| error.to_string()),
+            Err(unavailable) => {
+                // What the kernel has accepted would be reset, and a node does not repeat an update or a signer's call.
+                while self.accept(desk).now_or_never().is_some() {}
+                self.database.close();
+                self.signer.close();
+                Some(unavailable.to_string())
+            }
+        };
+        self.activity.set_closed(closed);
+    }
+}
+
+async fn refresh(access: Arc<Access>, activity: Activity) {
+    while access.secrets.is_some() {
+        sleep(REFRESH).await;
+        let access = Arc::clone(&access);
+        if let Ok(Some(Err(error))) = spawn_blocking(move || access.secrets.as_ref().map(Secrets::refresh)).await {
+            activity.refused(
+                "secret_file",
+                &format!("the changed OLLIN_PORTS_SECRET_FILE, so that the secrets of before stay: {error}"),
+            );
+        }
+    }
+}

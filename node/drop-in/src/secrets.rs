@@ -1,0 +1,157 @@
+//! Who may use the ports: a line `NAME SECRET` for each node.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use alloy_primitives::{B256, keccak256};
+use parking_lot::RwLock;
+use pgwire::api::auth::sasl::scram::{SCRAM_ITERATIONS, ScramSecret, gen_salted_password};
+use subtle::ConstantTimeEq;
+
+/// Room for hundreds of nodes.
+const FILE_BYTES: u16 = u16::MAX;
+
+/// The log-ins of a file, as it was last read whole. A lock, for every connection looks; held for one look.
+pub(crate) struct Secrets {
+    path: PathBuf,
+    logins: RwLock<BTreeMap<String, Login>>,
+}
+
+/// What is kept of a secret.
+#[derive(Clone)]
+pub(crate) struct Login {
+    digest: B256,
+    salt: [u8; 16],
+    salted: Vec<u8>,
+}
+
+/// Why a file of secrets is not taken. It repeats nothing of the file: any word of it may be a secret.
+#[derive(Debug, thiserror::Error)]
+pub enum SecretsError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("it has {FILE_BYTES} bytes or more: name the file with the nodes' secrets")]
+    TooLong,
+    #[error("it names no node: write a line `NAME SECRET` for each")]
+    Empty,
+    #[error("line {line}: {rule}")]
+    Line { line: usize, rule: &'static str },
+}
+
+impl Secrets {
+    pub(crate) fn open(path: &Path) -> Result<Self, SecretsError> {
+        let secrets = Self { path: path.to_owned(), logins: RwLock::default() };
+        secrets.refresh()?;
+        Ok(secrets)
+    }
+
+    /// Reads the file again. After a fault the log-ins of before stay: an editor's half-written file must not cost a duty.
+    pub(crate) fn refresh(&self) -> Result<(), SecretsError> {
+        let mut bytes = Vec::new();
+        if File::open(&self.path)?.take(FILE_BYTES.into()).read_to_end(&mut bytes)? == usize::from(FILE_BYTES) {
+            return Err(SecretsError::TooLong);
+        }
+        let login = |(name, secret): (&str, &str)| {
+            let known = self.login(name).filter(|known| known.digest == keccak256(secret));
+            (name.to_owned(), known.unwrap_or_else(|| Login::new(secret)))
+        };
+        let logins = parse(ollin_text::decode(&bytes)?)?.into_iter().map(login).collect();
+        *self.logins.write() = logins;
+        Ok(())
+    }
+
+    pub(crate) fn login(&self, name: &str) -> Option<Login> {
+        self.logins.read().get(name).cloned()
+    }
+
+    /// Whether a secret that was proven earlier is still in the file.
+    pub(crate) fn still_has(&self, login: &Login) -> bool {
+        self.logins.read().values().any(|listed| listed.digest == login.digest)
+    }
+
+    pub(crate) fn name_of(&self, secret: &str) -> Option<String> {
+        let digest = keccak256(secret);
+        self.logins.read().iter().find(|(_, login)| login.digest.ct_eq(digest.as_slice()).into()).map(|(name, _)| name.clone())
+    }
+}
+
+impl Login {
+    fn new(secret: &str) -> Self {
+        let salt: [u8; 16] = rand::random();
+        Self { digest: keccak256(secret), salt, salted: gen_salted_password(secret, &salt, SCRAM_ITERATIONS) }
+    }
+
+    /// One that no password opens, so that a wrong name fails where a wrong password does.
+    pub(crate) fn decoy() -> Self {
+        Self { digest: B256::ZERO, salt: rand::random(), salted: rand::random::<[u8; 32]>().to_vec() }
+    }
+
+    pub(crate) fn scram(&self) -> ScramSecret {
+        ScramSecret::verifier_from_salted_password(self.salt.to_vec(), self.salted.clone(), SCRAM_ITERATIONS)
+    }
+}
+
+fn parse(text: &str) -> Result<BTreeMap<&str, &str>, SecretsError> {
+    let is_plain = |word: &str| word.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'));
+    let mut secrets = BTreeMap::new();
+    for (line, text) in (1..).zip(text.lines()) {
+        let words: Vec<_> = text.split_whitespace().take_while(|word| !word.starts_with('#')).take(3).collect();
+        let rule = match words[..] {
+            [] => continue,
+            [name, _] if !is_plain(name) || name.len() > 63 => "a name is up to 63 of the characters A-Za-z0-9_-",
+            [_, secret] if !is_plain(secret) || !(32..=128).contains(&secret.len()) => {
+                "a secret is 32 to 128 of the characters A-Za-z0-9_-, as `openssl rand -hex 32` prints one"
+            }
+            [name, secret] if secrets.insert(name, secret).is_none() => continue,
+            [_, _] => "its name stands in an earlier line too: give a new secret a new name",
+            _ => "expected `NAME SECRET`",
+        };
+        return Err(SecretsError::Line { line, rule });
+    }
+    if secrets.is_empty() { Err(SecretsError::Empty) } else { Ok(secrets) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OLD: &str = "0123456789abcdef0123456789abcdef";
+    const NEW: &str = "fedcba9876543210fedcba9876543210_-";
+
+    #[test]
+    fn a_secret_is_replaced_while_the_ports_run_and_a_broken_file_changes_nothing() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let write = |text: String| std::fs::write(file.path(), text).unwrap();
+        write(format!("\u{feff}# nodes\r\n\r\nnode-1\t{OLD} # first\r\n"));
+        let secrets = Secrets::open(file.path()).unwrap();
+        let old = secrets.login("node-1").unwrap();
+        write("node-1".to_owned());
+        assert!(secrets.refresh().is_err() && secrets.still_has(&old));
+        write(format!("node-1b {NEW}"));
+        secrets.refresh().unwrap();
+        assert_eq!([OLD, NEW, ""].map(|secret| secrets.name_of(secret)), [None, Some("node-1b".to_owned()), None]);
+        assert!(!secrets.still_has(&old) && !secrets.still_has(&Login::decoy()));
+    }
+
+    #[test]
+    fn a_fault_names_line_and_rule_and_no_word_of_the_file() {
+        let faults = [
+            (OLD.to_owned(), "line 1: expected"),
+            (format!("{OLD} node-1"), "line 1: a secret"),
+            (format!("a {OLD}\nb \"{OLD}\""), "line 2: a secret"),
+            (format!("a: {OLD}"), "line 1: a name"),
+            (format!("a {NEW}\na {OLD}"), "line 2: its name"),
+            ("# none".to_owned(), "no node"),
+        ];
+        for (text, expected) in faults {
+            let said = parse(&text).unwrap_err().to_string();
+            assert!(said.contains(expected) && !said.contains(OLD), "{said}");
+        }
+        assert!(matches!(Secrets::open(Path::new("/dev/zero")), Err(SecretsError::TooLong)));
+    }
+}
+
+#[cfg(test)]
+mod fuzz;

@@ -1,0 +1,83 @@
+//! Hostile calls and typed data.
+
+use alloy_primitives::{Address, B256, address, b256};
+use ollin_fuzz::Fuzz;
+use ollin_protocol::official::Family;
+use serde_json::{Value, json};
+
+use super::call;
+use super::typed_data::Domains;
+use crate::desk::Chain;
+
+const ROLLUP: Address = address!("e37a2663cc9c119ba41572c40fab0bbb23a5402f");
+const PROPOSER: Address = Address::repeat_byte(5);
+const OURS: Domains = Domains {
+    family: Family::V5,
+    chain: Chain { id: 1, rollup: ROLLUP },
+    slashing_proposer: Some(PROPOSER),
+    governance_proposer: Some(PROPOSER),
+};
+
+fn typed((name, contract): (&str, Address), primary: &str, members: &[(&str, &str, String)]) -> String {
+    let definition: Value = members.iter().map(|(kind, name, _)| json!({"name": name, "type": kind})).collect();
+    let message: Value = members.iter().map(|(_, name, value)| (*name, value.as_str())).collect();
+    let domain = json!({"name": name, "version": "1", "chainId": 1, "verifyingContract": format!("{contract:#x}")});
+    json!({"domain": domain, "types": {primary: definition}, "primaryType": primary, "message": message}).to_string()
+}
+
+fn samples() -> [String; 3] {
+    let (slot, address) = (|| ("uint256", "slot", "7".to_owned()), |name| ("address", name, format!("{ROLLUP:#x}")));
+    [
+        typed(("Aztec Rollup", ROLLUP), "BlockProposal", &[("bytes32", "payloadHash", B256::repeat_byte(0x11).to_string())]),
+        typed(("SlashingProposer", PROPOSER), "Vote", &[("bytes", "votes", "0x0102".to_owned()), slot()]),
+        typed(("EmpireBase", PROPOSER), "Signal", &[address("payload"), slot(), address("instance")]),
+    ]
+}
+
+#[test]
+fn typed_data_that_differs_in_one_place_is_refused_for_that() {
+    let [block, vote, signal] = samples();
+    assert_eq!(OURS.read(&block).unwrap().hash(), b256!("b91107fe8295ad084d5c0c0aafd840447359a3423f8dd5c8eebcdfef553e2dc4"));
+    assert!(OURS.read(&vote).is_ok() && OURS.read(&signal).is_ok());
+    let earlier = Domains { family: Family::V4, ..OURS };
+    let refused = [
+        (OURS, block.replace("BlockProposal", "AttesterExit"), "AttesterExit"),
+        (OURS, block.replace("\"chainId\":1", "\"chainId\":2"), "another domain"),
+        (OURS, block.replace("\"chainId\"", "\"salt\":\"0x\",\"chainId\""), "another domain"),
+        (OURS, block.replace("0xe3", "0xe4"), "another domain"),
+        (OURS, block.replace("bytes32", "uint256"), "defines BlockProposal"),
+        (OURS, block.replace("\"types\":{", "\"types\":{\"EIP712Domain\":[],"), "defines EIP712Domain"),
+        (OURS, vote.replace("\"7\"", "-7"), "slot"),
+        (OURS, signal.replace("0xe3", "0xe4"), "instance"),
+        (Domains { slashing_proposer: None, ..OURS }, vote.clone(), "no contract"),
+        (earlier, block, "nodes of 4.x"),
+        (earlier, vote, "TallySlashingProposer"),
+    ];
+    for (domains, text, expected) in refused {
+        let said = domains.read(&text).unwrap_err().to_string();
+        assert!(said.contains(expected), "{said}");
+    }
+}
+
+#[test]
+fn no_typed_data_is_taken_on_two_chains() {
+    let other = Domains { chain: Chain { id: 2, rollup: ROLLUP }, ..OURS };
+    Fuzz::new("typed-data").seeds(samples().map(String::into_bytes)).words(&["SignedTxs", "null", "1e999", "[[[["]).run(
+        |bytes| {
+            let text = String::from_utf8_lossy(bytes);
+            assert!(OURS.read(&text).is_err() || other.read(&text).is_err());
+        },
+    );
+}
+
+#[test]
+fn a_refusal_of_any_body_is_one_short_line() {
+    let body = |method| json!({"id": "1", "method": method, "params": [ROLLUP, B256::ZERO]}).to_string().into_bytes();
+    Fuzz::new("signer-call")
+        .seeds(["eth_accounts", "eth_sign", "eth_signTypedData"].map(body))
+        .words(&["\\n", "null", "[[[["])
+        .run(|bytes| {
+            let (_, Err(error)) = call::read(bytes) else { return };
+            assert!(error.to_string().len() < 512 && !error.to_string().contains(char::is_control));
+        });
+}

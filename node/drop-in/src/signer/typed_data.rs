@@ -1,0 +1,119 @@
+//! EIP-712 typed data, judged against a closed list of types and domains. The digest comes from our own definitions, never the caller's.
+//!
+//! Source: npm @aztec/ethereum 4.1.2, `src/contracts/{empire_base,tally_slashing_proposer}.ts`; for 5 and 6, `ollin_protocol::official`.
+
+use std::str::FromStr;
+
+use alloy_primitives::{Address, Bytes};
+use ollin_consensus::DutyKind;
+use ollin_protocol::official::{Family, RollupType};
+use ollin_protocol::units::Slot;
+use ollin_protocol::vote::{GovernanceSignal, SlashingVote};
+use serde_json::{Value, json};
+
+use crate::activity::excerpt;
+use crate::desk::{Chain, Message};
+
+/// The members of a struct: type and name.
+type Members = &'static [(&'static str, &'static str)];
+
+const DOMAIN: Members = &[("string", "name"), ("string", "version"), ("uint256", "chainId"), ("address", "verifyingContract")];
+
+/// Whose typed data a cluster signs.
+#[derive(Clone, Copy)]
+pub(super) struct Domains {
+    pub(super) family: Family,
+    pub(super) chain: Chain,
+    pub(super) slashing_proposer: Option<Address>,
+    pub(super) governance_proposer: Option<Address>,
+}
+
+/// Why typed data is not signed, whatever is bound.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TypedDataError {
+    #[error("the typed data is not JSON: {0}")]
+    Json(#[from] serde_json::Error),
+    #[error("typed data of the type {primary:?} is not signed for nodes of {family}")]
+    Type { primary: String, family: Family },
+    #[error("the typed data defines {0} otherwise than official nodes do")]
+    Definition(&'static str),
+    #[error("typed data of another domain: expected {name:?}, version 1, chain {chain_id}, contract {contract}")]
+    Domain { name: &'static str, chain_id: u64, contract: Address },
+    #[error("typed data of another domain: the rollup had no contract {0} when this replica started")]
+    NoContract(&'static str),
+    #[error("the field {0} of the typed data is missing or cannot be read")]
+    Field(&'static str),
+    #[error("the signal is for the instance {found}, and this cluster's rollup is {rollup}")]
+    Instance { found: Address, rollup: Address },
+}
+
+impl Domains {
+    pub(super) fn read(&self, text: &str) -> Result<Message, TypedDataError> {
+        let typed: Value = serde_json::from_str(text)?;
+        match typed["primaryType"].as_str().ok_or(TypedDataError::Field("primaryType"))? {
+            "Vote" => self.vote(&typed),
+            "Signal" => self.signal(&typed),
+            name => {
+                let primary = RollupType::ALL.into_iter().find(|primary| primary.name() == name && self.family == Family::V5);
+                self.of_rollup(
+                    &typed,
+                    primary.ok_or_else(|| TypedDataError::Type { primary: excerpt(name), family: self.family })?,
+                )
+            }
+        }
+    }
+
+    fn vote(&self, typed: &Value) -> Result<Message, TypedDataError> {
+        let verifying_contract = self.require_domain(typed, self.family.slashing_domain(), self.slashing_proposer)?;
+        require_definition(typed, "Vote", &[("bytes", "votes"), ("uint256", "slot")])?;
+        let (votes, slot) = (field::<Bytes>(&typed["message"], "votes")?.into(), Slot::new(field(&typed["message"], "slot")?));
+        let digest = SlashingVote { chain_id: self.chain.id, verifying_contract, votes, slot }.signing_root_in(self.family);
+        Ok(Message::Vote { kind: DutyKind::SlashingVote, slot, digest })
+    }
+
+    fn signal(&self, typed: &Value) -> Result<Message, TypedDataError> {
+        let verifying_contract = self.require_domain(typed, GovernanceSignal::DOMAIN, self.governance_proposer)?;
+        require_definition(typed, "Signal", &[("address", "payload"), ("uint256", "slot"), ("address", "instance")])?;
+        let message = &typed["message"];
+        let (payload, slot, instance) =
+            (field(message, "payload")?, Slot::new(field(message, "slot")?), field(message, "instance")?);
+        if instance != self.chain.rollup {
+            return Err(TypedDataError::Instance { found: instance, rollup: self.chain.rollup });
+        }
+        let digest = GovernanceSignal { chain_id: self.chain.id, verifying_contract, payload, slot, instance }.signing_root();
+        Ok(Message::Vote { kind: DutyKind::GovernanceVote, slot, digest })
+    }
+
+    fn of_rollup(&self, typed: &Value, primary: RollupType) -> Result<Message, TypedDataError> {
+        let rollup = self.require_domain(typed, RollupType::DOMAIN, Some(self.chain.rollup))?;
+        require_definition(typed, primary.name(), &[("bytes32", "payloadHash")])?;
+        let payload_hash = field(&typed["message"], "payloadHash")?;
+        Ok(Message::Rollup { primary, payload_hash, digest: primary.root(self.chain.id, rollup, payload_hash) })
+    }
+
+    fn require_domain(&self, typed: &Value, name: &'static str, contract: Option<Address>) -> Result<Address, TypedDataError> {
+        let (domain, chain_id, contract) = (&typed["domain"], self.chain.id, contract.ok_or(TypedDataError::NoContract(name))?);
+        let is_named =
+            domain["name"] == name && domain["version"] == "1" && domain.as_object().is_some_and(|all| all.len() == DOMAIN.len());
+        if !is_named || (field(domain, "chainId")?, field(domain, "verifyingContract")?) != (chain_id, contract) {
+            return Err(TypedDataError::Domain { name, chain_id, contract });
+        }
+        // Libraries derive the definition from the domain's fields where it is left out.
+        if typed["types"].get("EIP712Domain").is_some() {
+            require_definition(typed, "EIP712Domain", DOMAIN)?;
+        }
+        Ok(contract)
+    }
+}
+
+/// The operator's own remote signer hashes by the caller's definitions.
+fn require_definition(typed: &Value, name: &'static str, members: Members) -> Result<(), TypedDataError> {
+    let expected: Value = members.iter().map(|(kind, name)| json!({"name": name, "type": kind})).collect();
+    if typed["types"][name] == expected { Ok(()) } else { Err(TypedDataError::Definition(name)) }
+}
+
+/// Numbers come as such or as decimal strings.
+fn field<T: FromStr>(of: &Value, name: &'static str) -> Result<T, TypedDataError> {
+    let text = of[name].as_str().map(str::to_owned).or_else(|| of[name].as_u64().map(|number| number.to_string()));
+    text.and_then(|text| text.parse().ok()).ok_or(TypedDataError::Field(name))
+}
