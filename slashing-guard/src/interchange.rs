@@ -109,7 +109,8 @@ impl Interchange {
             let Some(usage) = binding.attesters.get(attester) else {
                 return Err(ImportRefusal::Unbound { attester: *attester });
             };
-            if let Some(exported) = standing.usage.filter(|exported| exported != usage) {
+            // After a release the two ways never meet in one slot.
+            if let Some(exported) = standing.usage.filter(|exported| exported != usage && !standing.released) {
                 return Err(ImportRefusal::OtherUsage { attester: *attester, exported, bound: *usage });
             }
             if standing.frozen.is_some() && !accepted.contains(&Doubt::Frozen) {

@@ -86,9 +86,10 @@ pub enum ImportRefusal {
         /// Its address.
         attester: Address,
     },
-    /// The exporting cluster used the attester by another way.
+    /// The exporting cluster used the attester by another way, and has not released it.
     #[error(
-        "attester {attester} was bound as {exported} by the cluster that wrote the file, here it is {bound}: bind it as {exported}"
+        "attester {attester} was bound as {exported} by the cluster that wrote the file, here it is {bound}: bind it as {exported}, or \
+         release it there and export again"
     )]
     OtherUsage {
         /// Its address.

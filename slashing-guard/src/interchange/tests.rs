@@ -223,12 +223,14 @@ fn a_file_of_another_chain_or_rollup_or_with_a_stranger_is_refused_whole() {
 }
 
 #[test]
-fn an_attester_is_not_taken_over_to_be_used_by_another_way() {
+fn an_attester_is_taken_over_to_be_used_by_another_way_only_after_its_release() {
     let mut file = exported(&released());
     let none = BTreeSet::new();
     let drop_in = Binding { attesters: [(ALICE, Usage::Native), (BOB, Usage::DropIn)].into(), ..binding() };
     let refusal = ImportRefusal::OtherUsage { attester: BOB, exported: Usage::Native, bound: Usage::DropIn };
-    assert_eq!(file.command(&drop_in, &none), Err(refusal));
+    assert!(file.command(&drop_in, &none).is_ok());
+    file.attesters.get_mut(&BOB).unwrap().released = false;
+    assert_eq!(file.command(&drop_in, &[Doubt::Unreleased].into()), Err(refusal));
     file = Interchange::handed_over(31_337, binding().rollup, &[(BOB, Slot::new(30))].into(), BTreeMap::new()).unwrap();
     assert_eq!(Interchange::parse(file.to_json().as_bytes()).unwrap(), file);
     assert!(file.command(&drop_in, &none).is_ok() && file.command(&binding(), &none).is_ok(), "no cluster has used it");
