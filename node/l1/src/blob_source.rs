@@ -13,9 +13,8 @@ use crate::client::L1;
 use crate::config::BeaconEndpoint;
 use crate::error::L1Error;
 use crate::http::HttpError;
-use crate::reader::answer;
+use crate::reader::{L1Block, answer};
 use crate::redaction::redact;
-use crate::rollup::L1Block;
 
 use beacon::BeaconNode;
 use file_store::FileStore;

@@ -11,10 +11,9 @@ use serde_json::{Value, json};
 use url::Url;
 
 use crate::blob_source::SourceFailure;
-use crate::client::http_client;
 use crate::config::BeaconEndpoint;
 use crate::error::L1Error;
-use crate::http::{fetch, within};
+use crate::http::{fetch, http_client, within};
 use crate::pool::Pool;
 use crate::reader::{Reader, answer};
 use crate::redaction::redact;

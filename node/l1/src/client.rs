@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use alloy::eips::{BlockId, BlockNumberOrTag};
 use alloy::network::Ethereum;
@@ -21,15 +20,12 @@ use crate::compatibility::{Incompatible, check_compatibility};
 use crate::config::L1Config;
 use crate::contract::{Call3, CallResult, IMulticall3};
 use crate::discovery::{Contracts, RollupConstants, Surroundings, discover, surroundings};
-use crate::endpoint::{EndpointHead, EndpointStatus};
+use crate::endpoint::EndpointStatus;
 use crate::error::L1Error;
-use crate::pool::Pool;
-use crate::probe::{Prober, probe_due};
+use crate::outline::Outline;
+use crate::probe::Prober;
 use crate::reader::{Reader, answer, decode_returned};
 use crate::revert::Revert;
-
-/// How old the newest block of an L1 that is in sync may be: no chain that Aztec runs on ever stood still for so long.
-pub(crate) const SYNCED_WITHIN_HOURS: u64 = 6;
 
 /// The newest block of L1 that an endpoint knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +52,7 @@ pub struct L1 {
 pub(crate) struct Inner {
     pub(crate) reader: Reader,
     pub(crate) http: reqwest::Client,
-    pub(crate) config: L1Config,
+    pub(crate) config: Arc<L1Config>,
     pub(crate) contracts: Contracts,
     pub(crate) constants: RollupConstants,
     /// The newest head seen by [`L1::head`]. A lock because every clone may refresh it; it is held for a copy.
@@ -77,19 +73,16 @@ impl L1 {
     /// Configuration faults ([`L1Error::Setup`], [`L1Error::NoContract`], [`L1Error::NotARegistry`], [`L1Error::NoSuchRollup`])
     /// and whatever a reading of L1 may return. [`L1Error::StillSyncing`] while L1 is far behind.
     pub async fn connect(config: L1Config) -> Result<Self, L1Error> {
-        // Another part of the process may have installed a provider: either will do.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        if config.rpc_urls.is_empty() {
-            return Err(L1Error::Setup { reason: "no L1 endpoint is configured (ETHEREUM_HOSTS)".to_owned() });
-        }
-        let http = http_client().map_err(|error| L1Error::Setup { reason: error.to_string() })?;
-        let pool = Pool::new(config.rpc_urls.clone(), http.clone(), config.request_timeout, config.expected_chain_id);
-        probe_due(&pool).await;
-        let reader = Reader::new(pool.clone());
-        require_synced(pool.best_head())?;
-        let (contracts, constants) = discover(&reader, config.registry, config.rollup_version).await?;
-        pool.set_slot_duration(constants.slot_duration);
-        let interval = Duration::from_secs(config.ethereum_slot_duration.clamp(1, 12));
+        Self::of(Outline::connect(config, None).await?).await
+    }
+
+    /// Reads the rest of what a rollup of 4.1.2 was deployed with, through the outline's endpoints.
+    ///
+    /// # Errors
+    /// [`L1Error`]; a rollup of another release may lack what is asked for.
+    pub async fn of(outline: Outline) -> Result<Self, L1Error> {
+        let (contracts, constants) = discover(&outline).await?;
+        let Outline { reader, http, config, prober, .. } = outline;
         let inner = Inner {
             reader,
             http,
@@ -99,7 +92,7 @@ impl L1 {
             last_head: Mutex::default(),
             committees: Mutex::default(),
             osaka: Arc::default(),
-            prober: Arc::new(Prober::start(pool, interval)),
+            prober,
         };
         Ok(Self { inner: Arc::new(inner) })
     }
@@ -211,24 +204,4 @@ impl L1 {
             None => Err(L1Error::Malformed { call: name, reason: "fewer results than calls".to_owned() }),
         }
     }
-}
-
-/// How old a block of that second is by this machine's clock.
-pub(crate) fn age_hours(timestamp: u64) -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    now.as_secs().saturating_sub(timestamp) / 3600
-}
-
-/// An L1 node that syncs from nothing has no contracts yet, or older ones.
-fn require_synced(head: Option<EndpointHead>) -> Result<(), L1Error> {
-    match head.map(|head| (head.number, age_hours(head.timestamp))) {
-        Some((head, age_hours)) if age_hours >= SYNCED_WITHIN_HOURS => Err(L1Error::StillSyncing { head, age_hours }),
-        // Without a head no endpoint is up: the first question says why.
-        Some(_) | None => Ok(()),
-    }
-}
-
-/// The HTTP client of endpoints, beacon nodes and file stores. Redirects are not followed: an endpoint is what was configured.
-pub(crate) fn http_client() -> Result<reqwest::Client, reqwest::Error> {
-    reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).connect_timeout(Duration::from_secs(5)).build()
 }

@@ -8,8 +8,8 @@ use ollin_protocol::units::{CheckpointNumber, Epoch, Slot};
 use crate::client::L1;
 use crate::committee_cache::Basis;
 use crate::contract::IRollup;
-use crate::discovery::small;
 use crate::error::L1Error;
+use crate::reader::small;
 
 /// The rollup would take a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,7 +137,7 @@ impl L1 {
 }
 
 /// A rollup with fewer attesters than its committee size has no committee.
-fn unless_too_few<T>(answer: Result<T, L1Error>) -> Result<Option<T>, L1Error> {
+pub(crate) fn unless_too_few<T>(answer: Result<T, L1Error>) -> Result<Option<T>, L1Error> {
     match answer {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.revert().is_some_and(|revert| revert.is("ValidatorSelection__InsufficientValidatorSetSize")) => {

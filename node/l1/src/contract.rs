@@ -90,6 +90,7 @@ sol! {
         function canPruneAtTime(uint256 ts) external view returns (bool);
         function getManaMinFeeAt(uint256 ts, bool inFeeAsset) external view returns (uint256);
         function getEpochCommittee(uint256 epoch) external returns (address[] memory);
+        function getCommitteeAt(uint256 ts) external returns (address[] memory);
         function getProposerAt(uint256 ts) external returns (address);
         function getSampleSeedAt(uint256 ts) external view returns (uint256);
         function canProposeAtTime(uint256 ts, bytes32 archive, address who) external returns (uint256 slot, uint256 checkpointNumber);

@@ -1,17 +1,16 @@
-//! From the registry's address to the contracts and constants of one rollup.
+//! The contracts and constants of a rollup of 4.1.2.
 
-use alloy::primitives::{Address, B256, U256, keccak256};
-use alloy::providers::Provider;
+use alloy::primitives::{Address, U256};
 use ollin_protocol::field::Fr;
 use ollin_protocol::multicall::MULTICALL3;
+use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::L1BlockNumber;
 
 use crate::contract::{IGovernance, IOwned, IRegistry, IRollup};
 use crate::error::L1Error;
-use crate::reader::Reader;
-
-/// Name whose hash is the first storage slot of the rollup's state-transition data.
-const STF_STORAGE: &str = "aztec.stf.storage";
+use crate::outline::Outline;
+use crate::reader::{Reader, field, small};
+use crate::registry::RollupId;
 
 /// Addresses of one rollup deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,67 +56,17 @@ pub struct RollupConstants {
     pub protocol_contracts_hash: Fr,
 }
 
-/// Finds the rollup and reads everything about it that never changes.
+/// Reads everything about a rollup that never changes.
 ///
-/// # Errors
-/// [`L1Error::NoContract`], [`L1Error::NotARegistry`] and [`L1Error::NoSuchRollup`] speak about the configuration; the rest about L1.
-///
-/// Source: npm @aztec/ethereum 4.1.2, `src/contracts/{registry,rollup}.ts`.
-pub(crate) async fn discover(
-    reader: &Reader,
-    registry: Address,
-    version: Option<u64>,
-) -> Result<(Contracts, RollupConstants), L1Error> {
-    let chain_id = reader.chain_id().await?;
-    reader.require_code("the registry of rollups", registry, chain_id).await?;
-    let rollup = match version {
-        None => canonical(reader, registry).await?,
-        Some(version) => by_version_or_index(reader, registry, version).await?,
-    };
-    reader.require_code("the rollup that the registry names", rollup, chain_id).await?;
+/// Source: npm @aztec/ethereum 4.1.2, `src/contracts/rollup.ts`.
+pub(crate) async fn discover(outline: &Outline) -> Result<(Contracts, RollupConstants), L1Error> {
+    let (reader, registry, rollup) = (&outline.reader, outline.config.registry, outline.rollup().address);
     let (inbox, outbox) = futures::try_join!(
         reader.call("Rollup.getInbox", rollup, IRollup::getInboxCall {}),
         reader.call("Rollup.getOutbox", rollup, IRollup::getOutboxCall {}),
     )?;
     let contracts = Contracts { registry, rollup, inbox, outbox, multicall: MULTICALL3 };
-    Ok((contracts, constants(reader, rollup, chain_id).await?))
-}
-
-async fn canonical(reader: &Reader, registry: Address) -> Result<Address, L1Error> {
-    let answer = reader.call("Registry.getCanonicalRollup", registry, IRegistry::getCanonicalRollupCall {}).await;
-    answer.map_err(|error| not_a_registry(registry, error))
-}
-
-/// A number is a version first and, if the registry knows no such version, an index.
-async fn by_version_or_index(reader: &Reader, registry: Address, version: u64) -> Result<Address, L1Error> {
-    let number = U256::from(version);
-    match reader.call("Registry.getRollup", registry, IRegistry::getRollupCall { version: number }).await {
-        Ok(rollup) => return Ok(rollup),
-        Err(L1Error::Reverted { .. }) => {}
-        Err(error) => return Err(not_a_registry(registry, error)),
-    }
-    let no_such_rollup = |error: L1Error| {
-        if error.revert().is_some() { L1Error::NoSuchRollup { registry, version } } else { error }
-    };
-    let call = IRegistry::getVersionCall { index: number };
-    let version = reader.call("Registry.getVersion", registry, call).await.map_err(no_such_rollup)?;
-    reader.call("Registry.getRollup", registry, IRegistry::getRollupCall { version }).await.map_err(no_such_rollup)
-}
-
-/// A contract that refuses the registry's first question, or answers with something else, is no registry.
-fn not_a_registry(registry: Address, error: L1Error) -> L1Error {
-    match error {
-        L1Error::Reverted { .. } | L1Error::Malformed { .. } => {
-            L1Error::NotARegistry { address: registry, reason: error.to_string() }
-        }
-        L1Error::Unreachable(_)
-        | L1Error::Rpc { .. }
-        | L1Error::NoContract { .. }
-        | L1Error::NotARegistry { .. }
-        | L1Error::NoSuchRollup { .. }
-        | L1Error::StillSyncing { .. }
-        | L1Error::Setup { .. } => error,
-    }
+    Ok((contracts, constants(outline).await?))
 }
 
 /// Contracts around the rollup that no duty needs and that `node_getNodeInfo` names.
@@ -168,28 +117,22 @@ pub(crate) async fn surroundings(reader: &Reader, contracts: &Contracts) -> Resu
     })
 }
 
-async fn constants(reader: &Reader, rollup: Address, chain_id: u64) -> Result<RollupConstants, L1Error> {
-    let (version, genesis_time, slot, epoch, proof_epochs, committee, start, mana_limit, genesis_archive) = futures::try_join!(
+async fn constants(outline: &Outline) -> Result<RollupConstants, L1Error> {
+    let (reader, RollupId { chain_id, address: rollup }) = (&outline.reader, outline.rollup());
+    let (version, proof_epochs, committee, start, mana_limit, genesis_archive) = futures::try_join!(
         reader.call("Rollup.getVersion", rollup, IRollup::getVersionCall {}),
-        reader.call("Rollup.getGenesisTime", rollup, IRollup::getGenesisTimeCall {}),
-        reader.call("Rollup.getSlotDuration", rollup, IRollup::getSlotDurationCall {}),
-        reader.call("Rollup.getEpochDuration", rollup, IRollup::getEpochDurationCall {}),
         reader.call("Rollup.getProofSubmissionEpochs", rollup, IRollup::getProofSubmissionEpochsCall {}),
         reader.call("Rollup.getTargetCommitteeSize", rollup, IRollup::getTargetCommitteeSizeCall {}),
         reader.call("Rollup.L1_BLOCK_AT_GENESIS", rollup, IRollup::L1_BLOCK_AT_GENESISCall {}),
         reader.call("Rollup.getManaLimit", rollup, IRollup::getManaLimitCall {}),
         reader.call("Rollup.archiveAt", rollup, IRollup::archiveAtCall { checkpointNumber: U256::ZERO }),
     )?;
-    let (vk_tree_root, protocol_contracts_hash) = futures::try_join!(stored(reader, rollup, 3), stored(reader, rollup, 4))?;
-    let slot_duration = small("Rollup.getSlotDuration", slot)?;
-    let epoch_duration = small("Rollup.getEpochDuration", epoch)?;
-    if slot_duration == 0 || epoch_duration == 0 {
-        return Err(L1Error::Malformed { call: "Rollup", reason: "a slot or epoch of length 0".to_owned() });
-    }
+    let [vk_tree_root, protocol_contracts_hash] = outline.circuits.map(|word| field("eth_getStorageAt", word));
+    let Schedule { genesis_time, slot_duration, epoch_duration, .. } = outline.schedule();
     Ok(RollupConstants {
         chain_id,
         rollup_version: small("Rollup.getVersion", version)?,
-        genesis_time: small("Rollup.getGenesisTime", genesis_time)?,
+        genesis_time,
         slot_duration,
         epoch_duration,
         proof_submission_epochs: small("Rollup.getProofSubmissionEpochs", proof_epochs)?,
@@ -197,25 +140,7 @@ async fn constants(reader: &Reader, rollup: Address, chain_id: u64) -> Result<Ro
         l1_start_block: L1BlockNumber::new(small("Rollup.L1_BLOCK_AT_GENESIS", start)?),
         mana_limit: u128::try_from(mana_limit).unwrap_or(u128::MAX),
         genesis_archive_root: field("Rollup.archiveAt", genesis_archive)?,
-        vk_tree_root,
-        protocol_contracts_hash,
+        vk_tree_root: vk_tree_root?,
+        protocol_contracts_hash: protocol_contracts_hash?,
     })
-}
-
-/// A word of the rollup's state-transition storage: some constants have no getter.
-async fn stored(reader: &Reader, rollup: Address, offset: u64) -> Result<Fr, L1Error> {
-    let slot = U256::from_be_bytes(keccak256(STF_STORAGE).0).wrapping_add(U256::from(offset));
-    let word = reader.provider().get_storage_at(rollup, slot).await;
-    let word = word.map_err(|error| L1Error::from_transport("eth_getStorageAt", error))?;
-    field("eth_getStorageAt", B256::from(word))
-}
-
-/// A word that must fit a `u64`.
-pub(crate) fn small(call: &'static str, value: U256) -> Result<u64, L1Error> {
-    u64::try_from(value).map_err(|_| L1Error::Malformed { call, reason: format!("{value} does not fit 64 bits") })
-}
-
-/// A word that must be a field element.
-pub(crate) fn field(call: &'static str, word: B256) -> Result<Fr, L1Error> {
-    Fr::from_be_bytes(&word.0).map_err(|_| L1Error::Malformed { call, reason: format!("{word} is no field element") })
 }

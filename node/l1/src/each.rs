@@ -6,9 +6,10 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::client::{Inner, L1, SYNCED_WITHIN_HOURS, age_hours};
+use crate::client::{Inner, L1};
 use crate::endpoint::Endpoint;
 use crate::error::L1Error;
+use crate::outline::{SYNCED_WITHIN_HOURS, age_hours};
 use crate::reader::Reader;
 
 /// What one endpoint answered when nothing else could answer in its place.
@@ -54,7 +55,7 @@ impl L1 {
         let inner = Inner {
             reader: Reader::new(reader.pool.only(endpoint)),
             http: http.clone(),
-            config: config.clone(),
+            config: Arc::clone(config),
             contracts: *contracts,
             constants: constants.clone(),
             last_head: Mutex::default(),

@@ -64,6 +64,21 @@ pub enum L1Error {
         /// The configured version.
         version: u64,
     },
+    /// The settings do not lead to the rollup that the cluster signs for.
+    #[error(
+        "the cluster is bound to rollup {bound} on chain {bound_chain_id}, which the registry at {registry} on chain {chain_id} does not \
+         list; check ETHEREUM_HOSTS, L1_CHAIN_ID and REGISTRY_CONTRACT_ADDRESS. Another rollup needs a cluster of its own"
+    )]
+    OtherRollup {
+        /// The cluster's rollup.
+        bound: Address,
+        /// The cluster's chain.
+        bound_chain_id: u64,
+        /// The configured registry.
+        registry: Address,
+        /// The chain of the configured endpoints.
+        chain_id: u64,
+    },
     /// Contracts may be missing there, or be older ones: it says nothing yet.
     #[error("the newest block of L1, {head}, is {age_hours} hours old: it is still syncing, or this machine's clock is wrong")]
     StillSyncing {
@@ -91,9 +106,17 @@ impl L1Error {
             | Self::NoContract { .. }
             | Self::NotARegistry { .. }
             | Self::NoSuchRollup { .. }
+            | Self::OtherRollup { .. }
             | Self::StillSyncing { .. }
             | Self::Setup { .. } => None,
         }
+    }
+
+    /// Whether the contract is not there or refused, so that asking again is of no use. A contract that lacks the function reverts without
+    /// data, which endpoints tell in words only.
+    pub fn is_contracts_refusal(&self) -> bool {
+        matches!(self, Self::Reverted { .. } | Self::NoContract { .. })
+            || matches!(self, Self::Rpc { message, .. } if message.contains("revert"))
     }
 
     /// Turns a transport's error into ours; `call` names what was asked.

@@ -104,3 +104,8 @@ pub(crate) async fn fetch(
         _ => Err(refusal(response, base, headers).await),
     }
 }
+
+/// The HTTP client of endpoints, beacon nodes and file stores. Redirects are not followed: an endpoint is what was configured.
+pub(crate) fn http_client() -> Result<reqwest::Client, reqwest::Error> {
+    reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).connect_timeout(Duration::from_secs(5)).build()
+}

@@ -3,7 +3,7 @@
 //! Nothing here decides what is true about L2 and nothing changes state: an answer of an endpoint is a reading, and no single
 //! "absent", "underpriced" or "already known" is more than that (rule R21).
 //!
-//! - [`L1`]: the handle. Cheap to clone.
+//! - [`L1`]: the handle for a rollup of 4.1.2. [`Outline`]: the little that is read of a rollup of any release.
 //! - [`pool`]: several HTTP endpoints in order as one transport. It moves on at transport failures and never at a JSON-RPC error.
 //! - [`L1::ask_each`]: the same question to every endpoint by itself, for what no single one may say.
 //! - [`contract`]: the calls and events that are used, and nothing else of the contracts.
@@ -29,10 +29,13 @@ mod fuzz;
 mod http;
 mod log_limits;
 mod logs;
+mod outline;
+mod past_slot;
 pub mod pool;
 mod probe;
 mod reader;
 mod redaction;
+mod registry;
 pub mod revert;
 pub mod rollup;
 pub mod simulation;
@@ -51,10 +54,13 @@ pub use each::EndpointAnswer;
 pub use endpoint::EndpointStatus;
 pub use error::L1Error;
 pub use logs::{Scrutiny, Shown};
+pub use outline::Outline;
 pub use pool::{EndpointFailure, PoolExhausted};
+pub use reader::L1Block;
+pub use registry::RollupId;
 pub use revert::Revert;
-pub use rollup::{CheckpointProposed, InboxState, L1Block, L1Transaction, MessageSent, RollupStatus};
+pub use rollup::{CheckpointProposed, InboxState, L1Transaction, MessageSent, RollupStatus};
 pub use simulation::{SimulatedPropose, SimulationError, SimulationMethod};
 pub use spent::SpentNonce;
 pub use transaction::{MarketFees, Receipt, SendError};
-pub use vote::VoteCounted;
+pub use vote::{VoteContracts, VoteCounted};

@@ -1,16 +1,29 @@
-//! Calls of contracts, through the pool.
+//! Blocks and calls of contracts, through the pool.
 
 use alloy::eips::{BlockId, BlockNumberOrTag};
 use alloy::network::{Ethereum, TransactionBuilder};
-use alloy::primitives::{Address, Bytes};
+use alloy::primitives::{Address, B256, Bytes, U256};
 use alloy::providers::{Provider, RootProvider};
 use alloy::rpc::client::RpcClient;
 use alloy::rpc::types::TransactionRequest;
 use alloy::sol_types::SolCall;
 use alloy::transports::TransportResult;
+use ollin_protocol::field::Fr;
+use ollin_protocol::units::L1BlockNumber;
 
 use crate::error::L1Error;
 use crate::pool::Pool;
+
+/// A block of L1, by number and hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct L1Block {
+    /// Height.
+    pub number: L1BlockNumber,
+    /// Hash.
+    pub hash: B256,
+    /// Seconds since the Unix epoch.
+    pub timestamp: u64,
+}
 
 /// Reads contracts through the pool.
 #[derive(Clone, Debug)]
@@ -36,6 +49,32 @@ impl Reader {
     pub(crate) async fn require_code(&self, what: &'static str, address: Address, chain_id: u64) -> Result<(), L1Error> {
         let code = answer("eth_getCode", self.provider.get_code_at(address).await)?;
         if code.is_empty() { Err(L1Error::NoContract { what, address, chain_id }) } else { Ok(()) }
+    }
+
+    pub(crate) async fn block(&self, id: BlockId) -> Result<Option<L1Block>, L1Error> {
+        let header = answer("eth_getBlock", self.provider.get_block(id).await)?.map(|block| block.header);
+        Ok(header.map(|header| L1Block {
+            number: L1BlockNumber::new(header.number),
+            hash: header.hash,
+            timestamp: header.timestamp,
+        }))
+    }
+
+    /// The first block from `low` on whose time is at least `timestamp`; `high` if there is none before it.
+    pub(crate) async fn first_block_from(
+        &self,
+        timestamp: u64,
+        mut low: L1BlockNumber,
+        mut high: L1BlockNumber,
+    ) -> Result<L1BlockNumber, L1Error> {
+        while low < high {
+            let middle = L1BlockNumber::new(low.get().midpoint(high.get()));
+            match self.block(BlockId::number(middle.get())).await? {
+                Some(block) if block.timestamp < timestamp => low = middle.saturating_add(1),
+                Some(_) | None => high = middle,
+            }
+        }
+        Ok(low)
     }
 
     /// Calls a contract at the latest block.
@@ -64,4 +103,14 @@ pub(crate) fn decode_returned<C: SolCall>(name: &'static str, returned: &[u8]) -
 /// Names the call in a transport's error.
 pub(crate) fn answer<T>(call: &'static str, result: TransportResult<T>) -> Result<T, L1Error> {
     result.map_err(|error| L1Error::from_transport(call, error))
+}
+
+/// A word that must fit a `u64`.
+pub(crate) fn small(call: &'static str, value: U256) -> Result<u64, L1Error> {
+    u64::try_from(value).map_err(|_| L1Error::Malformed { call, reason: format!("{value} does not fit 64 bits") })
+}
+
+/// A word that must be a field element.
+pub(crate) fn field(call: &'static str, word: B256) -> Result<Fr, L1Error> {
+    Fr::from_be_bytes(&word.0).map_err(|_| L1Error::Malformed { call, reason: format!("{word} is no field element") })
 }

@@ -10,21 +10,9 @@ use ollin_protocol::units::{CheckpointNumber, Epoch, L1BlockNumber};
 
 use crate::client::L1;
 use crate::contract::{IEscapeHatch, IInbox, IRollup};
-use crate::discovery::{field, small};
 use crate::error::L1Error;
 use crate::logs::{Scrutiny, Shown};
-use crate::reader::answer;
-
-/// A block of L1, by number and hash.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct L1Block {
-    /// Height.
-    pub number: L1BlockNumber,
-    /// Hash.
-    pub hash: B256,
-    /// Seconds since the Unix epoch.
-    pub timestamp: u64,
-}
+use crate::reader::{L1Block, answer, field, small};
 
 /// The rollup's tips, and its view of one of our checkpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -177,24 +165,11 @@ impl L1 {
     /// # Errors
     /// [`L1Error`].
     pub async fn first_block_from(&self, timestamp: u64, head: L1BlockNumber) -> Result<L1BlockNumber, L1Error> {
-        let (mut low, mut high) = (self.constants().l1_start_block, head);
-        while low < high {
-            let middle = L1BlockNumber::new(low.get() + (high.get() - low.get()) / 2);
-            match self.block_at(middle).await? {
-                Some(block) if block.timestamp < timestamp => low = middle.saturating_add(1),
-                Some(_) | None => high = middle,
-            }
-        }
-        Ok(low)
+        self.inner.reader.first_block_from(timestamp, self.constants().l1_start_block, head).await
     }
 
     pub(crate) async fn l1_block(&self, id: BlockId) -> Result<Option<L1Block>, L1Error> {
-        let block = self.block(id).await?;
-        Ok(block.map(|block| L1Block {
-            number: L1BlockNumber::new(block.header.number),
-            hash: block.header.hash,
-            timestamp: block.header.timestamp,
-        }))
+        self.inner.reader.block(id).await
     }
 
     /// The rollup's tips at the L1 block of that hash, and its archive root after checkpoint `asked`.

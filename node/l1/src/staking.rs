@@ -14,9 +14,8 @@ use serde::Serialize;
 
 use crate::client::L1;
 use crate::contract::{Call3, IMulticall3, IRollup};
-use crate::discovery::small;
 use crate::error::L1Error;
-use crate::reader::{answer, decode_returned};
+use crate::reader::{answer, decode_returned, small};
 use abi::{IErc20, IGovernance, IGse, IStaking};
 
 /// Entries of the queue in one call: at some 35,000 gas each, below what endpoints allow a call.

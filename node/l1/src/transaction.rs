@@ -14,8 +14,8 @@ use ollin_protocol::units::L1BlockNumber;
 use crate::client::L1;
 use crate::error::L1Error;
 use crate::pool::PoolExhausted;
-use crate::reader::answer;
-use crate::rollup::{CheckpointProposed, L1Block};
+use crate::reader::{L1Block, answer};
+use crate::rollup::CheckpointProposed;
 
 /// Blocks over whose tips the market is read.
 const FEE_HISTORY_BLOCKS: u64 = 5;

@@ -9,7 +9,18 @@ use crate::client::L1;
 use crate::contract::{IEmpire, IGovernance, IRegistry, IRollup, ISlasher, ITallySlashingProposer};
 use crate::error::L1Error;
 use crate::logs::{Scrutiny, Shown};
+use crate::outline::Outline;
+use crate::reader::Reader;
 use crate::rollup::Place;
+
+/// The contracts that count the votes of proposers; `None` where L1 names none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct VoteContracts {
+    /// Counts signals for governance payloads.
+    pub governance: Option<Address>,
+    /// Counts votes to slash.
+    pub slashing: Option<Address>,
+}
 
 /// A vote was counted: a signal for a governance payload, or a vote to slash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,21 +57,41 @@ impl L1 {
         scrutiny: Scrutiny,
     ) -> Result<Shown<VoteCounted>, L1Error> {
         let events = vec![IEmpire::SignalCast::SIGNATURE_HASH, ITallySlashingProposer::VoteCast::SIGNATURE_HASH];
-        let filter = Filter::new().address(self.vote_contracts().await?.to_vec()).event_signature(events);
+        // Governance may replace both contracts: they are asked for anew.
+        let (reader, contracts) = (&self.inner.reader, self.contracts());
+        let counters =
+            vec![governance_proposer(reader, contracts.registry).await?, slashing_proposer(reader, contracts.rollup).await?];
+        let filter = Filter::new().address(counters).event_signature(events);
         self.logs(filter, from, to, scrutiny).await?.read(VoteCounted::read)
     }
+}
 
-    /// Governance may replace both: they are asked for anew. A rollup without a slasher has zero for the second.
-    async fn vote_contracts(&self) -> Result<[Address; 2], L1Error> {
-        let (reader, contracts) = (&self.inner.reader, self.contracts());
-        let governance = reader.call("Registry.getGovernance", contracts.registry, IRegistry::getGovernanceCall {}).await?;
-        let signals = reader.call("Governance.governanceProposer", governance, IGovernance::governanceProposerCall {}).await?;
-        let slasher = reader.call("Rollup.getSlasher", contracts.rollup, IRollup::getSlasherCall {}).await?;
-        if slasher == Address::ZERO {
-            return Ok([signals, slasher]);
-        }
-        Ok([signals, reader.call("Slasher.PROPOSER", slasher, ISlasher::PROPOSERCall {}).await?])
+impl Outline {
+    /// The contracts that count votes now.
+    ///
+    /// # Errors
+    /// [`L1Error`], but for refusals of the contracts.
+    pub async fn vote_contracts(&self) -> Result<VoteContracts, L1Error> {
+        let if_any = |found: Result<Address, L1Error>| match found {
+            Err(error) if error.is_contracts_refusal() => Ok(None),
+            found => found.map(|address| Some(address).filter(|address| !address.is_zero())),
+        };
+        Ok(VoteContracts {
+            governance: if_any(governance_proposer(&self.reader, self.config.registry).await)?,
+            slashing: if_any(slashing_proposer(&self.reader, self.rollup().address).await)?,
+        })
     }
+}
+
+async fn governance_proposer(reader: &Reader, registry: Address) -> Result<Address, L1Error> {
+    let governance = reader.call("Registry.getGovernance", registry, IRegistry::getGovernanceCall {}).await?;
+    reader.call("Governance.governanceProposer", governance, IGovernance::governanceProposerCall {}).await
+}
+
+/// Zero for a rollup without a slasher.
+async fn slashing_proposer(reader: &Reader, rollup: Address) -> Result<Address, L1Error> {
+    let slasher = reader.call("Rollup.getSlasher", rollup, IRollup::getSlasherCall {}).await?;
+    if slasher.is_zero() { Ok(slasher) } else { reader.call("Slasher.PROPOSER", slasher, ISlasher::PROPOSERCall {}).await }
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use super::file_store::BlobJson;
 use super::{SourceError, parse_blob};
 use crate::config::BeaconEndpoint;
 use crate::http::{HttpError, fetch, within};
-use crate::rollup::L1Block;
+use crate::reader::L1Block;
 
 /// Largest answer with blobs: hex of 128 of them.
 const BLOBS_LIMIT: usize = 40 << 20;

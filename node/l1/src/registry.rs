@@ -1,0 +1,90 @@
+//! Which rollup of the registry is meant.
+//!
+//! Source: npm @aztec/ethereum 4.1.2, `src/contracts/registry.ts`.
+
+use alloy::primitives::{Address, U256};
+
+use crate::config::L1Config;
+use crate::contract::{IRegistry, IRollup};
+use crate::error::L1Error;
+use crate::reader::Reader;
+
+/// One rollup on one chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RollupId {
+    /// Chain id of L1.
+    pub chain_id: u64,
+    /// The rollup contract.
+    pub address: Address,
+}
+
+/// The `bound` rollup, if the registry lists it; without one, the rollup that the settings name.
+pub(crate) async fn find(reader: &Reader, config: &L1Config, bound: Option<RollupId>) -> Result<RollupId, L1Error> {
+    let (registry, chain_id) = (config.registry, reader.chain_id().await?);
+    reader.require_code("the registry of rollups", registry, chain_id).await?;
+    let address = match (bound, config.rollup_version) {
+        (Some(bound), _) if bound.chain_id == chain_id && lists(reader, config, bound).await? => return Ok(bound),
+        (Some(RollupId { chain_id: bound_chain_id, address: bound }), _) => {
+            return Err(L1Error::OtherRollup { bound, bound_chain_id, registry, chain_id });
+        }
+        (None, None) => canonical(reader, registry).await?,
+        (None, Some(version)) => by_version_or_index(reader, registry, version).await?,
+    };
+    reader.require_code("the rollup that the registry names", address, chain_id).await?;
+    Ok(RollupId { chain_id, address })
+}
+
+/// A registry keeps every rollup that it ever had, under that rollup's version.
+async fn lists(reader: &Reader, config: &L1Config, rollup: RollupId) -> Result<bool, L1Error> {
+    let listed = async {
+        reader.require_code("the cluster's rollup", rollup.address, rollup.chain_id).await?;
+        let version = reader.call("Rollup.getVersion", rollup.address, IRollup::getVersionCall {}).await?;
+        if let Some(set) = config.rollup_version.filter(|set| version != *set) {
+            tracing::info!(set, bound = %version, "the cluster is bound to its rollup: ROLLUP_VERSION has no effect any more");
+        }
+        reader.call("Registry.getRollup", config.registry, IRegistry::getRollupCall { version }).await
+    };
+    match listed.await {
+        Ok(listed) => Ok(listed == rollup.address),
+        Err(error) if error.is_contracts_refusal() => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+async fn canonical(reader: &Reader, registry: Address) -> Result<Address, L1Error> {
+    let answer = reader.call("Registry.getCanonicalRollup", registry, IRegistry::getCanonicalRollupCall {}).await;
+    answer.map_err(|error| not_a_registry(registry, error))
+}
+
+/// A number is a version first and, if the registry knows no such version, an index.
+async fn by_version_or_index(reader: &Reader, registry: Address, version: u64) -> Result<Address, L1Error> {
+    let number = U256::from(version);
+    match reader.call("Registry.getRollup", registry, IRegistry::getRollupCall { version: number }).await {
+        Ok(rollup) => return Ok(rollup),
+        Err(L1Error::Reverted { .. }) => {}
+        Err(error) => return Err(not_a_registry(registry, error)),
+    }
+    let no_such_rollup = |error: L1Error| {
+        if error.revert().is_some() { L1Error::NoSuchRollup { registry, version } } else { error }
+    };
+    let call = IRegistry::getVersionCall { index: number };
+    let version = reader.call("Registry.getVersion", registry, call).await.map_err(no_such_rollup)?;
+    reader.call("Registry.getRollup", registry, IRegistry::getRollupCall { version }).await.map_err(no_such_rollup)
+}
+
+/// A contract that refuses the registry's first question, or answers with something else, is no registry.
+fn not_a_registry(registry: Address, error: L1Error) -> L1Error {
+    match error {
+        L1Error::Reverted { .. } | L1Error::Malformed { .. } => {
+            L1Error::NotARegistry { address: registry, reason: error.to_string() }
+        }
+        L1Error::Unreachable(_)
+        | L1Error::Rpc { .. }
+        | L1Error::NoContract { .. }
+        | L1Error::NotARegistry { .. }
+        | L1Error::NoSuchRollup { .. }
+        | L1Error::OtherRollup { .. }
+        | L1Error::StillSyncing { .. }
+        | L1Error::Setup { .. } => error,
+    }
+}
