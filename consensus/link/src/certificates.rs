@@ -113,12 +113,8 @@ pub fn create(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
 /// # Errors
 /// [`CertificatesError`]; what was written before it stays, and must be removed by hand.
 pub fn extend(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, CertificatesError> {
-    let read = |file: &str| {
-        let path = out.join(file);
-        fs::read_to_string(&path).map_err(|source| CertificatesError::Read { path, source })
-    };
     let mut cluster = ClusterFile::load(&out.join(CLUSTER))?;
-    let (ca, ca_key) = (read(CA)?, KeyPair::from_pem(&read("ca-key.pem")?)?);
+    let (ca, ca_key) = (read(out, CA)?, KeyPair::from_pem(&read(out, "ca-key.pem")?)?);
     let authority = authority()?;
     let leaves = issue(&mut cluster, replicas, &Issuer::from_params(&authority, &ca_key))?;
     hand_out(out, &cluster, &ca, leaves)?;
@@ -126,6 +122,26 @@ pub fn extend(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
     write(&fresh, PUBLIC, &json(&cluster))?;
     fs::rename(&fresh, &path).map_err(|source| CertificatesError::Write { path, source })?;
     Ok(cluster)
+}
+
+/// Writes `ports-cert.pem` and `ports-key.pem` into a replica's folder below `out`, for the ports that official nodes connect to. The
+/// certificate bears the replica's host and `names`. It is a server's only, and no member's: replicas know each other by fingerprint.
+///
+/// # Errors
+/// [`CertificatesError`].
+pub fn for_ports(out: &Path, replica: &ReplicaAddress, names: &[String]) -> Result<(), CertificatesError> {
+    let host = replica.address.rsplit_once(':').map_or(replica.address.as_str(), |(host, _)| host).trim_matches(['[', ']']);
+    let mut params = CertificateParams::new([&[host.to_owned()], names].concat())?;
+    params.distinguished_name = name(&format!("ports of replica {}", replica.id));
+    params.use_authority_key_identifier_extension = true;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    let (key, ca_key) = (KeyPair::generate()?, KeyPair::from_pem(&read(out, "ca-key.pem")?)?);
+    let certificate = params.signed_by(&key, &Issuer::from_params(&authority()?, &ca_key))?;
+    let directory = out.join(format!("replica-{}", replica.id));
+    make_directory(&directory)?;
+    write(&directory.join("ports-key.pem"), SECRET, &key.serialize_pem())?;
+    write(&directory.join("ports-cert.pem"), PUBLIC, &certificate.pem())
 }
 
 /// A replica with its certificate and key, both PEM.
@@ -196,6 +212,11 @@ fn name(common: &str) -> DistinguishedName {
 
 fn make_directory(path: &Path) -> Result<(), CertificatesError> {
     fs::create_dir_all(path).map_err(|source| CertificatesError::Write { path: path.to_owned(), source })
+}
+
+fn read(out: &Path, file: &str) -> Result<String, CertificatesError> {
+    let path = out.join(file);
+    fs::read_to_string(&path).map_err(|source| CertificatesError::Read { path, source })
 }
 
 fn write(path: &Path, mode: u32, text: &str) -> Result<(), CertificatesError> {
