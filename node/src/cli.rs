@@ -49,7 +49,7 @@ pub(crate) struct StartArgs {
     /// Accepted as in the official command line; --node contains an archiver
     #[arg(long)]
     archiver: bool,
-    /// Take duties
+    /// Build and publish. Without it the replica only signs, for official nodes, and runs on every network
     #[arg(long)]
     sequencer: bool,
     /// TOML file with settings [env: OLLIN_CONFIG]
@@ -69,7 +69,7 @@ impl StartArgs {
             modules: Modules {
                 node: self.node || self.print_config,
                 archiver: self.archiver,
-                sequencer: self.sequencer || self.print_config,
+                sequencer: self.sequencer || (self.print_config && !self.node),
             },
             file: self.config.clone(),
             flags: self.settings.clone(),

@@ -11,6 +11,12 @@ use ollin_doctor::{DiskNeeds, Rollup, Settings};
 pub(crate) struct DoctorArgs {
     #[command(flatten)]
     output: ollin_doctor::OutputArgs,
+    /// As given to `start`: --node alone examines a replica that only signs
+    #[arg(long)]
+    node: bool,
+    /// Examine a replica that builds; so it is without either flag
+    #[arg(long)]
+    sequencer: bool,
     /// TOML file with settings [env: OLLIN_CONFIG]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -20,7 +26,7 @@ pub(crate) struct DoctorArgs {
 
 /// Examines this host. Faults of the settings are findings like any other.
 pub(crate) async fn run(arguments: &DoctorArgs) -> ExitCode {
-    let modules = Modules { node: true, archiver: true, sequencer: true };
+    let modules = Modules { node: true, archiver: true, sequencer: arguments.sequencer || !arguments.node };
     let request = StartRequest { modules, file: arguments.config.clone(), flags: arguments.settings.clone() };
     let loaded = NodeConfig::load(&request, &ollin_config::environment());
     let loaded = loaded.map(settings).map_err(|error| error.faults.iter().map(ToString::to_string).collect());
@@ -28,25 +34,16 @@ pub(crate) async fn run(arguments: &DoctorArgs) -> ExitCode {
 }
 
 fn settings(config: NodeConfig) -> Settings {
-    let rollup = config.l1.map(|l1| Rollup {
-        genesis: l1.genesis,
-        l1: ollin_l1::L1Config {
-            rpc_urls: l1.rpc_urls,
-            consensus_urls: l1.consensus_urls,
-            blob_file_store_urls: l1.blob_file_store_urls,
-            registry: l1.registry,
-            rollup_version: l1.rollup_version,
-            expected_chain_id: Some(l1.chain_id),
-            ethereum_slot_duration: l1.slot_duration_s,
-            request_timeout: l1.request_timeout,
-        },
-    });
+    let rollup = config.l1.map(|l1| Rollup { l1: l1.client(), genesis: l1.genesis });
     Settings {
         replica: config.cluster.replica,
         data_directory: config.data_directory,
         disk: DiskNeeds::of(config.cluster.timers),
         keystore: config.keystore_path,
         rollup,
+        witness: config.cluster.witness,
+        signs_only: config.signs_only,
+        ports: config.ports,
         cluster_directory: config.cluster.directory,
         cluster_listen: config.cluster.listen,
         public: config.rpc.public,

@@ -1,17 +1,20 @@
 //! The cluster as this replica sees it, gathered for the HTTP ports.
 
 mod members;
+mod official;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_archiver::{ArchiverView, InSlot, Tip};
+use ollin_archiver::{ArchiverHandle, ArchiverView, InSlot, Tip};
 use ollin_config::P2pConfig;
 use ollin_consensus::{ClusterFile, ClusterView, Evidence, MemberKind, Memory, Phase, Role, SigningLog, Supported};
+use ollin_drop_in::Activity;
 use ollin_guard::Duty;
 use ollin_journal::list::words;
+use ollin_l1::L1Block;
 use ollin_lead::signers::Faults;
 use ollin_lead::{Chain, LeaderHistory, Stragglers};
 use ollin_protocol::units::{L1BlockNumber, Slot};
@@ -41,10 +44,13 @@ pub(crate) struct Sources {
     pub(crate) log: SigningLog,
     /// None on a witness that reads nothing of L1, and while L1 has not answered since the start.
     pub(crate) chain: Option<Chain>,
-    /// There where `chain` is.
+    /// Of a replica that builds.
     pub(crate) transactions: Option<Transactions>,
-    /// There where `chain` is.
+    /// Of a replica that builds.
     pub(crate) readiness: Option<Readiness>,
+    /// Of the ports for official nodes, if one is set.
+    pub(crate) activity: Option<Activity>,
+    pub(crate) signs_only: bool,
     /// L1 has not answered.
     pub(crate) misses_l1: bool,
     /// Codes only: the messages name files, and warnings are public.
@@ -133,12 +139,12 @@ impl StatusFeed {
     }
 
     fn gather(&mut self) {
-        let archiver = self.sources.chain.as_ref().map(|chain| chain.archiver.view().borrow().clone());
+        let archiver = self.archiver().map(|archiver| archiver.view().borrow().clone());
         let archiver = archiver.as_deref();
         let view = self.sources.log.view();
         let role = *self.sources.log.role().borrow();
-        let head = archiver.and_then(|archiver| archiver.l1_head.as_ref()).map(|head| head.timestamp);
-        let schedule = self.sources.chain.as_ref().map(|chain| chain.l1.schedule());
+        let head = self.head().map(|head| head.timestamp);
+        let schedule = self.sources.chain.as_ref().map(|chain| chain.outline.schedule());
         self.note_released(head.and_then(|head| schedule?.slot_at(head)));
         if let Some(archiver) = archiver {
             self.note_landed(archiver);
@@ -148,6 +154,11 @@ impl StatusFeed {
         self.leadership.note(now_ms(), led, view.leader, view.term.get());
         let mut status = self.status(&view, role, archiver);
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
+        if let Some(section) =
+            status.official_nodes.as_ref().filter(|_| view.phase == Phase::Open && self.sources.activity.is_some())
+        {
+            status.warnings.extend(official::warnings(section, now_ms()));
+        }
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
         let ready = view.phase == Phase::Open && view.halted.is_none() && is_read;
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });
@@ -156,13 +167,21 @@ impl StatusFeed {
         self.cluster.send_replace(status);
     }
 
+    fn archiver(&self) -> Option<&ArchiverHandle> {
+        self.sources.chain.as_ref()?.archiver.as_ref()
+    }
+
+    fn head(&self) -> Option<L1Block> {
+        self.sources.chain.as_ref()?.head.latest()
+    }
+
     fn note_landed(&mut self, archiver: &ArchiverView) {
         if let Some(tip) = archiver.tip.slot.filter(|slot| !self.landed.contains_key(slot))
-            && let Some(chain) = &self.sources.chain
+            && let Some(store) = self.archiver().cloned()
         {
             // One pass over L1 may have read several.
             for slot in self.released.keys().copied().chain([tip]) {
-                if let Ok(InSlot::Checkpoint(checkpoint)) = chain.archiver.checkpoint_in(slot) {
+                if let Ok(InSlot::Checkpoint(checkpoint)) = store.checkpoint_in(slot) {
                     self.landed.insert(slot, checkpoint.l1_block);
                 }
             }
@@ -175,7 +194,7 @@ impl StatusFeed {
     }
 
     fn status(&self, view: &ClusterView, role: Role, archiver: Option<&ArchiverView>) -> ClusterStatus {
-        let l1 = self.l1_section(archiver);
+        let l1 = self.l1_section();
         let leads = view.leader == Some(view.replica);
         ClusterStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -192,6 +211,7 @@ impl StatusFeed {
                     Role::Active { .. } => DutyState::Active,
                 },
                 started_ms: self.started_ms,
+                signs_only: self.sources.signs_only,
             },
             leader: view.leader,
             term: view.term.get(),
@@ -209,6 +229,7 @@ impl StatusFeed {
             l1,
             l2_tips: archiver.map(tips).unwrap_or_default(),
             transactions: self.sources.transactions.as_ref().map(|transactions| transactions.section(now_ms())),
+            official_nodes: official::section(&self.sources.log, self.sources.chain.as_ref(), self.sources.activity.as_ref()),
             publishers: self.publishers(),
             released: self.released(),
             halted: view.halted.clone(),
@@ -264,15 +285,15 @@ impl StatusFeed {
         P2pSection { in_use: false, reason: Some(format!("{checked}{}", P2pConfig::REASON)) }
     }
 
-    fn l1_section(&self, archiver: Option<&ArchiverView>) -> L1Section {
-        let endpoints = self.sources.chain.as_ref().map(|chain| chain.l1.endpoints()).unwrap_or_default();
+    fn l1_section(&self) -> L1Section {
+        let endpoints = self.sources.chain.as_ref().map(|chain| chain.outline.endpoints()).unwrap_or_default();
         let endpoints = endpoints.into_iter().map(|endpoint| L1Endpoint {
             url: Some(endpoint.url_redacted),
             healthy: endpoint.healthy,
             head: endpoint.head,
             error: endpoint.last_error,
         });
-        let head = archiver.and_then(|archiver| archiver.l1_head.as_ref());
+        let head = self.head();
         let skew = head.map(|head| i64::try_from(now_ms() / 1000).unwrap_or(i64::MAX).saturating_sub_unsigned(head.timestamp));
         L1Section {
             endpoints: endpoints.collect(),
@@ -322,8 +343,7 @@ impl StatusFeed {
             );
             warn("frozen", message);
         }
-        let unsigned =
-            self.sources.chain.as_ref().map(|chain| Faults::of(&self.sources.log, &chain.keystore)).unwrap_or_default();
+        let unsigned = self.sources.chain.as_ref().map(|chain| Faults::of(&self.sources.log, chain)).unwrap_or_default();
         if let Some((attester, reason)) = unsigned.of.first() {
             let others = match unsigned.of.len().saturating_sub(1) {
                 0 => String::new(),
@@ -338,7 +358,7 @@ impl StatusFeed {
         for code in &self.sources.keystore_warnings {
             warn(code, "something about the keystore's files wants a look: the log of this replica's start says what".to_owned());
         }
-        let slot_s = self.sources.chain.as_ref().map_or(u64::MAX, |chain| chain.l1.schedule().slot_duration);
+        let slot_s = self.sources.chain.as_ref().map_or(u64::MAX, |chain| chain.outline.schedule().slot_duration);
         if let Some(reason) = archiver.and_then(|archiver| archiver.fault.clone().or_else(|| lasting_error(archiver, slot_s))) {
             warn("archiver", reason);
         }
@@ -367,9 +387,9 @@ impl StatusFeed {
     }
 }
 
-/// Reads what the publishers hold, again and again.
+/// Reads what the publishers hold, again and again. A replica that only signs pays for nothing.
 async fn read_balances(chain: Option<Chain>, balances: watch::Sender<BTreeMap<Address, u128>>) {
-    let Some(Chain { l1, keystore, .. }) = chain else { return std::future::pending().await };
+    let Some(Chain { l1: Some(l1), archiver: Some(_), keystore, .. }) = chain else { return std::future::pending().await };
     loop {
         for publisher in keystore.publishers() {
             if let Ok(balance) = l1.balance(publisher).await {

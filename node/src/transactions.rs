@@ -6,7 +6,7 @@ use anyhow::Context;
 use ollin_archiver::ArchiverHandle;
 use ollin_config::NodeConfig;
 use ollin_consensus::SigningLog;
-use ollin_lead::Chain;
+use ollin_l1::L1;
 use ollin_mempool::{Exchange, Mempool, Pool};
 use ollin_rpc::ChainApi;
 use ollin_rpc::view::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
@@ -25,9 +25,14 @@ pub(crate) struct Transactions {
 }
 
 impl Transactions {
-    pub(crate) fn open(chain: &Chain, log: &SigningLog, config: &NodeConfig) -> anyhow::Result<(Self, Exchange)> {
-        let (archiver, schedule, sequencer) = (chain.archiver.clone(), chain.l1.schedule(), &config.sequencer);
-        let pool = Pool::open(&config.data_directory.join("pool"), chain.l1.clone(), archiver.clone(), config.pool.clone())
+    pub(crate) fn open(
+        l1: &L1,
+        archiver: &ArchiverHandle,
+        log: &SigningLog,
+        config: &NodeConfig,
+    ) -> anyhow::Result<(Self, Exchange)> {
+        let (archiver, schedule, sequencer) = (archiver.clone(), l1.schedule(), &config.sequencer);
+        let pool = Pool::open(&config.data_directory.join("pool"), l1.clone(), archiver.clone(), config.pool.clone())
             .context("the pool")?;
         let (mempool, exchange) = Mempool::new(pool, log);
         let least = if sequencer.build_checkpoint_if_empty { 0 } else { sequencer.min_txs_per_block };

@@ -1,48 +1,22 @@
-//! Which slot it is. Every room asks here, so that all mean the same slot; and the horizon of safety rule R7 has a task of its own.
+//! Which slot it is. Every room asks here, so that all mean the same slot.
+//!
+//! Two tasks move the log's lines with time, on a replica that builds and on one that only signs: the [`Horizon`] of safety rule R7, and
+//! [`Retention`] behind it.
+
+mod head;
+mod horizon;
+mod present;
+mod retention;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ollin_archiver::ArchiverHandle;
-use ollin_consensus::SigningLog;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
-use tokio_util::sync::CancellationToken;
 
-/// Pause between two looks at the clock.
-const TICK: Duration = Duration::from_millis(50);
-
-/// Tells the log up to which slot claims are admitted.
-#[derive(Clone)]
-pub struct Horizon {
-    log: SigningLog,
-    archiver: ArchiverHandle,
-    schedule: Schedule,
-}
-
-impl Horizon {
-    /// The horizon of `log`, by this host's clock and the head of L1 that `archiver` has seen.
-    pub const fn new(log: SigningLog, archiver: ArchiverHandle, schedule: Schedule) -> Self {
-        Self { log, archiver, schedule }
-    }
-
-    /// Keeps the horizon moving until `shutdown`, however long a slot's work takes, and also where this replica does not act: a new leader
-    /// may have to close the slots that have begun.
-    pub async fn run(self, shutdown: CancellationToken) {
-        while !shutdown.is_cancelled() {
-            self.advance();
-            tokio::time::sleep(TICK).await;
-        }
-    }
-
-    /// The one look at the clock that admits claims: no slot later than that of the next L1 block.
-    pub fn advance(&self) {
-        let head = self.archiver.view().borrow().l1_head;
-        if let Some(latest) = head.and_then(|head| latest_slot(&self.schedule, now().as_secs(), head.timestamp)) {
-            self.log.set_slot_horizon(latest);
-        }
-    }
-}
+pub use head::{HeadFeed, HeadPoll};
+pub use horizon::Horizon;
+pub use retention::Retention;
 
 /// This host's wall clock, from 1970.
 pub fn now() -> Duration {
@@ -69,10 +43,10 @@ pub fn since_build_start(schedule: &Schedule, slot: Slot) -> Duration {
     now().saturating_sub(Duration::from_secs(schedule.build_start(slot)))
 }
 
-/// The slot of now and one L1 slot, where now is the later of the clock and L1's head, both in seconds; `None` if they are more than
-/// a slot apart: one of them is wrong, and nothing is to be decided by either. `None` also before genesis.
+/// The horizon when a new head is seen, by the clock and that head, both in seconds; `None` if they are more than a slot apart, and before
+/// genesis.
 pub fn latest_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
-    schedule.slot_of_next_block(present(schedule, clock, head)?)
+    schedule.slot_of_next_block(present::agreed(schedule, Duration::from_secs(clock), head)?.as_secs())
 }
 
 /// The last slot that may have begun anywhere: nothing is bound at or below it by whoever comes new, to a cluster or as one. A slot more than
@@ -80,13 +54,8 @@ pub fn latest_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
 /// first one; `None` if clock and head are more than a slot apart.
 pub fn begun_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
     let margin = if planted(Fault::FloorWithoutMargin) { 0 } else { schedule.slot_duration };
-    let latest = present(schedule, clock, head)?.saturating_add(margin);
+    let latest = present::agreed(schedule, Duration::from_secs(clock), head)?.as_secs().saturating_add(margin);
     Some(schedule.slot_of_next_block(latest).unwrap_or_default())
-}
-
-fn present(schedule: &Schedule, clock: u64, head: u64) -> Option<u64> {
-    let agree = clock.abs_diff(head) <= schedule.slot_duration || planted(Fault::ClockAgainstL1);
-    agree.then(|| clock.max(head))
 }
 
 #[cfg(test)]

@@ -7,9 +7,12 @@ mod recover;
 
 use std::path::PathBuf;
 
+use alloy_primitives::Address;
 use clap::{Args, Subcommand};
+use ollin_protocol::official::Family;
 use ollin_protocol::units::ReplicaId;
 use reqwest::Url;
+use rustls::pki_types::{InvalidDnsNameError, ServerName};
 
 pub(crate) use leadership::{AdminAccess, DrainArgs, ProceedArgs, TransferArgs, UpgradeArgs};
 pub(crate) use members::{AddArgs, DiscardArgs, MembersCommand, Newcomer, OneArgs, ReplaceArgs, Target};
@@ -76,7 +79,7 @@ pub struct CertificatesArgs {
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) out: PathBuf,
     /// A replica's id and where the others reach it, such as 1=replica-one:7000; once for each
-    #[arg(long = "replica", value_name = "ID=HOST:PORT", required_unless_present = "witnesses", value_parser = parse_replica)]
+    #[arg(long = "replica", value_name = "ID=HOST:PORT", required_unless_present_any = ["witnesses", "ports"], value_parser = parse_replica)]
     pub(crate) replicas: Vec<(ReplicaId, String)>,
     /// The same for a witness, which votes and holds no keys
     #[arg(long = "witness", value_name = "ID=HOST:PORT", value_parser = parse_replica)]
@@ -84,6 +87,12 @@ pub struct CertificatesArgs {
     /// The folder holds a cluster already: make certificates for more replicas of it
     #[arg(long)]
     pub(crate) extend: bool,
+    /// A name or IP address by which official nodes reach the replicas, for ports-cert.pem beside each one's host; repeatable
+    #[arg(long = "port-name", value_name = "NAME", value_parser = parse_name)]
+    pub(crate) port_names: Vec<String>,
+    /// The folder holds a cluster already: make only ports-cert.pem and ports-key.pem, for all its full replicas
+    #[arg(long, conflicts_with_all = ["replicas", "witnesses", "extend"])]
+    pub(crate) ports: bool,
     /// Print one JSON object, also for a refusal
     #[arg(long)]
     pub(crate) json: bool,
@@ -92,13 +101,19 @@ pub struct CertificatesArgs {
 /// `ollin cluster create`.
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Read so many slots of L1 for signatures of the keystore's attesters first, and refuse if there are any. At least 128 on every
+    /// Read so many slots of L1 for signatures of the attesters first, and refuse if there are any. At least 128 on every
     /// network but the development chain
     #[arg(long, value_name = "SLOTS")]
     pub(crate) listen: Option<u64>,
-    /// Create the cluster although a refusal names this: at_work
+    /// Create the cluster although a refusal names this: at_work, unheard; repeatable
     #[arg(long, value_name = "WORD")]
     pub(crate) accept: Vec<String>,
+    /// Bind these attesters for official nodes, with or without their keys here. With --sequencer the keystore's others become native
+    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
+    pub(crate) drop_in: Vec<Address>,
+    /// The releases of those nodes, 4.x or 5/6, where the rollup does not tell; for good
+    #[arg(long)]
+    pub(crate) family: Option<Family>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
@@ -112,6 +127,10 @@ enum ReplicaFault {
     Id(String),
     #[error("the port is {0}, expected 1 to 65535")]
     Port(String),
+}
+
+fn parse_name(text: &str) -> Result<String, InvalidDnsNameError> {
+    ServerName::try_from(text).map(|_| text.to_owned())
 }
 
 fn parse_replica(text: &str) -> Result<(ReplicaId, String), ReplicaFault> {

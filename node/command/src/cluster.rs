@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use ollin_consensus::MemberKind;
-use ollin_consensus::certificates::{self, NewReplica};
+use ollin_consensus::certificates::{self, CertificatesError, NewReplica};
+use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress};
 use ollin_protocol::units::ReplicaId;
 use serde::Serialize;
 
@@ -35,15 +35,12 @@ fn made(arguments: &CertificatesArgs) -> Result<(), Refusal> {
     };
     let full = of_kind(MemberKind::Full, &arguments.replicas);
     let new = [full, of_kind(MemberKind::Witness, &arguments.witnesses)].concat();
-    let make = if arguments.extend { certificates::extend } else { certificates::create };
-    let made = make(out, &new).map_err(|error| {
-        let what = format!("no certificates for {} replicas in {}", new.len(), out.display());
+    let (made, listed) = write(arguments, &new).map_err(|error| {
+        let what = format!("no certificates for the replicas in {}", out.display());
         Refusal::of("certificates", format!("{:#}", anyhow::Error::new(error).context(what)))
     })?;
-    let replicas: Vec<Made> = made
-        .replicas
+    let replicas: Vec<Made> = listed
         .iter()
-        .filter(|listed| new.iter().any(|new| new.replica == listed.id))
         .map(|listed| Made {
             replica: listed.id,
             address: listed.address.clone(),
@@ -59,8 +56,28 @@ fn made(arguments: &CertificatesArgs) -> Result<(), Refusal> {
     }
     println!("cluster {}", made.cluster_id);
     for Made { replica, address, directory, .. } in replicas {
-        println!("replica {replica} at {address}: copy {} to it, as OLLIN_CLUSTER_DIRECTORY", directory.display());
+        let (files, setting) = match arguments.ports {
+            true => (directory.join("ports-*.pem"), "OLLIN_PORTS_CERTIFICATE and OLLIN_PORTS_KEY"),
+            false => (directory, "OLLIN_CLUSTER_DIRECTORY"),
+        };
+        println!("replica {replica} at {address}: copy {} to it, as {setting}", files.display());
     }
     println!("keep {} off the replicas: it makes certificates, and no replica can be added without it", ca_key.display());
     Ok(())
+}
+
+/// Returns the cluster, and the replicas for which files were written.
+fn write(arguments: &CertificatesArgs, new: &[NewReplica]) -> Result<(ClusterFile, Vec<ReplicaAddress>), CertificatesError> {
+    let cluster = match arguments {
+        CertificatesArgs { ports: true, out, .. } => ClusterFile::load(&out.join("cluster.json"))?,
+        CertificatesArgs { extend: true, out, .. } => certificates::extend(out, new)?,
+        CertificatesArgs { out, .. } => certificates::create(out, new)?,
+    };
+    let mut listed = cluster.replicas.clone();
+    listed
+        .retain(|listed| (arguments.ports && listed.kind == MemberKind::Full) || new.iter().any(|new| new.replica == listed.id));
+    for replica in listed.iter().filter(|replica| replica.kind == MemberKind::Full) {
+        certificates::for_ports(&arguments.out, replica, &arguments.port_names)?;
+    }
+    Ok((cluster, listed))
 }

@@ -3,12 +3,13 @@
 //! Exit codes: 0 done, or nothing is wrong; 1 it could not be done (no replica answers, a file cannot be read), or its outcome is not
 //! known; 2 the command line is wrong; 3 refused and nothing was changed, or a file is not valid.
 
+mod connection;
 mod official;
 mod offline;
 mod postgres;
+mod text;
 pub(crate) mod verify;
 
-use std::fmt::Write as _;
 use std::fs;
 use std::io::Write as _;
 use std::path::Path;
@@ -16,11 +17,9 @@ use std::process::ExitCode;
 
 use alloy_primitives::Address;
 use anyhow::{Context, anyhow};
-use ollin_guard::Usage;
-use ollin_guard::interchange::{Interchange, Standing};
+use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
-use ollin_rpc::view::{AttesterStanding, DutyList, ListedDuty, MissedDuties};
-use ollin_rpc::{DutiesAnswer, DutiesRequest};
+use ollin_rpc::{DropInOrder, DutiesAnswer, DutiesRequest};
 use serde::Serialize;
 
 use crate::cli::AdminAccess;
@@ -30,8 +29,9 @@ use crate::cli::duties::{
 };
 use crate::http::give;
 use crate::refusal::{REFUSED, Refusal, exit};
-use crate::status_text::duty_word;
+use official::{Table, TableFault};
 use postgres::TakenOver;
+use text::text;
 use verify::verify;
 
 /// `ollin duties`.
@@ -128,7 +128,7 @@ fn written(out: &Path, file: &str, admin: &AdminAccess) -> Result<ExitCode, Refu
 }
 
 async fn import(arguments: &ImportArgs) -> Result<ExitCode, Refusal> {
-    let ImportArgs { file, accept, admin, .. } = arguments;
+    let ImportArgs { file, admin, .. } = arguments;
     let text = match file {
         Some(file) => ollin_text::read(file).with_context(|| format!("{} cannot be read", file.display()))?,
         None => taken_over(arguments).await?,
@@ -136,8 +136,13 @@ async fn import(arguments: &ImportArgs) -> Result<ExitCode, Refusal> {
     if let Some(out) = &arguments.out {
         return written(out, &text, admin);
     }
-    let accept = accept.iter().map(ToString::to_string).collect();
-    shown(admin, DutiesRequest::Import { file: text, accept }).await
+    let (accept, drop_in) = import_order(arguments, None);
+    shown(admin, DutiesRequest::Import { file: text, accept, drop_in, dry_run: false }).await
+}
+
+fn import_order(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<String>, Option<DropInOrder>) {
+    let drop_in = DropInOrder { family: arguments.family, schema_version, after_of: None };
+    (arguments.accept.iter().map(ToString::to_string).collect(), arguments.drop_in.then_some(drop_in))
 }
 
 /// The official signers' table as an interchange file, after their rights were taken away. That stays so whatever comes next: the command
@@ -146,16 +151,14 @@ async fn taken_over(arguments: &ImportArgs) -> Result<String, Refusal> {
     let (Some(url), Some(chain_id)) = (&arguments.from_postgres, arguments.l1_chain_id) else {
         return Err(anyhow!("expected an interchange file, or --from-postgres with --l1-chain-id").into());
     };
-    let TakenOver { table, writers } = postgres::take_over(url, arguments.rollup).await?;
+    let (table, schema_version) = postgres::preview(url, arguments.rollup).await?;
+    let rehearsed = rehearse(arguments, &table, chain_id, schema_version).await;
+    rehearsed.map_err(|refusal| refusal.and("Nothing was changed in the database"))?;
+    let TakenOver { table, writers } = postgres::take_over(url, table.rollup).await?;
     let writers = if writers.is_empty() { "nobody had any".to_owned() } else { writers.join(", ") };
     eprintln!("ollin: the right to write validator_duties is taken away ({writers}): the official signers sign nothing any more");
-    let (file, unproven) = table.interchange(chain_id).map_err(|fault| {
-        let fault = anyhow::Error::new(fault);
-        Refusal::of(
-            "postgres",
-            format!("the table is not one that official signers wrote: {fault:#}. Their rights stay taken away"),
-        )
-    })?;
+    let (file, unproven) =
+        table.interchange(chain_id).map_err(|fault| not_official(fault).and("Their rights stay taken away"))?;
     if unproven > 0 {
         eprintln!(
             "ollin: {unproven} rows prove no root by their signature: up to the stop line {} nothing new is signed",
@@ -165,14 +168,30 @@ async fn taken_over(arguments: &ImportArgs) -> Result<String, Refusal> {
     Ok(file.to_json())
 }
 
-async fn add(arguments: &AddArgs) -> Result<ExitCode, Refusal> {
-    let AddArgs { attester, after, admin } = arguments;
-    let after = after.as_deref().map(|file| stop_line(file, attester)).transpose()?;
-    shown(admin, DutiesRequest::AddAttester { attester: *attester, after }).await
+/// Meets every refusal that the import would, while the old signers still have their rights.
+async fn rehearse(arguments: &ImportArgs, table: &Table, chain_id: u64, schema_version: i32) -> Result<(), Refusal> {
+    let (file, _) = table.interchange(chain_id).map_err(not_official)?;
+    if let Some(out) = &arguments.out {
+        let tried = fs::File::create_new(out).and_then(|_| fs::remove_file(out));
+        return Ok(tried.with_context(|| format!("{} cannot be written", out.display()))?);
+    }
+    let (accept, drop_in) = import_order(arguments, Some(schema_version));
+    ask(&arguments.admin, &DutiesRequest::Import { file: file.to_json(), accept, drop_in, dry_run: true }).await.map(drop)
 }
 
-/// The stop line of one attester in a file. It counts only if the attester was released.
-fn stop_line(file: &Path, attester: &Address) -> Result<Slot, Refusal> {
+fn not_official(fault: TableFault) -> Refusal {
+    Refusal::of("postgres", format!("the table is not one that official signers wrote: {:#}", anyhow::Error::new(fault)))
+}
+
+async fn add(arguments: &AddArgs) -> Result<ExitCode, Refusal> {
+    let AddArgs { attester, after, drop_in, family, accept, admin } = arguments;
+    let (after, after_of) = after.as_deref().map(|file| stop_line(file, attester)).transpose()?.unzip();
+    let drop_in = drop_in.then_some(DropInOrder { family: *family, schema_version: None, after_of });
+    shown(admin, DutiesRequest::AddAttester { attester: *attester, after, drop_in, accept: accept.clone() }).await
+}
+
+/// The stop line of one attester in a file, with the file's chain and rollup. It counts only if the attester was released.
+fn stop_line(file: &Path, attester: &Address) -> Result<(Slot, (u64, Address)), Refusal> {
     let text = ollin_text::read(file).with_context(|| format!("{} cannot be read", file.display()))?;
     let refused = |message: String| Refusal::of("file", message);
     let interchange = Interchange::parse(text.as_bytes());
@@ -183,12 +202,7 @@ fn stop_line(file: &Path, attester: &Address) -> Result<Slot, Refusal> {
             "attester {attester} was not released by the cluster that wrote {}: release it there",
             file.display()
         ))),
-        Some(Standing { usage: Some(usage @ Usage::DropIn), .. }) => Err(refused(format!(
-            "attester {attester} was bound as {usage} by the cluster that wrote {}, here it would be {}: an attester is never both",
-            file.display(),
-            Usage::Native
-        ))),
-        Some(standing) => Ok(standing.stop_line),
+        Some(standing) => Ok((standing.stop_line, (interchange.chain_id(), interchange.rollup()))),
     }
 }
 
@@ -232,112 +246,4 @@ fn inner(answer: &DutiesAnswer) -> anyhow::Result<String> {
         DutiesAnswer::Missed(missed) => pretty(missed),
         DutiesAnswer::Added(moved) | DutiesAnswer::Released(moved) | DutiesAnswer::Unfrozen(moved) => pretty(moved),
     }
-}
-
-fn text(answer: &DutiesAnswer) -> String {
-    match answer {
-        DutiesAnswer::List(list) => list_text(list),
-        DutiesAnswer::Exported(file) => file.clone(),
-        DutiesAnswer::Missed(missed) => missed_text(missed),
-        DutiesAnswer::Imported(imported) => {
-            let mut text = format!(
-                "{} duties of {} attesters taken over, stop line {}: nothing is signed at or below it\n",
-                imported.duties,
-                imported.attesters.len(),
-                imported.stop_line
-            );
-            for attester in &imported.unlisted {
-                text += &format!("attester {attester} is not in the file: is it new?\n");
-            }
-            text + "now create the cluster: ollin cluster create, at the same replica\n"
-        }
-        DutiesAnswer::Added(moved) => {
-            format!("attester {} added: its first slot is after {}\n", moved.attester, moved.slot)
-        }
-        DutiesAnswer::Unfrozen(moved) => {
-            format!(
-                "attester {} unfrozen: its first slot is after {}, and up to there nothing is signed\n",
-                moved.attester, moved.slot
-            )
-        }
-        DutiesAnswer::Released(moved) => {
-            let (attester, slot) = (moved.attester, moved.slot);
-            format!(
-                "attester {attester} released: this cluster never signs for it after slot {slot}\n\
-                 hand its file over: ollin duties export --attester {attester} --out {attester}.json\n"
-            )
-        }
-    }
-}
-
-fn list_text(list: &DutyList) -> String {
-    let mut text = String::new();
-    let slot = |slot: Option<Slot>| slot.map_or("-".to_owned(), |slot| slot.to_string());
-    let _ = writeln!(text, "cluster {} as replica {} has applied it: {}", list.cluster_id, list.replica, list.phase);
-    if let (Some(chain_id), Some(rollup)) = (list.chain_id, list.rollup) {
-        let _ = writeln!(text, "rollup {rollup} on chain {chain_id}");
-    }
-    let _ = writeln!(text, "floor {}, watermark {}, closed {}", slot(list.floor), slot(list.watermark), slot(list.closed));
-    let _ = writeln!(text, "audit {} records, head {}", list.audit.records, list.audit.hash);
-    for attester in &list.attesters {
-        let _ = writeln!(text, "attester {}{}", attester.address, standing(attester));
-    }
-    let _ = writeln!(text, "{} duties{}", list.total, if list.total > list.duties.len() { ", the newest are" } else { "" });
-    for duty in &list.duties {
-        let _ = writeln!(text, "  {}", line(duty));
-    }
-    text
-}
-
-fn standing(attester: &AttesterStanding) -> String {
-    let mut text = String::new();
-    if let Some(floor) = attester.floor {
-        text += &format!(", since slot {floor}");
-    }
-    if let Some(last_slot) = attester.released {
-        text += &format!(", released after slot {last_slot}");
-    }
-    if let Some(duty) = &attester.frozen {
-        let seen = attester.seen.as_ref().map_or(String::new(), |seen| format!(" ({seen})"));
-        text += &format!(", FROZEN: its key has signed elsewhere, {}{seen}", line(duty));
-    }
-    if let Some(thawed) = attester.thawed {
-        text += &format!(", nothing up to slot {thawed}: it was frozen");
-    }
-    if attester.key == Some(false) && attester.released.is_none() {
-        text += ", NO KEY in this replica's keystore";
-    }
-    text
-}
-
-fn line(duty: &ListedDuty) -> String {
-    let index = duty.index.map_or(String::new(), |index| format!(" {index}"));
-    let root = duty.root.map_or("(not over)".to_owned(), |root| root.to_string());
-    format!("slot {} {}{index} of {} {root}", duty.slot, duty_word(duty.kind), duty.attester)
-}
-
-fn count(missed: &MissedDuties) -> u64 {
-    missed.missed.iter().map(|duty| duty.count).fold(0, u64::saturating_add)
-}
-
-fn missed_text(missed: &MissedDuties) -> String {
-    let (Some(since), Some(until)) = (missed.since, missed.until) else {
-        return format!("replica {} has not judged a slot yet\n", missed.replica);
-    };
-    let mut text = format!("{} missed in slots {since} to {until}, as replica {} saw them\n", count(missed), missed.replica);
-    for duty in &missed.missed {
-        let reason = serde_json::to_value(duty.reason).ok().and_then(|word| word.as_str().map(str::to_owned)).unwrap_or_default();
-        let whose = match duty.attesters.as_slice() {
-            [one] => one.to_string(),
-            several => format!("{} attesters", several.len()),
-        };
-        let (slot, until, kind) = (duty.slot, duty.until, duty_word(duty.kind));
-        let what = if slot == until {
-            format!("slot {slot} {kind}")
-        } else {
-            format!("slots {slot} to {until} {kind} {} times", duty.count)
-        };
-        let _ = writeln!(text, "  {what} of {whose}: {reason}: {}", duty.detail);
-    }
-    text
 }

@@ -78,7 +78,12 @@ pub(crate) async fn create_cluster(arguments: &CreateArgs) -> ExitCode {
 }
 
 async fn created(arguments: &CreateArgs) -> Result<(), Refusal> {
-    let order = CreateOrder { listen_slots: arguments.listen, accept: arguments.accept.clone() };
+    let order = CreateOrder {
+        listen_slots: arguments.listen,
+        accept: arguments.accept.clone(),
+        drop_in: arguments.drop_in.clone(),
+        family: arguments.family,
+    };
     let created: ClusterCreated = give(&arguments.admin, "/cluster/create", &order, "no cluster was created").await?;
     if arguments.admin.json {
         println!("{}", serde_json::to_string_pretty(&created).context("the answer as JSON")?);
@@ -88,6 +93,15 @@ async fn created(arguments: &CreateArgs) -> Result<(), Refusal> {
     println!("floor: slot {} (nothing is signed at or below it)", created.floor);
     for attester in &created.attesters {
         println!("attester {attester}");
+    }
+    if let (Some(family), Some(database)) = (created.family, &created.database) {
+        println!("official nodes of {family} sign by the database {database}");
+        match &created.database_url {
+            Some(url) => println!(
+                "give each its own NAME and SECRET, and as host a name that has the addresses of all replicas:\nVALIDATOR_HA_DATABASE_URL={url}"
+            ),
+            None => println!("this replica has no port for them yet: set OLLIN_DATABASE_PORT"),
+        }
     }
     Ok(())
 }

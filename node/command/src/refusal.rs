@@ -48,6 +48,11 @@ impl Refusal {
         Self { code: "too_long".to_owned(), message: message.into(), exit: TOO_LONG }
     }
 
+    /// The same with one more sentence.
+    pub(crate) fn and(self, sentence: &str) -> Self {
+        Self { message: format!("{}. {sentence}", self.message), ..self }
+    }
+
     /// Prints it, and returns its exit code.
     pub fn report(&self, json: bool) -> ExitCode {
         let error = &Self { message: ollin_text::secret::hide_arguments(&self.message), ..self.clone() };

@@ -3,9 +3,10 @@
 use std::fmt::Write;
 
 use ollin_rpc::view::{
-    ClusterStatus, DutyState, DutyWord, LeaderChange, LeadershipSection, Member, ProtectionWord, ReleasedSlot, RoleWord,
-    TransactionsSection,
+    ClusterStatus, DutyState, DutyWord, L2Tips, LeaderChange, LeadershipSection, Member, OfficialNodesSection, ProtectionWord,
+    ReleasedSlot, RoleWord, TransactionsSection,
 };
+use ollin_stake::words::date;
 
 use crate::health::Health;
 
@@ -70,10 +71,13 @@ pub(crate) fn render(status: &ClusterStatus, health: &Health, ink: Ink) -> Strin
     let skew = status.l1.clock_skew_s.map_or("-".to_owned(), |skew| format!("{skew} s"));
     text.line("L1 head", &format!("{}, clock minus head {skew}", number(status.l1.head.map(|head| head.get()))));
 
-    let tips = &status.l2_tips;
-    text.line("L2 proposed", &format!("block {}", tips.proposed.number));
-    for (name, tip) in [("checkpointed", &tips.checkpointed), ("proven", &tips.proven), ("finalized", &tips.finalized)] {
-        text.line(&format!("L2 {name}"), &format!("block {}, checkpoint {}", tip.block.number, tip.checkpoint.number));
+    if replica.signs_only {
+        text.line("L2", "not followed: this replica only signs");
+    } else {
+        tips(&mut text, &status.l2_tips);
+    }
+    if let Some(section) = &status.official_nodes {
+        official_nodes(&mut text, section);
     }
     if let Some(section) = &status.transactions {
         transactions(&mut text, section);
@@ -94,6 +98,30 @@ pub(crate) fn render(status: &ClusterStatus, health: &Health, ink: Ink) -> Strin
     }
     text.line("version", or_dash(&status.version));
     text.0
+}
+
+fn tips(text: &mut Text, tips: &L2Tips) {
+    text.line("L2 proposed", &format!("block {}", tips.proposed.number));
+    for (name, tip) in [("checkpointed", &tips.checkpointed), ("proven", &tips.proven), ("finalized", &tips.finalized)] {
+        text.line(&format!("L2 {name}"), &format!("block {}, checkpoint {}", tip.block.number, tip.checkpoint.number));
+    }
+}
+
+fn official_nodes(text: &mut Text, section: &OfficialNodesSection) {
+    let OfficialNodesSection { database, attesters, releases, .. } = section;
+    let releases = releases.as_ref().map(|releases| format!(", releases {releases}")).unwrap_or_default();
+    text.line("official nodes", &format!("{} attesters, database {database}{releases}", attesters.len()));
+    text.line("ports", &section.closed_because.as_ref().map_or("open".to_owned(), |reason| format!("closed: {reason}")));
+    if !section.looks_for_foreign {
+        text.line("evidence", "foreign signatures are not looked for: this replica cannot read the rollup's checkpoints");
+    }
+    let nodes = section.nodes.iter().map(|node| vec![node.node.clone(), date(node.last_asked_ms / 1000)]);
+    text.table("asked here", &["node", "last"], &nodes.collect::<Vec<_>>());
+    let refusals = section
+        .refusals
+        .iter()
+        .map(|one| vec![one.reason.clone(), one.count.to_string(), date(one.last_ms / 1000), one.last.clone()]);
+    text.table("refused here", &["reason", "times", "last", "message"], &refusals.collect::<Vec<_>>());
 }
 
 fn transactions(text: &mut Text, section: &TransactionsSection) {
@@ -290,7 +318,7 @@ fn printable(text: &str) -> String {
 mod tests {
     use alloy_primitives::Address;
     use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
-    use ollin_rpc::view::{PublisherBalance, Warning};
+    use ollin_rpc::view::{OfficialNode, PublisherBalance, Warning};
 
     use super::*;
 
@@ -373,5 +401,19 @@ mod tests {
     #[test]
     fn an_empty_document_renders() {
         assert!(render(&ClusterStatus::default(), &Health::Healthy, Ink::Plain).contains("not created"));
+    }
+
+    #[test]
+    fn a_replica_that_only_signs_shows_its_nodes_and_says_what_it_does_not_see() {
+        let nodes = vec![OfficialNode { node: "node-1".to_owned(), last_asked_ms: 45_296_000 }];
+        let mut status =
+            ClusterStatus { official_nodes: Some(OfficialNodesSection { nodes, ..OfficialNodesSection::default() }), ..status() };
+        status.replica.signs_only = true;
+        let text = render(&status, &Health::Healthy, Ink::Plain);
+        assert!(
+            text.contains("node-1  1970-01-01T12:34:56Z") && text.contains("foreign signatures are not looked for"),
+            "{text}"
+        );
+        assert!(!text.contains("L2 proven"), "{text}");
     }
 }

@@ -10,6 +10,7 @@ mod log_filter;
 mod network;
 mod origin;
 mod parse;
+mod ports;
 mod print;
 mod reader;
 mod redaction;
@@ -23,6 +24,7 @@ use std::path::PathBuf;
 
 use fault::Expected;
 pub use fault::{ConfigError, Fault};
+pub use network::is_public_chain;
 pub use request::{Environment, Modules, StartRequest};
 pub use section::{ClusterConfig, L1Config, LogConfig, P2pConfig, PublishingConfig, RpcConfig, SequencerConfig};
 pub use setting::SettingFlags;
@@ -36,8 +38,12 @@ use reader::Reader;
 pub struct NodeConfig {
     /// Where this replica keeps its stores. Never shared with another process.
     pub data_directory: PathBuf,
-    /// A keystore file, or a directory of them; `None` on a witness, which holds no keys.
+    /// A keystore file, or a directory of them; `None` on a witness, and where the keys stay on official nodes.
     pub keystore_path: Option<PathBuf>,
+    /// Started without `--sequencer`: official nodes build, and this replica runs the log, the keys and their ports.
+    pub signs_only: bool,
+    /// The ports for official nodes, if one is set.
+    pub ports: Option<ollin_drop_in::PortsConfig>,
     /// What is logged.
     pub log: LogConfig,
     /// HTTP ports.
@@ -80,7 +86,7 @@ impl NodeConfig {
         let mut notes = unused::check(environment, &mut faults);
         let mut reader = Reader::new(&layers, &mut faults);
 
-        reader.check("network", network::parse);
+        let modules = request.modules;
         let data_directory = reader.required("data_directory", parse::path);
         if let Some(slip) = data_directory.as_ref().and_then(|path| slip::of_path(path.to_str()?)) {
             notes.push(format!("DATA_DIRECTORY is used as it is written, since a folder of that very name exists, but {slip}: is it on your volume?"));
@@ -89,7 +95,12 @@ impl NodeConfig {
         let rpc = RpcConfig::read(&mut reader, data_directory.as_deref());
         let cluster = ClusterConfig::read(&mut reader);
         let is_witness = cluster.as_ref().is_some_and(|cluster| cluster.witness);
-        let l1 = if is_witness && !L1Config::is_set(&reader) { Some(None) } else { L1Config::read(&mut reader).map(Some) };
+        let l1 = if is_witness && !L1Config::is_set(&reader) {
+            network::check(&mut reader, modules, None);
+            Some(None)
+        } else {
+            L1Config::read(&mut reader, modules).map(Some)
+        };
         let sequencer = SequencerConfig::read(&mut reader, l1.as_ref().and_then(Option::as_ref));
         let pool = section::pool(&mut reader, &mut notes);
         let publishing = PublishingConfig::read(&mut reader, l1.as_ref().and_then(Option::as_ref));
@@ -98,9 +109,17 @@ impl NodeConfig {
                 reader.refuse("keystore.path", Expected::rule("no value on a witness (OLLIN_WITNESS), which holds no keys"));
             }
             Some(None)
-        } else {
+        } else if modules.sequencer {
             reader.required("keystore.path", parse::path).map(Some)
+        } else {
+            Some(reader.optional("keystore.path", parse::path))
         };
+        let ports = ports::read(&mut reader, rpc.as_ref(), cluster.as_ref());
+        if !modules.sequencer && !is_witness && ports.is_none() {
+            notes.push(
+                "neither --sequencer nor OLLIN_DATABASE_PORT is given: this replica keeps the log, and serves no duty".to_owned(),
+            );
+        }
         let p2p = P2pConfig::read(&mut reader, &mut notes);
         let outlet_record = reader.optional("outlet_record", parse::path);
         let failpoints = reader.optional("failpoints", parse::failpoints);
@@ -130,6 +149,8 @@ impl NodeConfig {
         Ok(Self {
             data_directory,
             keystore_path,
+            signs_only: !modules.sequencer,
+            ports,
             log,
             rpc,
             l1,

@@ -47,11 +47,6 @@ impl<'a> Reader<'a> {
         self.layers.get(key).is_some()
     }
 
-    /// Checks a setting whose value is not kept.
-    pub(crate) fn check<T>(&mut self, key: &str, parse: impl Fn(&str) -> Result<T, Expected>) {
-        let _checked: Option<T> = self.required(key, parse);
-    }
-
     /// Reports a value that is well formed but breaks a rule between settings.
     pub(crate) fn refuse(&mut self, key: &str, expected: Expected) {
         let Some(value) = self.layers.get(key) else {

@@ -16,7 +16,7 @@ pub struct Modules {
     pub node: bool,
     /// `--archiver`: without effect beside `--node`, which contains one.
     pub archiver: bool,
-    /// `--sequencer`.
+    /// `--sequencer`: without it the replica only signs, for official nodes.
     pub sequencer: bool,
 }
 
@@ -37,11 +37,8 @@ impl Modules {
     /// Source: npm @aztec/aztec 4.1.2, `src/cli/aztec_start_action.ts`.
     pub(crate) fn check(self) -> Option<Fault> {
         let message = match self {
-            Self { node: true, sequencer: true, .. } => return None,
+            Self { node: true, .. } => return None,
             Self { node: false, sequencer: true, .. } => "Cannot run a standalone sequencer without a node: add --node",
-            Self { node: true, sequencer: false, .. } => {
-                "--sequencer is not given, expected --node --sequencer: a replica of this version always takes duties"
-            }
             Self { archiver: true, .. } => "--archiver is given alone, expected --node --archiver --sequencer",
             Self { .. } => "No module specified to start: add --node --archiver --sequencer",
         };

@@ -20,12 +20,11 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::fault::Expected;
 use crate::reader::Reader;
-use crate::{log_filter, parse};
+use crate::request::Modules;
+use crate::{log_filter, network, parse};
 
 /// The development chain's id, on which L1 inclusion takes no more than a second.
 const DEVELOPMENT_CHAIN_ID: u64 = 31337;
-/// Mainnet, Sepolia, Holesky, Hoodi.
-const PUBLIC_CHAIN_IDS: [u64; 4] = [1, 11_155_111, 17_000, 560_048];
 /// An election timeout shorter than this many heartbeats makes elections out of jitter.
 const HEARTBEATS_PER_ELECTION_MIN: u32 = 3;
 /// Slots, epochs and time-outs above a day are typing errors.
@@ -120,6 +119,20 @@ pub struct L1Config {
 }
 
 impl L1Config {
+    /// The same, as the client of L1 takes it.
+    pub fn client(&self) -> ollin_l1::L1Config {
+        ollin_l1::L1Config {
+            rpc_urls: self.rpc_urls.clone(),
+            consensus_urls: self.consensus_urls.clone(),
+            blob_file_store_urls: self.blob_file_store_urls.clone(),
+            registry: self.registry,
+            rollup_version: self.rollup_version,
+            expected_chain_id: Some(self.chain_id),
+            ethereum_slot_duration: self.slot_duration_s,
+            request_timeout: self.request_timeout,
+        }
+    }
+
     /// Whether any of the settings is there that have no default.
     pub(crate) fn is_set(reader: &Reader<'_>) -> bool {
         ["l1.rpc_urls", "l1.consensus_urls", "l1.blob_file_store_urls", "l1.registry_address"]
@@ -127,20 +140,17 @@ impl L1Config {
             .any(|key| reader.is_set(key))
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>, modules: Modules) -> Option<Self> {
         let rpc_urls = reader.required("l1.rpc_urls", parse::urls);
         let consensus_urls = beacon_endpoints(reader);
         let blob_file_store_urls = reader.optional("l1.blob_file_store_urls", parse::urls);
-        if !reader.is_set("l1.consensus_urls") && !reader.is_set("l1.blob_file_store_urls") {
+        if modules.sequencer && !reader.is_set("l1.consensus_urls") && !reader.is_set("l1.blob_file_store_urls") {
             let remedy = "set L1_CONSENSUS_HOST_URLS or BLOB_FILE_STORE_URLS, checkpoints cannot be read without their blobs";
             reader.refuse("l1.consensus_urls", Expected::rule("at least one source of blobs").remedy(remedy));
         }
         let request_timeout = reader.required("l1.request_timeout_ms", parse::milliseconds(100, 60_000));
         let chain_id = reader.required("l1.chain_id", parse::number(1, u64::MAX));
-        if chain_id.is_some_and(|id| PUBLIC_CHAIN_IDS.contains(&id)) {
-            let remedy = "this version has no p2p yet, and signs for development networks only";
-            reader.refuse("l1.chain_id", Expected::rule("no public chain").remedy(remedy));
-        }
+        network::check(reader, modules, chain_id);
         let registry = reader.required("l1.registry_address", parse::address);
         let rollup_version = reader.required("l1.rollup_version", parse::rollup_version);
         let slot_duration_s = reader.required("l1.slot_duration_s", parse::number(1, DAY_S));

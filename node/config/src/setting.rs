@@ -85,7 +85,7 @@ impl Setting {
 
 /// All settings, in the order in which they are printed and their faults reported.
 pub(crate) static SETTINGS: &[Setting] = &[
-    text("network", "NETWORK", "Network to join; only `local` for now").flag("network").default("local"),
+    text("network", "NETWORK", "Network to join; with --sequencer only `local`").flag("network").default("local"),
     text("data_directory", "DATA_DIRECTORY", "Where this replica keeps its stores").flag("data-directory"),
     text("outlet_record", "OLLIN_OUTLET_RECORD", "Append a line for everything that leaves under the cluster's name"),
     text("failpoints", "OLLIN_FAILPOINTS", "Folder of armed failpoints; only in a test build"),
@@ -129,7 +129,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     text("l1.request_timeout_ms", "OLLIN_L1_REQUEST_TIMEOUT_MS", "Time one L1 endpoint has to answer").number().default("4000"),
     text("l1.chain_id", "L1_CHAIN_ID", "Chain id of L1").number().flag("l1-chain-id").default("31337"),
     text("l1.registry_address", "REGISTRY_CONTRACT_ADDRESS", "Registry contract on L1").flag("registry-address"),
-    text("l1.rollup_version", "ROLLUP_VERSION", "Rollup version; `canonical` follows the registry")
+    text("l1.rollup_version", "ROLLUP_VERSION", "Rollup version, until the cluster is bound; `canonical` follows the registry")
         .flag("rollup-version")
         .default("canonical"),
     text("l1.slot_duration_s", "ETHEREUM_SLOT_DURATION", "Seconds between L1 blocks").number().default("12"),
@@ -215,6 +215,13 @@ pub(crate) static SETTINGS: &[Setting] = &[
         "Memory-backed directory that outlives the process and not the machine, for the proof that the store was not rolled back",
     ),
     text("cluster.snapshot_every", "OLLIN_SNAPSHOT_EVERY", "Log entries between snapshots").number().default("5000"),
+    text("ports.database_port", "OLLIN_DATABASE_PORT", "Port at which official nodes find their HA database; unset: off")
+        .number(),
+    text("ports.signer_port", "OLLIN_SIGNER_PORT", "Port at which official nodes find their remote signer; unset: off").number(),
+    text("ports.listen_address", "OLLIN_PORTS_LISTEN_ADDRESS", "Address on which those two ports listen").default("127.0.0.1"),
+    text("ports.secret_file", "OLLIN_PORTS_SECRET_FILE", "File with a line NAME SECRET for each official node"),
+    text("ports.certificate", "OLLIN_PORTS_CERTIFICATE", "PEM file with the certificate of those two ports"),
+    text("ports.key", "OLLIN_PORTS_KEY", "PEM file with its key"),
     text("p2p.ip", "P2P_IP", "External address; checked, not yet in use").flag("p2p.p2pIp"),
     text("p2p.port", "P2P_PORT", "Peer-to-peer port; checked, not yet in use").number().flag("p2p.p2pPort"),
 ];

@@ -218,7 +218,6 @@ fn missing_modules_are_answered_as_the_official_command_line_does() {
     assert!(message(false, true, true).starts_with("Cannot run a standalone sequencer without a node"));
     assert!(message(false, false, false).starts_with("No module specified to start"));
     assert!(message(false, true, false).starts_with("--archiver is given alone"));
-    assert!(message(true, true, false).starts_with("--sequencer is not given"));
 }
 
 #[test]
@@ -391,4 +390,35 @@ fn a_beacon_key_goes_into_its_header_or_else_into_the_query() {
     let sent: Vec<_> =
         beacons.iter().map(|one| (one.url.query(), one.headers.get("x-key").map(|key| key.to_str().unwrap()))).collect();
     assert_eq!(sent, [(None, None), (Some("key=SECOND"), None), (None, Some("THIRD"))]);
+}
+
+/// `ollin start --node`, without keys and blobs.
+fn signing_only(changes: &[(&str, &str)]) -> Result<NodeConfig, ConfigError> {
+    let request = StartRequest { modules: Modules { node: true, ..Modules::default() }, ..request() };
+    NodeConfig::load(&request, &with(&[&[("KEY_STORE_DIRECTORY", ""), ("L1_CONSENSUS_HOST_URLS", "")], changes].concat()))
+}
+
+#[test]
+fn a_replica_that_only_signs_runs_on_mainnet_without_keys_and_blobs() {
+    let config = signing_only(&[("NETWORK", "mainnet"), ("L1_CHAIN_ID", "1"), ("OLLIN_DATABASE_PORT", "5432")]).unwrap();
+    let ports = config.ports.unwrap();
+    assert!(config.signs_only && config.keystore_path.is_none() && ports.listen.is_loopback());
+    assert_eq!((ports.database_port, ports.signer_port), (Some(5432), None));
+    assert!(signing_only(&[]).unwrap().notes.iter().any(|note| note.contains("serves no duty")), "--sequencer may be forgotten");
+}
+
+#[test]
+fn settings_with_which_no_official_node_could_be_served_are_refused() {
+    let database = ("OLLIN_DATABASE_PORT", "5432");
+    for (change, fault) in [
+        (("NETWORK", "testnet"), "set L1_CHAIN_ID=11155111"),
+        (("NETWORK", "moon"), "Unknown network: moon"),
+        (("OLLIN_SIGNER_PORT", "9000"), "set KEY_STORE_DIRECTORY"),
+        (("OLLIN_SIGNER_PORT", "5432"), "another port than ports.database_port"),
+        (("AZTEC_PORT", "5432"), "another port than rpc.port"),
+        (("OLLIN_WITNESS", "true"), "no value on a witness"),
+    ] {
+        let refused = signing_only(&[database, change]).unwrap_err();
+        assert!(refused.faults.len() == 1 && refused.to_string().contains(fault), "{refused}");
+    }
 }

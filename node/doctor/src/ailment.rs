@@ -112,6 +112,7 @@ ailments! {
     }
     "ports" {
         Fail PortTaken: "stop what listens there, or set another port; if it is this replica, it is starting or hangs: see its log",
+        Fail PortsRefused: "correct the OLLIN_PORTS_ setting or the file that the line names",
         Warn PeerUnreachable: "start that replica, and open its port to this host in every firewall on the way",
         Warn PeerForeign: "give that host its own folder of certificates, or correct what its name and port lead to",
         Fail NoInbound: "open and forward that port to the other replicas, and check OLLIN_CLUSTER_LISTEN",

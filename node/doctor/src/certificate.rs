@@ -47,7 +47,7 @@ pub(crate) fn is_pinned(certificate: &CertificateDer<'_>, replica: &ReplicaAddre
 fn cluster(settings: &Settings) -> Result<Cluster, Line> {
     let (path, id) = (settings.cluster_directory.join("cluster.json"), settings.replica);
     let file = ClusterFile::load(&path).map_err(|error| Ailment::ClusterFiles.found(in_full(&error)))?;
-    let kind = if settings.keystore.is_some() { MemberKind::Full } else { MemberKind::Witness };
+    let kind = if settings.witness { MemberKind::Witness } else { MemberKind::Full };
     let own = file.replica(id).filter(|own| own.kind == kind).cloned();
     let own = own.ok_or_else(|| Ailment::NotListed.found(format!("{} has no {kind} replica {id}", path.display())))?;
     let mut authority = RootCertStore::empty();

@@ -11,7 +11,8 @@ use crate::settings::Settings;
 /// Returns the attesters, if they can be read.
 pub(crate) async fn examine(settings: &Settings, lines: &mut Vec<Line>) -> Vec<AttesterEntry> {
     match settings.keystore.as_deref().map(Keystore::load) {
-        None => lines.push(Line::ok("keystore", "a witness needs none")),
+        None if settings.witness => lines.push(Line::ok("keystore", "a witness needs none")),
+        None => lines.push(Line::ok("keystore", "none: the keys stay on the official nodes")),
         Some(Err(KeystoreError::Invalid { faults })) => {
             lines.extend(faults.iter().map(|fault| Ailment::KeystoreInvalid.found(fault)))
         }
@@ -21,7 +22,7 @@ pub(crate) async fn examine(settings: &Settings, lines: &mut Vec<Line>) -> Vec<A
             lines.push(Line::ok("keystore", format!("valid, with {} attester(s)", attesters.len())));
             lines.extend(keystore.warnings().iter().filter_map(|warning| match warning.code {
                 "keystore_mode" => Some(Ailment::KeystoreExposed.found(&warning.message)),
-                "keystore_recipient" => Some(Ailment::FeesLost.found(&warning.message)),
+                "keystore_recipient" if !settings.signs_only => Some(Ailment::FeesLost.found(&warning.message)),
                 _ => None,
             }));
             // Bound to no chain: there is no grant here, so nothing can be signed.

@@ -67,7 +67,10 @@ pub async fn examine(settings: &Settings) -> Report {
     lines.extend(disk::examine(&settings.data_directory, &settings.disk));
     let attesters = keystore::examine(settings, &mut lines).await;
     let mut tips = None;
-    if let Some(rollup) = &settings.rollup {
+    if let Some(rollup) = settings.rollup.as_ref().filter(|_| settings.signs_only) {
+        let endpoints = endpoint::examine(&rollup.l1, &mut lines).await;
+        lines.push(rollup::in_outline(rollup, &endpoints).await);
+    } else if let Some(rollup) = &settings.rollup {
         let endpoints = endpoint::examine(&rollup.l1, &mut lines).await;
         lines.extend(blob::beacons(&rollup.l1).await);
         if let Some(l1) = rollup::examine(rollup, &endpoints, &mut lines).await {
@@ -77,6 +80,7 @@ pub async fn examine(settings: &Settings) -> Report {
             lines.extend(blobs.and(stake).and(read).err().map(|error| Ailment::L1Unread.found(error)));
         }
     }
+    lines.extend(settings.ports.as_ref().map(port::official));
     let status = replica::ask(port::local(settings.public), settings.replica).await;
     if let Some(cluster) = certificate::examine(settings, &mut lines) {
         lines.extend(port::examine(settings, &cluster, status.as_ref()).await);

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use ollin_consensus::ReplicaAddress;
+use ollin_consensus::{ReplicaAddress, in_full};
+use ollin_drop_in::PortsConfig;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::net::{TcpStream, ToSocketAddrs};
@@ -35,7 +36,12 @@ pub(crate) async fn examine(settings: &Settings, cluster: &Cluster, status: Opti
     let others = cluster.others.iter().filter(|other| status.is_none_or(|status| status.may_have_member(other.id)));
     let mut lines = join_all(others.map(|other| outbound(other, cluster))).await;
     if status.is_none() {
-        lines.extend(join_all([settings.public, settings.admin, listen].map(vacancy)).await);
+        let official = settings
+            .ports
+            .iter()
+            .flat_map(|ports| [ports.database_port, ports.signer_port].map(|port| Some(SocketAddr::new(ports.listen, port?))));
+        lines
+            .extend(join_all([settings.public, settings.admin, listen].into_iter().chain(official.flatten()).map(vacancy)).await);
         return lines;
     }
     if !lines.is_empty() {
@@ -51,6 +57,14 @@ pub(crate) async fn examine(settings: &Settings, cluster: &Cluster, status: Opti
         });
     }
     lines
+}
+
+/// The secrets and the certificate of the ports for official nodes, judged as at a start.
+pub(crate) fn official(ports: &PortsConfig) -> Line {
+    match ports.check() {
+        Ok(()) => Line::ok("ports", format!("those for official nodes may listen on {}", ports.listen)),
+        Err(error) => Ailment::PortsRefused.found(in_full(&error)),
+    }
 }
 
 /// Where this host reaches what listens at `address`.

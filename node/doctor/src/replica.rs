@@ -71,7 +71,7 @@ fn warning(warning: &Value) -> Option<Line> {
     let ailment = match code {
         // The doctor has looked at these itself.
         "not_created" | "no_leader" | "keystore_mode" | "publisher_balance" => return None,
-        "archiver" | "frozen" | "l1_missing" | "recovering" | "signer" => Ailment::Hindered,
+        "archiver" | "frozen" | "l1_missing" | "ports_closed" | "recovering" | "signer" => Ailment::Hindered,
         _ => Ailment::ReplicaWarns,
     };
     Some(ailment.found(format!("{code}: {message}")))

@@ -1,7 +1,8 @@
 //! The rollup, and whether each endpoint serves what following it and publishing to it need.
 
-use ollin_l1::{L1, L1Config, L1Error, RollupStatus};
+use ollin_l1::{L1, L1Config, L1Error, Outline, RollupStatus};
 use ollin_protocol::genesis::Genesis;
+use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::CheckpointNumber;
 
 use crate::ailment::Ailment;
@@ -34,6 +35,24 @@ pub(crate) async fn examine(rollup: &Rollup, endpoints: &[Endpoint], lines: &mut
         None => Ailment::L1Missing.found("no endpoint is of use, so rollup, blobs, registration and funds are not examined"),
     });
     usable
+}
+
+/// All that a replica needs of a rollup if it only signs.
+pub(crate) async fn in_outline(rollup: &Rollup, endpoints: &[Endpoint]) -> Line {
+    if endpoints.is_empty() {
+        return Ailment::L1Missing.found("no endpoint is of use, so the rollup is not examined");
+    }
+    let config = L1Config { rpc_urls: endpoints.iter().map(|endpoint| endpoint.url.clone()).collect(), ..rollup.l1.clone() };
+    match Outline::connect(config, None).await {
+        Ok(l1) => misfit(&l1.schedule()).unwrap_or_else(|| {
+            let family = l1.family().map_or("a release that --family has to name".to_owned(), |family| family.to_string());
+            Line::ok("rollup", format!("the settings name {}, for official nodes of {family}", l1.rollup().address))
+        }),
+        Err(error @ (L1Error::NoContract { .. } | L1Error::NotARegistry { .. } | L1Error::NoSuchRollup { .. })) => {
+            Ailment::RollupMissing.found(error)
+        }
+        Err(error) => Ailment::L1Unread.found(reason(&error)),
+    }
 }
 
 /// The rollup's tips as of now.
@@ -78,13 +97,16 @@ fn compatibility(l1: &L1, rollup: &Rollup) -> Line {
     // As at a start: where the root tells how the rollup was deployed, that counts.
     let deployed = Genesis::with_root(constants.genesis_archive_root, &rollup.genesis);
     let genesis = deployed.map_or_else(|| Genesis::new(&rollup.genesis), |(genesis, _)| Ok(genesis));
-    let (slot_s, l1_slot_s) = (constants.slot_duration, rollup.l1.ethereum_slot_duration);
     match genesis.map(|genesis| l1.check_compatibility(&genesis)) {
         Err(error) => Ailment::RollupIncompatible.found(format!("PREFUND_ADDRESSES: {error}")),
         Ok(Err(error)) => Ailment::RollupIncompatible.found(error),
-        Ok(Ok(())) if !slot_s.is_multiple_of(l1_slot_s) => {
-            Ailment::SlotDuration.found(format!("its slot of {slot_s} s is no multiple of an L1 slot of {l1_slot_s} s"))
-        }
-        Ok(Ok(())) => Line::ok("rollup", format!("{} is one that this release serves", l1.contracts().rollup)),
+        Ok(Ok(())) => misfit(&l1.schedule())
+            .unwrap_or_else(|| Line::ok("rollup", format!("{} is one that this release serves", l1.contracts().rollup))),
     }
+}
+
+fn misfit(schedule: &Schedule) -> Option<Line> {
+    let (slot_s, l1_slot_s) = (schedule.slot_duration, schedule.ethereum_slot_duration);
+    let line = || Ailment::SlotDuration.found(format!("its slot of {slot_s} s is no multiple of an L1 slot of {l1_slot_s} s"));
+    (!slot_s.is_multiple_of(l1_slot_s)).then(line)
 }

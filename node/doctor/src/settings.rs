@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ollin_consensus::Timers;
+use ollin_drop_in::PortsConfig;
 use ollin_l1::L1Config;
 use ollin_protocol::genesis::GenesisSettings;
 use ollin_protocol::units::ReplicaId;
@@ -18,7 +19,13 @@ pub struct Settings {
     pub data_directory: PathBuf,
     /// What it asks of that disk.
     pub disk: DiskNeeds,
-    /// `None` on a witness, and only there.
+    /// `OLLIN_WITNESS`.
+    pub witness: bool,
+    /// It builds nothing, so that blobs, funds and the tips of L2 are the official nodes' business.
+    pub signs_only: bool,
+    /// The ports for official nodes.
+    pub ports: Option<PortsConfig>,
+    /// `None` on a witness, and where the keys stay on official nodes.
     pub keystore: Option<PathBuf>,
     /// `None` on a witness that reads nothing of L1.
     pub rollup: Option<Rollup>,

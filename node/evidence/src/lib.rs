@@ -16,9 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use ollin_archiver::{ArchiverHandle, recover_propose};
+use ollin_archiver::recover_propose;
+use ollin_clock::HeadFeed;
 use ollin_consensus::{CommandError, Evidence, Phase, SeenSignature, Sighting, SigningLog};
-use ollin_l1::{CheckpointProposed, L1, L1Block, L1Error, L1Head, Scrutiny, VoteCounted};
+use ollin_l1::{CheckpointProposed, L1, L1Block, L1Error, Scrutiny, VoteCounted};
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -58,7 +59,7 @@ enum Reading {
 pub struct EvidenceScan {
     log: SigningLog,
     l1: L1,
-    archiver: ArchiverHandle,
+    head: HeadFeed,
     /// The last block that was read.
     read_to: Option<L1Block>,
     read: BTreeSet<Read>,
@@ -74,11 +75,11 @@ pub struct EvidenceScan {
 
 impl EvidenceScan {
     /// A scan that has read nothing yet.
-    pub fn new(log: SigningLog, l1: L1, archiver: ArchiverHandle) -> Self {
+    pub fn new(log: SigningLog, l1: L1, head: HeadFeed) -> Self {
         Self {
             log,
             l1,
-            archiver,
+            head,
             read_to: None,
             read: BTreeSet::new(),
             waiting: BTreeMap::new(),
@@ -117,9 +118,9 @@ impl EvidenceScan {
         }
     }
 
-    /// Reads the blocks from the last read one to L1's head, as the archiver has seen it.
+    /// Reads the blocks from the last read one to L1's head.
     async fn read_on(&mut self) -> Result<(), L1Error> {
-        let Some(head) = self.archiver.view().borrow().l1_head else { return Ok(()) };
+        let Some(head) = self.head.latest() else { return Ok(()) };
         if self.read_to.as_ref().is_some_and(|read_to| read_to.hash == head.hash) {
             return Ok(());
         }
@@ -180,7 +181,7 @@ impl EvidenceScan {
     }
 
     /// The first block to read: behind the last read one, some way before it if that is gone, or where the memory begins.
-    async fn next_block(&self, head: &L1Head, floor: Option<Slot>) -> Result<L1BlockNumber, L1Error> {
+    async fn next_block(&self, head: &L1Block, floor: Option<Slot>) -> Result<L1BlockNumber, L1Error> {
         let Some(read_to) = &self.read_to else {
             return self.first_block(head, floor.unwrap_or_default()).await;
         };
@@ -190,7 +191,7 @@ impl EvidenceScan {
     }
 
     /// The first block that can carry a checkpoint of a slot above `floor`.
-    async fn first_block(&self, head: &L1Head, floor: Slot) -> Result<L1BlockNumber, L1Error> {
+    async fn first_block(&self, head: &L1Block, floor: Slot) -> Result<L1BlockNumber, L1Error> {
         let first = self.l1.first_block_from(self.l1.schedule().slot_end(floor), head.number).await?;
         tracing::info!(from = %first, to = %head.number, %floor, "reading L1 for signatures of our attesters that are not ours");
         Ok(first)

@@ -1,53 +1,106 @@
-//! Before a cluster is created: are its keys at work elsewhere (safety rule R9)?
+//! Before attesters are bound: are their keys at work elsewhere (safety rule R9)?
 //!
 //! Heard is what came to L1: attestations in checkpoints that were proposed in the latest slots. The p2p network, where they are heard
 //! first, is not taken part in yet. Silence proves nothing, for a key may not have been in any of those committees; a sound is proof.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use alloy_primitives::Address;
 use ollin_archiver::{AtWork, keys_at_work};
-use ollin_consensus::{Duty, DutyKind, SigningLog};
+use ollin_guard::{Binding, Duty, DutyKind, Usage};
 use ollin_l1::{L1, Shown};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{SigningRoot, Slot};
-use ollin_rpc::{CommandRefused, CreateOrder};
+use ollin_rpc::CommandRefused;
 
 /// The chain of every development L1. Its keys are everybody's, and clusters on it come and go.
-const DEVELOPMENT_CHAIN: u64 = 31_337;
+pub const DEVELOPMENT_CHAIN: u64 = 31_337;
 /// Slots that are listened to at least: four epochs of mainnet.
 const LISTEN_SLOTS: u64 = 128;
-/// The refusal, and what accepts it.
+/// The refusals, and the words that accept them.
 const AT_WORK: &str = "at_work";
+const UNHEARD: &str = "unheard";
 
-/// Listens, and refuses if a key of `attesters` has signed in the latest slots what no cluster that handed it over can have signed.
-pub async fn listen(
-    log: &SigningLog,
-    l1: &L1,
-    attesters: &BTreeSet<Address>,
-    begun: Slot,
-    order: &CreateOrder,
-) -> Result<(), CommandRefused> {
-    if let Some(unknown) = order.accept.iter().find(|word| *word != AT_WORK) {
-        return Err(CommandRefused::new("accept", format!("nothing is accepted as {unknown}; only {AT_WORK} can be")));
-    }
-    let slots = listened_slots(l1.constants().chain_id, order.listen_slots);
-    if slots == 0 || order.accept.iter().any(|word| word == AT_WORK) {
-        tracing::warn!(slots, accepted = ?order.accept, "the cluster is created without listening for its keys on L1");
-        return Ok(());
-    }
-    let heard = keys_at_work(l1, attesters, begun.saturating_sub(slots)).await;
-    let heard = heard.map_err(|error| CommandRefused::new("l1", format!("L1 cannot be read for the keys at work: {error}")))?;
-    judge(heard, &log.duties().into_iter().collect(), slots)
+/// What is known of whoever signed with the keys before.
+#[derive(Clone, Debug)]
+pub enum Before {
+    /// Nothing.
+    Unknown,
+    /// An import has taken these duties over.
+    Imported(BTreeMap<Duty, SigningRoot>),
+    /// A file promises that nothing is signed above this slot.
+    StopLine(Slot),
 }
 
-fn judge(heard: Shown<AtWork>, imported: &BTreeMap<Duty, SigningRoot>, slots: u64) -> Result<(), CommandRefused> {
-    match heard.events.into_iter().find(|one| !is_handed_over(imported, one)) {
+/// Attesters that are about to be bound.
+#[derive(Clone, Debug)]
+pub struct Hearing<'a> {
+    /// Who, for which chain, and by which way.
+    pub binding: &'a Binding,
+    /// Who signed before.
+    pub before: Before,
+    /// The operator's `--accept`.
+    pub accept: &'a [String],
+    /// The operator's `--listen`.
+    pub slots: Option<u64>,
+}
+
+impl Hearing<'_> {
+    /// Refuses drop-in attesters of whose past nothing is known, and keys that have signed in the slots before `begun` what no signer that
+    /// handed them over can have signed. `l1` is `None` where checkpoints cannot be read.
+    ///
+    /// # Errors
+    /// [`CommandRefused`]: `unheard`, `at_work`, `accept` for another word than these, or `l1`.
+    pub async fn hold(&self, l1: Option<&L1>, begun: Slot) -> Result<(), CommandRefused> {
+        self.require_word()?;
+        let slots = listened_slots(self.binding.chain_id, self.slots);
+        let Some(l1) = l1.filter(|_| slots > 0 && !self.accepts(AT_WORK)) else {
+            tracing::warn!(slots, readable = l1.is_some(), accepted = ?self.accept, "attesters are bound without listening for their keys on L1");
+            return Ok(());
+        };
+        let heard = keys_at_work(l1, &self.binding.attesters.keys().copied().collect(), begun.saturating_sub(slots)).await;
+        let heard =
+            heard.map_err(|error| CommandRefused::new("l1", format!("L1 cannot be read for the keys at work: {error}")))?;
+        judge(heard, &self.before, slots)
+    }
+
+    /// The keys of official nodes are usually at work, and silence on L1 does not show the contrary.
+    fn require_word(&self) -> Result<(), CommandRefused> {
+        if let Some(unknown) = self.accept.iter().find(|word| ![AT_WORK, UNHEARD].contains(&word.as_str())) {
+            return Err(CommandRefused::new(
+                "accept",
+                format!("nothing is accepted as {unknown}; only {AT_WORK} and {UNHEARD} can be"),
+            ));
+        }
+        let is_told =
+            !matches!(self.before, Before::Unknown) || self.accepts(UNHEARD) || self.binding.chain_id == DEVELOPMENT_CHAIN;
+        let Some((attester, _)) = self.binding.attesters.iter().find(|(_, usage)| **usage == Usage::DropIn && !is_told) else {
+            return Ok(());
+        };
+        let message = format!(
+            "it is not known who has signed for attester {attester} so far, and two signers of one key cost its stake. Take the official \
+             nodes' table over with `ollin duties import --from-postgres URL --drop-in`: before `cluster create`, or with `--out FILE` for \
+             `attester add --after FILE`. If nobody signs with the key on this rollup, give the command again with `--accept {UNHEARD}`"
+        );
+        Err(CommandRefused::new(UNHEARD, message))
+    }
+
+    fn accepts(&self, refusal: &str) -> bool {
+        self.accept.iter().any(|word| word == refusal)
+    }
+}
+
+fn judge(heard: Shown<AtWork>, before: &Before, slots: u64) -> Result<(), CommandRefused> {
+    let is_foreign = |one: &AtWork| match before {
+        Before::Unknown => true,
+        Before::Imported(duties) => !is_handed_over(duties, one),
+        Before::StopLine(line) => one.slot > *line,
+    };
+    match heard.events.into_iter().find(is_foreign) {
         None if heard.is_partial => Err(CommandRefused::new(
             "l1",
             format!(
                 "no L1 endpoint that answers has the logs of the last {slots} slots, so the keys may be at work unheard: add one that keeps \
-                 receipts to ETHEREUM_HOSTS. If you know that nothing else signs with them: `ollin cluster create --accept {AT_WORK}`"
+                 receipts to ETHEREUM_HOSTS. If you know that nothing else signs with them, give the command again with `--accept {AT_WORK}`"
             ),
         )),
         None => Ok(()),
@@ -74,14 +127,14 @@ fn says(one: &AtWork, slots: u64) -> String {
     format!(
         "the key of attester {attester} is at work elsewhere: it attested in slot {slot} (L1 block {l1_block}, transaction \
          {transaction}). Two signers of one key cost its stake. Stop that one for good, take over its duties (`ollin duties import`) or \
-         wait until {slots} slots have passed without it, and create the cluster then. If you know that it is stopped: \
-         `ollin cluster create --accept {AT_WORK}`"
+         wait until {slots} slots have passed without it. If you know that it is stopped, give the command again with \
+         `--accept {AT_WORK}`"
     )
 }
 
 #[cfg(test)]
 mod tests {
-    use alloy_primitives::B256;
+    use alloy_primitives::{Address, B256};
     use ollin_protocol::units::L1BlockNumber;
 
     use super::*;
@@ -105,7 +158,7 @@ mod tests {
 
     #[test]
     fn the_silence_of_endpoints_that_have_pruned_their_logs_is_not_believed() {
-        let is_created = |is_partial| judge(Shown { events: Vec::new(), is_partial }, &BTreeMap::new(), 128).is_ok();
+        let is_created = |is_partial| judge(Shown { events: Vec::new(), is_partial }, &Before::Unknown, 128).is_ok();
         assert_eq!([false, true].map(is_created), [true, false]);
     }
 
@@ -117,6 +170,33 @@ mod tests {
             assert_eq!(listened_slots(chain_id, None), LISTEN_SLOTS);
             assert_eq!(listened_slots(chain_id, Some(3)), LISTEN_SLOTS, "never less");
             assert_eq!(listened_slots(chain_id, Some(1_000)), 1_000);
+        }
+    }
+
+    #[test]
+    fn a_stop_line_accounts_for_nothing_above_it() {
+        let refusal = |slot| {
+            let (root, l1_block) = (SigningRoot::new(B256::ZERO), L1BlockNumber::new(1));
+            let events = vec![AtWork { attester: Address::ZERO, slot: Slot::new(slot), root, l1_block, transaction: B256::ZERO }];
+            judge(Shown { events, is_partial: false }, &Before::StopLine(Slot::new(20)), 128).err().map(|refused| refused.code)
+        };
+        assert_eq!([20, 21].map(refusal), [None, Some(AT_WORK.to_owned())]);
+    }
+
+    #[test]
+    fn off_the_development_chain_a_drop_in_attester_needs_an_import_a_file_or_the_operators_word() {
+        for (chain_id, usage, before, word, refusal) in [
+            (1, Usage::DropIn, Before::Unknown, AT_WORK, Some(UNHEARD)),
+            (1, Usage::DropIn, Before::Unknown, "all", Some("accept")),
+            (1, Usage::DropIn, Before::Unknown, UNHEARD, None),
+            (1, Usage::DropIn, Before::Imported(BTreeMap::new()), AT_WORK, None),
+            (1, Usage::DropIn, Before::StopLine(Slot::new(3)), AT_WORK, None),
+            (1337, Usage::Native, Before::Unknown, AT_WORK, None),
+            (DEVELOPMENT_CHAIN, Usage::DropIn, Before::Unknown, AT_WORK, None),
+        ] {
+            let binding = &Binding { chain_id, rollup: Address::ZERO, attesters: [(Address::ZERO, usage)].into() };
+            let hearing = Hearing { binding, before, accept: &[word.to_owned()], slots: None };
+            assert_eq!(hearing.require_word().err().map(|refused| refused.code).as_deref(), refusal, "{hearing:?}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use alloy_primitives::Address;
 use ollin_consensus::Binding;
 use ollin_consensus::audit::AuditHead;
-use ollin_guard::{AttesterState, Duty, DutyKind};
+use ollin_guard::{AttesterState, Duty, DutyKind, Usage};
 use ollin_protocol::units::{BlockIndex, ReplicaId, SigningRoot, Slot};
 use ollin_rpc::view::{AttesterStanding, AuditPosition, DutyList, DutyWord, ListedDuty};
 
@@ -48,6 +48,7 @@ impl Held {
         let newest = duties.iter().rev().take(limit);
         let standing = |(address, state): (Address, AttesterState)| AttesterStanding {
             address,
+            drop_in: state.usage == Usage::DropIn,
             key: has_key(&address),
             floor: state.floor,
             released: state.released,

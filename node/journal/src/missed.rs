@@ -5,9 +5,11 @@
 //! A replica that did not lead says who did. Nothing here decides what may be signed.
 //!
 //! After an absence every slot of it is judged all the same, an epoch at a time: two calls of L1, and one record for each reason.
+//! The duties of drop-in attesters are judged without an archiver, and only as far back as the log remembers them.
 
 mod book;
 mod judge;
+mod official;
 mod seen;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,11 +19,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_archiver::{ArchiverHandle, ArchiverView, InSlot};
+use ollin_archiver::{ArchiverView, InSlot};
 use ollin_clock::{current_slot, slot_to_build};
-use ollin_consensus::{Phase, SigningLog};
-use ollin_keystore::Keystore;
+use ollin_consensus::{DutyKind, Phase, SigningLog};
 use ollin_l1::{L1, L1Error};
+use ollin_lead::Chain;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::PublishReport;
@@ -67,12 +69,8 @@ pub struct Reports {
 pub struct Sources {
     /// What was bound.
     pub log: SigningLog,
-    /// Whose turn a slot was.
-    pub l1: L1,
-    /// What has landed.
-    pub archiver: ArchiverHandle,
-    /// Which attesters are ours.
-    pub keystore: Arc<Keystore>,
+    /// Whose turn a slot was, what has landed, and which keys are here.
+    pub chain: Chain,
     /// How fit the leader was.
     pub leadership: watch::Receiver<LeadershipSection>,
 }
@@ -131,10 +129,10 @@ impl Recorder {
                 Some(report) = self.sequencer.recv() => self.seen.sequencer(report),
                 Some(report) = self.publisher.recv() => self.seen.publisher(report),
                 _ = tick.tick() => {
-                    let archiver = self.sources.archiver.view().borrow().clone();
-                    self.look(&archiver);
-                    self.taken_back(&archiver)?;
-                    if let Err(error) = self.judge_next(&archiver).await? {
+                    let archiver = self.sources.chain.archiver.as_ref().map(|archiver| archiver.view().borrow().clone());
+                    self.look(archiver.as_deref());
+                    self.taken_back()?;
+                    if let Err(error) = self.judge_next(archiver.as_deref()).await? {
                         tracing::debug!(%error, "a slot is judged later");
                     }
                 }
@@ -142,8 +140,8 @@ impl Recorder {
         }
     }
 
-    fn look(&mut self, archiver: &ArchiverView) {
-        let (schedule, now) = (self.sources.l1.schedule(), ollin_clock::now().as_secs());
+    fn look(&mut self, archiver: Option<&ArchiverView>) {
+        let (schedule, now) = (self.sources.chain.outline.schedule(), ollin_clock::now().as_secs());
         let view = self.sources.log.view();
         let stale = |timestamp: u64| now > timestamp.saturating_add(STALE_L1_SLOTS * schedule.ethereum_slot_duration);
         // A leader that no quorum answers leads nobody.
@@ -153,7 +151,8 @@ impl Recorder {
             unfit: self.unfit(),
             halted: view.halted,
             open: view.phase == Phase::Open,
-            l1_answers: archiver.fault.is_none() && archiver.l1_head.as_ref().is_some_and(|head| !stale(head.timestamp)),
+            l1_answers: archiver.is_none_or(|archiver| archiver.fault.is_none())
+                && self.sources.chain.head.latest().is_some_and(|head| !stale(head.timestamp)),
         };
         // A slot is worked from one L1 slot before it.
         let slots = [current_slot(&schedule), slot_to_build(&schedule)];
@@ -175,18 +174,20 @@ impl Recorder {
     }
 
     /// Judges the next slot, or, far back, the rest of its epoch, if it is over and L1 read past its end.
-    async fn judge_next(&mut self, archiver: &ArchiverView) -> anyhow::Result<Result<(), L1Error>> {
-        let (Some(next), schedule) = (self.next, self.sources.l1.schedule()) else { return Ok(Ok(())) };
+    async fn judge_next(&mut self, archiver: Option<&ArchiverView>) -> anyhow::Result<Result<(), L1Error>> {
+        let (Some(next), schedule) = (self.next, self.sources.chain.outline.schedule()) else { return Ok(Ok(())) };
         let Some(current) = current_slot(&schedule) else { return Ok(Ok(())) };
         let alone_from = current.saturating_sub(JUDGED_ALONE);
         let last = stretch_end(&schedule, next, alone_from);
         let settled = schedule.slot_end(last).saturating_add(SETTLING_L1_SLOTS * schedule.ethereum_slot_duration);
-        let is_read = archiver.synced_at.as_ref().is_some_and(|head| head.timestamp >= schedule.slot_end(last));
-        if ollin_clock::now().as_secs() < settled || !is_read || archiver.fault.is_some() {
+        let read_to = match archiver {
+            Some(archiver) => archiver.synced_at.filter(|_| archiver.fault.is_none()).map(|head| head.timestamp),
+            None => self.sources.chain.head.latest().map(|head| head.timestamp),
+        };
+        if ollin_clock::now().as_secs() < settled || read_to < Some(schedule.slot_end(last)) || !self.knows_official_duties() {
             return Ok(Ok(()));
         }
-        let judged = if next >= alone_from { self.judge_slot(next).await } else { self.judge_stretch(next..=last).await };
-        let missed = match judged {
+        let missed = match self.judge_all(next..=last, alone_from).await {
             Ok(missed) => missed,
             Err(error) => return Ok(Err(error)),
         };
@@ -196,8 +197,55 @@ impl Recorder {
         Ok(Ok(()))
     }
 
-    async fn judge_slot(&mut self, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
-        let l1 = &self.sources.l1;
+    /// What official nodes have asked for is known from the log alone, so a replica that is cut off or catching up must not judge it.
+    fn knows_official_duties(&self) -> bool {
+        let view = self.sources.log.view();
+        view.family.is_none() || (self.sources.log.drop_in().led().is_some() && view.applied >= view.committed)
+    }
+
+    /// One slot from `alone_from` on, or a stretch of those before it.
+    async fn judge_all(&mut self, slots: RangeInclusive<Slot>, alone_from: Slot) -> Result<Vec<MissedDuty>, L1Error> {
+        let (first, view, chain) = (*slots.start(), self.sources.log.view(), self.sources.chain.clone());
+        let mut official = Vec::new();
+        for slot in
+            (first.get()..=slots.end().get()).map(Slot::new).filter(|slot| view.family.is_some() && view.watermark < Some(*slot))
+        {
+            official.extend(self.judge_official(slot).await?);
+        }
+        let native = match chain.l1.filter(|_| chain.archiver.is_some()) {
+            Some(l1) if first >= alone_from => self.judge_slot(&l1, first).await?,
+            Some(l1) => self.judge_stretch(&l1, slots).await?,
+            None => Vec::new(),
+        };
+        Ok([native, folded(official)].concat())
+    }
+
+    async fn judge_official(&self, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
+        let Sources { log, chain: Chain { outline, head, .. }, .. } = &self.sources;
+        let (proposer, committee) = match outline.turn(slot).await {
+            Err(error) if error.is_contracts_refusal() => {
+                tracing::warn!(%slot, %error, "L1 does not tell whose duties the slot had");
+                (None, Vec::new())
+            }
+            turn => turn?,
+        };
+        let facts = self.facts(slot, proposer, committee);
+        let mut missed = official::unsigned(&facts, |duty| log.drop_in().record(duty));
+        missed.extend(official::unasked(&facts, DutyKind::CheckpointProposal, facts.proposer.as_slice()));
+        let unattested = official::unasked(&facts, DutyKind::Attestation, &facts.committee);
+        // Without a checkpoint there may have been nothing to attest to. L1 is asked only where that matters.
+        if let Some(head) = head.latest().filter(|_| !unattested.is_empty()) {
+            match outline.has_grown_in(slot, &head).await {
+                Ok(true) => missed.extend(unattested),
+                Ok(false) => {}
+                Err(error @ L1Error::Unreachable(_)) => return Err(error),
+                Err(error) => tracing::warn!(%slot, %error, "L1 does not tell whether the slot had a checkpoint to attest to"),
+            }
+        }
+        Ok(missed)
+    }
+
+    async fn judge_slot(&mut self, l1: &L1, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
         let facts = self.facts(slot, l1.proposer(slot).await?, l1.committee(slot).await?);
         if facts.signers.is_some()
             && let Some(duty) = facts.lost_to_reorg()
@@ -208,8 +256,7 @@ impl Recorder {
     }
 
     /// Judges slots of one epoch that are long over.
-    async fn judge_stretch(&self, slots: RangeInclusive<Slot>) -> Result<Vec<MissedDuty>, L1Error> {
-        let l1 = &self.sources.l1;
+    async fn judge_stretch(&self, l1: &L1, slots: RangeInclusive<Slot>) -> Result<Vec<MissedDuty>, L1Error> {
         let epoch = match l1.past_epoch(l1.schedule().epoch_of(*slots.start())).await {
             // It will say the same the next time.
             Err(error) if error.revert().is_some() => {
@@ -227,9 +274,9 @@ impl Recorder {
     }
 
     fn facts(&self, slot: Slot, proposer: Option<Address>, committee: Vec<Address>) -> SlotFacts {
-        let Sources { log, keystore, archiver, .. } = &self.sources;
+        let Sources { log, chain: Chain { keystore, archiver, .. }, .. } = &self.sources;
         let view = log.view();
-        let in_slot = archiver.checkpoint_in(slot).unwrap_or(InSlot::Nothing);
+        let in_slot = archiver.as_ref().and_then(|archiver| archiver.checkpoint_in(slot).ok()).unwrap_or(InSlot::Nothing);
         SlotFacts {
             slot,
             replica: log.replica(),
@@ -248,14 +295,14 @@ impl Recorder {
     }
 
     /// Slots of ours that had landed and that L1 holds no more.
-    fn taken_back(&mut self, archiver: &ArchiverView) -> anyhow::Result<()> {
-        let tip = Some(archiver.tips.checkpointed.checkpoint_hash);
+    fn taken_back(&mut self) -> anyhow::Result<()> {
+        let Some(archiver) = &self.sources.chain.archiver else { return Ok(()) };
+        let tip = Some(archiver.view().borrow().tips.checkpointed.checkpoint_hash);
         if self.compared == tip {
             return Ok(());
         }
         self.compared = tip;
-        let chain = &self.sources.archiver;
-        let is_gone = |slot: &Slot| chain.checkpoint_in(*slot).is_ok_and(|in_slot| in_slot == InSlot::Nothing);
+        let is_gone = |slot: &Slot| archiver.checkpoint_in(*slot).is_ok_and(|in_slot| in_slot == InSlot::Nothing);
         let gone: Vec<Slot> = self.landed.keys().copied().filter(is_gone).collect();
         for slot in gone {
             if let Some(duty) = self.landed.remove(&slot) {

@@ -33,7 +33,7 @@ const CLOCK_UNABLE_MS: u64 = 6_000;
 /// Readings of one replica, as it sends them to the others. Nothing in it is secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// Whether it may grant at all: not halted, not recovering.
+    /// Whether it may grant at all: not halted, not recovering, and it has not lost the present.
     pub can_grant: bool,
     /// Whether it is about to leave.
     pub leaving: Leaving,
@@ -120,7 +120,7 @@ impl fmt::Display for Class {
 /// What speaks against a replica as leader.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Reason {
-    /// It is halted or recovering, or every attester is frozen.
+    /// It is halted or recovering, has lost the present, or every attester is frozen.
     #[error("it does not grant")]
     NoGrants,
     /// None of its signers answers, or its keystore is another cluster's.
@@ -201,6 +201,8 @@ pub struct Reference {
     pub l1_slot_ms: u64,
     /// A median sync that takes longer is degraded.
     pub sync_limit_ms: u32,
+    /// Official nodes build all duties of the cluster: its leader needs the present, and nothing else of L1.
+    pub only_signs: bool,
 }
 
 impl Reference {
@@ -215,7 +217,13 @@ impl Reference {
             // Of two the smaller: a late look is likelier than a clock that is behind.
             _ => delays.get((delays.len() - 1) / 2).copied(),
         };
-        Self { l1_head: reports.filter_map(|report| report.l1_head).max(), l1_head_delay_ms: middle, l1_slot_ms, sync_limit_ms }
+        Self {
+            l1_head: reports.filter_map(|report| report.l1_head).max(),
+            l1_head_delay_ms: middle,
+            l1_slot_ms,
+            sync_limit_ms,
+            only_signs: false,
+        }
     }
 }
 
@@ -233,8 +241,9 @@ impl Assessment {
     pub fn of(report: &Report, reference: &Reference) -> Self {
         let mut found: Vec<(Class, Reason)> = Vec::new();
         found.extend(service(report));
-        found.extend(l1(report, reference));
-        found.extend(archiver(report, reference));
+        let worst = if reference.only_signs && report.l1_head.is_some() { Class::Degraded } else { Class::Unable };
+        let of_l1 = l1(report, reference).into_iter().chain(archiver(report, reference));
+        found.extend(of_l1.map(|(class, reason)| (class.max(worst), reason)));
         found.extend(disk(report, reference));
         found.extend(clock(report, reference));
         found.sort_by_key(|(class, _)| *class);

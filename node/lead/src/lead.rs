@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ollin_consensus::{HandOverError, HandedOver, Role, SigningLog, Timers};
+use ollin_guard::{AttesterState, Usage};
 use ollin_link::Question;
 use ollin_protocol::units::ReplicaId;
 use ollin_rpc::view::{FitnessWord, LeadershipSection, ReplicaFitness, TimersSection};
@@ -114,7 +115,7 @@ impl Lead {
         let wait = parts.patience + Duration::from_secs(10);
         let handle = LeadHandle { log: parts.log.clone(), link, orders: send, view: seen, wait };
         let slot_ms =
-            parts.chain.as_ref().map_or(WITNESS_SLOT_MS, |chain| chain.l1.schedule().slot_duration.saturating_mul(1000));
+            parts.chain.as_ref().map_or(WITNESS_SLOT_MS, |chain| chain.outline.schedule().slot_duration.saturating_mul(1000));
         let readings = Readings::new(&parts.log, parts.chain.as_ref(), parts.data_directory.clone());
         let leadership = Self {
             rules: Rules::for_slots(slot_ms),
@@ -377,10 +378,13 @@ impl Lead {
         let peers = self.parts.reports.peers();
         let fresh = |peer: &&Peer| peer.report.as_ref().is_some_and(|(_, age)| millis(*age) <= self.rules.fresh_ms);
         let reports = peers.iter().filter(fresh).filter_map(|peer| peer.report.as_ref().map(|(report, _)| report));
-        let schedule = self.parts.chain.as_ref().map(|chain| chain.l1.schedule());
+        let schedule = self.parts.chain.as_ref().map(|chain| chain.outline.schedule());
         let l1_slot_ms = schedule.map_or(0, |schedule| schedule.ethereum_slot_duration.saturating_mul(1000));
         let sync_limit_ms = u32::try_from(self.parts.timers.election_timeout_min.as_millis()).unwrap_or(u32::MAX);
-        let reference = Reference::of(reports.chain([&own]), l1_slot_ms, sync_limit_ms);
+        let log = &self.parts.log;
+        let is_native = |state: &AttesterState| state.usage == Usage::Native && state.released.is_none();
+        let only_signs = log.drop_in().family().is_some() && !log.attesters().iter().any(|(_, state)| is_native(state));
+        let reference = Reference { only_signs, ..Reference::of(reports.chain([&own]), l1_slot_ms, sync_limit_ms) };
         let assessment = Assessment::of(&own, &reference);
         let id = self.parts.log.replica();
         let works = Assessment::of(&Report { leaving: Leaving::No, ..own }, &reference).class > Class::Unable;

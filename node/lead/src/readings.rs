@@ -1,15 +1,10 @@
 //! What this replica reports of itself.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nix::sys::statvfs::statvfs;
-use ollin_archiver::ArchiverView;
 use ollin_consensus::SigningLog;
-use ollin_keystore::Keystore;
-use ollin_l1::L1;
-use tokio::sync::watch;
 
 use crate::chain::Chain;
 use crate::fitness::{Leaving, Report};
@@ -21,9 +16,8 @@ const DISK_EVERY: Duration = Duration::from_secs(5);
 /// Reads L1's endpoints, the archiver, the clock, the disk and the signers.
 pub(super) struct Readings {
     /// L1 and what was read of it; a witness may read nothing.
-    chain: Option<(L1, watch::Receiver<Arc<ArchiverView>>)>,
-    /// Whose keys it should have, and those that it has.
-    keys: Option<(SigningLog, Arc<Keystore>)>,
+    chain: Option<Chain>,
+    log: SigningLog,
     directory: PathBuf,
     head: Option<u64>,
     head_delay_ms: Option<i64>,
@@ -33,20 +27,15 @@ pub(super) struct Readings {
 
 impl Readings {
     pub(super) fn new(log: &SigningLog, chain: Option<&Chain>, directory: PathBuf) -> Self {
-        let keys = chain.map(|chain| (log.clone(), Arc::clone(&chain.keystore)));
-        let chain = chain.map(|chain| (chain.l1.clone(), chain.archiver.view()));
-        Self { chain, keys, directory, head: None, head_delay_ms: None, disk_free: None, disk_read: None }
+        let (log, chain) = (log.clone(), chain.cloned());
+        Self { chain, log, directory, head: None, head_delay_ms: None, disk_free: None, disk_read: None }
     }
 
-    /// Waits until the archiver has looked at L1 again.
+    /// Waits for the next look at L1.
     pub(super) async fn changed(&mut self) {
-        let changed = match &mut self.chain {
-            Some((_, archiver)) => archiver.changed().await.is_ok(),
-            None => false,
-        };
-        if !changed {
-            // There is none, or it ended: then the supervisor ends the process.
-            std::future::pending::<()>().await;
+        match &mut self.chain {
+            Some(chain) => chain.head.changed().await,
+            None => std::future::pending().await,
         }
     }
 
@@ -56,11 +45,11 @@ impl Readings {
             self.disk_read = Some(Instant::now());
             self.disk_free = free_bytes(&self.directory);
         }
-        let signs = self.keys.as_ref().map(|(log, keystore)| Faults::of(log, keystore).signs()).unwrap_or_default();
-        let own = Report { can_grant: true, leaving, signs, disk_free: self.disk_free, ..Report::default() };
-        let Some((l1, archiver)) = &mut self.chain else { return own };
-        let view = Arc::clone(&archiver.borrow_and_update());
-        if let Some(head) = &view.l1_head {
+        let own = Report { can_grant: true, leaving, disk_free: self.disk_free, ..Report::default() };
+        let Some(chain) = &self.chain else { return own };
+        let head = chain.head.latest();
+        let view = chain.archiver.as_ref().map(|archiver| archiver.view().borrow().clone());
+        if let Some(head) = head {
             let number = head.number.get();
             // The first head may be old; each further one was made a moment ago, and tells of the clock.
             if self.head.is_some_and(|known| known < number) {
@@ -68,15 +57,19 @@ impl Readings {
             }
             self.head = self.head.max(Some(number));
         }
-        let endpoints = l1.endpoints();
+        let (endpoints, l1_head) = (chain.outline.endpoints(), head.map(|head| head.number.get()));
         let count = |number: usize| u16::try_from(number).unwrap_or(u16::MAX);
         Report {
+            // That L1 is not read yet is a reason of its own.
+            can_grant: head.is_none() || chain.horizon.advance().is_some(),
+            signs: Faults::of(&self.log, chain).signs(),
             l1_endpoints: count(endpoints.len()),
             l1_endpoints_up: count(endpoints.iter().filter(|endpoint| endpoint.healthy).count()),
-            l1_head: view.l1_head.as_ref().map(|head| head.number.get()),
+            l1_head,
             l1_head_delay_ms: self.head_delay_ms,
-            archiver_block: view.synced_at.as_ref().map(|head| head.number.get()),
-            archiver_fault: view.fault.is_some(),
+            // Without an archiver there is nothing to catch up on.
+            archiver_block: view.as_ref().map_or(l1_head, |view| view.synced_at.map(|head| head.number.get())),
+            archiver_fault: view.is_some_and(|view| view.fault.is_some()),
             ..own
         }
     }

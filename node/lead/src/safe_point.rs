@@ -25,9 +25,9 @@ fn safe(facts: SlotFacts) -> bool {
 /// Whether now is such a moment. The slot is that of the next L1 block, as the sequencer counts: a claimed slot that is not
 /// finished stops being in the way when it is over.
 pub(super) fn is_safe(log: &SigningLog, chain: Option<&Chain>) -> bool {
-    // Who reads no L1 begins nothing.
-    let Some(Chain { l1, archiver, .. }) = chain else { return true };
-    let Some(slot) = slot_to_build(&l1.schedule()) else {
+    // A replica that does not build begins nothing.
+    let Some(Chain { outline, archiver: Some(archiver), .. }) = chain else { return true };
+    let Some(slot) = slot_to_build(&outline.schedule()) else {
         return true;
     };
     let proposal = |kind: DutyKind| matches!(kind, DutyKind::BlockProposal { .. } | DutyKind::CheckpointProposal);
@@ -37,7 +37,7 @@ pub(super) fn is_safe(log: &SigningLog, chain: Option<&Chain>) -> bool {
         .map(|publisher| log.publisher_state(publisher))
         .flat_map(|state| state.open.into_iter().chain(state.mined.into_iter().flat_map(|mined| mined.attempts)));
     safe(SlotFacts {
-        claimed: log.duties_in_slot(slot).iter().any(|duty| proposal(duty.kind)),
+        claimed: log.duties_in_slot(slot).iter().any(|duty| proposal(duty.kind) && !log.is_drop_in(&duty.attester)),
         attempted: attempts.into_iter().any(|attempt| attempt.request.slot == slot),
         landed: archiver.view().borrow().tip.slot.is_some_and(|tip| tip >= slot),
     })

@@ -42,8 +42,6 @@ const TICK: Duration = Duration::from_millis(100);
 const SETTLE_EVERY: Duration = Duration::from_secs(2);
 /// A slot's bundle that was mined without being taken is sent again at most this often.
 const MAX_REVERTED: u32 = 2;
-/// The watermark is raised every so many slots: one small entry of the log for that many slots of records.
-const WATERMARK_STEP: u64 = 32;
 /// Most gas of a transaction (EIP-7825).
 const MAX_GAS: u64 = 16_777_216;
 /// Room for the check of the blobs' hashes, which a simulation leaves out. It is generous: gas that is not used costs nothing.
@@ -187,10 +185,6 @@ pub struct Publisher {
     hashes: HashMap<RecordedAttempt, B256>,
     /// Nonces of which L1's endpoints say different things.
     disputes: BTreeMap<(Address, u64), Dispute>,
-    /// The slot up to which this process last asked to drop payloads.
-    dropped: Option<Slot>,
-    /// The slot up to which this process last asked to raise the watermark.
-    raised: Option<Slot>,
     /// What was last told of a bundle that cannot be taken up.
     not_ready: Option<PublishReport>,
     /// When it last could not be.
@@ -223,8 +217,6 @@ impl Publisher {
             unresolved: BTreeMap::new(),
             hashes: HashMap::new(),
             disputes: BTreeMap::new(),
-            dropped: None,
-            raised: None,
             not_ready: None,
             not_ready_at: None,
             reports,
@@ -265,9 +257,6 @@ impl Publisher {
             self.publish(&seen).await;
             if Instant::now() >= settle_at {
                 self.settle_all().await;
-                if let Err(error) = self.advance_lines().await {
-                    tracing::debug!(%error, "payloads and records are kept for now");
-                }
                 settle_at = Instant::now() + SETTLE_EVERY;
             }
         }
@@ -358,8 +347,10 @@ impl Publisher {
         }
     }
 
+    /// The bundle of a drop-in attester is published by the official node that made it.
     fn bound_bundle(&self, slot: Slot) -> Option<Duty> {
-        self.log.duties_in_slot(slot).into_iter().find(|duty| duty.kind == DutyKind::AttestationsAndSigners)
+        let mut bundles = self.log.duties_in_slot(slot).into_iter().filter(|duty| duty.kind == DutyKind::AttestationsAndSigners);
+        bundles.find(|duty| !self.log.is_drop_in(&duty.attester))
     }
 
     fn payload(&self, duty: Duty) -> Option<DutyPayload> {
@@ -657,28 +648,6 @@ impl Publisher {
         let limit = (with_blobs.saturating_mul(6) / 5).min(MAX_GAS);
         job.gas_limit = Some((head.hash, limit));
         Ok(limit)
-    }
-
-    /// Lets go of payloads whose slot is final on L1 and which no open or unsettled attempt needs, and of records far behind.
-    /// The guard clamps both by what it bound itself: an L1 that lies about finality takes nothing of the present (rule R19).
-    async fn advance_lines(&mut self) -> Result<(), StepError> {
-        let finalized = self.l1.finalized().await?;
-        let Some(slot) = self.schedule.slot_at(finalized.timestamp).and_then(Slot::previous) else { return Ok(()) };
-        let states = self.keystore.publishers().into_iter().map(|publisher| self.log.publisher_state(publisher));
-        let needed =
-            states.flat_map(|state| state.open.into_iter().chain(state.mined.into_iter().flat_map(|mined| mined.attempts)));
-        let oldest_needed = needed.map(|attempt| attempt.request.slot).min();
-        let line = oldest_needed.and_then(Slot::previous).map_or(slot, |before| before.min(slot));
-        if self.dropped.is_none_or(|dropped| dropped < line) {
-            self.log.drop_payloads(line, self.deadline()).await?;
-            self.dropped = Some(line);
-        }
-        let due = self.raised.is_none_or(|raised| slot >= raised.saturating_add(WATERMARK_STEP));
-        if due {
-            self.log.raise_watermark(slot, self.deadline()).await?;
-            self.raised = Some(slot);
-        }
-        Ok(())
     }
 
     fn deadline(&self) -> Instant {

@@ -1,6 +1,7 @@
 //! Commands that the admin port hands to the binary.
 
 use alloy_primitives::Address;
+use ollin_protocol::official::Family;
 use ollin_protocol::units::{ReplicaId, Slot};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
@@ -145,6 +146,12 @@ pub struct CreateOrder {
     pub listen_slots: Option<u64>,
     /// What the operator takes upon itself, by the codes of refusals.
     pub accept: Vec<String>,
+    /// Attesters whose duties official nodes build.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drop_in: Vec<Address>,
+    /// The family of those nodes, where the rollup does not tell it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub family: Option<Family>,
 }
 
 /// The rules that are in force: the answer of `POST /cluster/upgrade`.
@@ -157,7 +164,7 @@ pub struct RulesUpgraded {
 }
 
 /// A cluster that now exists.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterCreated {
     /// Its id.
     pub cluster_id: String,
@@ -165,4 +172,13 @@ pub struct ClusterCreated {
     pub floor: Slot,
     /// The attesters it signs for.
     pub attesters: Vec<Address>,
+    /// The family of the official nodes that it signs for, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub family: Option<Family>,
+    /// The name of their database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<String>,
+    /// Its URL at this replica, with `NAME:SECRET` for a log-in; absent if the replica has no database port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database_url: Option<String>,
 }

@@ -1,6 +1,7 @@
 //! What an operator asks about duties, over one path of the admin port: a JSON document each way.
 
 use alloy_primitives::Address;
+use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,12 @@ pub enum DutiesRequest {
         file: String,
         /// Doubts that the operator has settled: `unreleased`, `frozen`.
         accept: Vec<String>,
+        /// Bind the file's attesters for official nodes, and no others.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        drop_in: Option<DropInOrder>,
+        /// Answer as the import would, and change nothing.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        dry_run: bool,
     },
     /// What was missed.
     Missed {},
@@ -39,6 +46,12 @@ pub enum DutiesRequest {
         attester: Address,
         /// The stop line of its former cluster, if it had one.
         after: Option<Slot>,
+        /// Bind it for official nodes.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        drop_in: Option<DropInOrder>,
+        /// Refusals of a drop-in attester that the operator takes upon itself: `unheard`, `at_work`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        accept: Vec<String>,
     },
     /// Give an attester up.
     ReleaseAttester {
@@ -56,6 +69,18 @@ pub enum DutiesRequest {
         /// Why, for the audit.
         reason: String,
     },
+}
+
+/// What is known of the official nodes for which attesters are to be bound.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct DropInOrder {
+    /// Their family, as the operator names it.
+    pub family: Option<Family>,
+    /// The schema of the table that they have signed by.
+    pub schema_version: Option<i32>,
+    /// The L1 chain and the rollup of the file whose stop line is given.
+    pub after_of: Option<(u64, Address)>,
 }
 
 /// The answer to a [`DutiesRequest`], variant for variant.

@@ -35,7 +35,7 @@ pub use admin::{
 };
 pub use admin_key::{AdminKey, AdminKeyError, AdminKeySource, KeyHash};
 pub use chain_api::ChainApi;
-pub use duties::{DutiesAnswer, DutiesRequest};
+pub use duties::{DropInOrder, DutiesAnswer, DutiesRequest};
 pub use limit::Limits;
 pub use order::{LeadershipOrder, OrderDone};
 pub use server::{AdminViews, NodeDescription, Views, serve_admin, serve_public};

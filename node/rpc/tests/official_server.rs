@@ -426,7 +426,12 @@ async fn a_witness_without_l1_answers_about_the_cluster_and_has_no_node_methods(
 #[tokio::test]
 async fn a_creation_reports_what_was_made_why_not_or_that_nobody_knows() {
     let (server, mut commands) = Server::admin(AdminKeySource::Disabled).await;
-    let created = ClusterCreated { cluster_id: "ab".into(), floor: Slot::new(12), attesters: vec![Address::ZERO] };
+    let created = ClusterCreated {
+        cluster_id: "ab".into(),
+        floor: Slot::new(12),
+        attesters: vec![Address::ZERO],
+        ..ClusterCreated::default()
+    };
     let refused = CommandRefused { code: "exists".into(), message: "this cluster exists since slot 12".into() };
 
     let answers = [Some(Ok(created.clone())), Some(Err(refused.clone())), None];
@@ -453,7 +458,7 @@ async fn a_creation_reports_what_was_made_why_not_or_that_nobody_knows() {
     assert_eq!((second.status, serde_json::from_str(&second.body).unwrap()), (409, refused));
     let third = server.send("POST /cluster/create", "", b"").await;
     assert_eq!((third.status, &third.json()["code"]), (504, &json!("unknown")));
-    let listens = CreateOrder { listen_slots: Some(9), accept: vec!["at_work".into()] };
+    let listens = CreateOrder { listen_slots: Some(9), accept: vec!["at_work".into()], ..CreateOrder::default() };
     assert_eq!(node.await.unwrap(), [CreateOrder::default(), listens, CreateOrder::default()]);
     let fourth = server.send("POST /cluster/create", "", b"").await;
     assert_eq!((fourth.status, &fourth.json()["code"]), (503, &json!("stopping")));
@@ -463,7 +468,7 @@ async fn a_creation_reports_what_was_made_why_not_or_that_nobody_knows() {
 #[tokio::test]
 async fn a_question_about_duties_is_answered_refused_or_not_understood() {
     let (server, mut commands) = Server::admin(AdminKeySource::Disabled).await;
-    let moved = AttesterMoved { attester: Address::ZERO, slot: Slot::new(12) };
+    let moved = AttesterMoved { attester: Address::ZERO, slot: Slot::new(12), over_at: None };
     let refused = CommandRefused { code: "not_leader".into(), message: "replica 2 leads".into() };
     let answers = [Some(Ok(DutiesAnswer::Released(moved))), Some(Err(refused.clone())), None];
     let node = tokio::spawn(async move {

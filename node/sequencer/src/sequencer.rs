@@ -159,7 +159,7 @@ impl Sequencer {
 
     async fn work(&mut self, slot: Slot) -> Result<SlotOutcome, Pass> {
         let turn = self.turn(slot).await?;
-        let ours = turn.proposer.filter(|address| self.keystore.holds(address));
+        let ours = turn.proposer.filter(|address| self.builds_for(address));
         let facts = self.facts(slot, ours);
         match (decide(&facts), ours) {
             (Decision::Leave(reason), _) => Ok(SlotOutcome::Left(reason)),
@@ -171,6 +171,11 @@ impl Sequencer {
             }
             (Decision::Start | Decision::Finish, None) => Ok(SlotOutcome::Left(LeaveReason::NotOurs)),
         }
+    }
+
+    /// The key of a drop-in attester may be here for the signer port; its duties are built by official nodes (rule R26).
+    fn builds_for(&self, attester: &Address) -> bool {
+        self.keystore.holds(attester) && !self.log.is_drop_in(attester)
     }
 
     /// Committee and proposer, asked once a slot and not before L1 is read up to it: earlier the seed may still change.
@@ -289,7 +294,7 @@ impl Sequencer {
         proposal: &Proposal,
         (proposer, proposer_signature): (Address, Signature),
     ) -> Result<Attestations, Pass> {
-        let ours = committee.iter().copied().filter(|member| self.keystore.holds(member));
+        let ours = committee.iter().copied().filter(|member| self.builds_for(member));
         let duties: Vec<Duty> = ours.map(|attester| Duty { attester, slot, kind: DutyKind::Attestation }).collect();
         let checkpoint = &proposal.checkpoint;
         let payload = DutyPayload::Attestation(AttestationPayload {

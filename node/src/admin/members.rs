@@ -7,7 +7,7 @@ use ollin_lead::{Answer, Ask, LeadHandle};
 use ollin_protocol::units::ReplicaId;
 use ollin_rpc::{CommandRefused, MemberChange, MembersChanged};
 
-use super::{not_done, refused};
+use super::refusal::{not_done, refused};
 
 /// How often leadership is handed over for one order. It comes back only if the successor fails at once.
 const HAND_OVERS: u32 = 3;

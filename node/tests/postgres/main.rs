@@ -130,9 +130,9 @@ fn a_table_of_another_version_or_of_several_rollups_is_left_as_it_is() {
     server.told("signer", &row(13, B256::repeat_byte(13), false).replace(ROLLUP, "0xdddddddddddddddddddddddddddddddddddddddd"));
     let refused = import(&server.url("postgres"), &file);
     assert!(refused.status.code() == Some(3) && said(&refused).contains("--rollup"), "{}", said(&refused));
-    server.told("aztec", "INSERT INTO schema_version (version) VALUES (2)");
+    server.told("aztec", "INSERT INTO schema_version (version) VALUES (3)");
     let refused = import(&server.url("postgres"), &file);
-    assert!(refused.status.code() == Some(3) && said(&refused).contains("version Some(2)"), "{}", said(&refused));
+    assert!(refused.status.code() == Some(3) && said(&refused).contains("version 3"), "{}", said(&refused));
     server.told("signer", &row(14, B256::repeat_byte(14), false));
 }
 

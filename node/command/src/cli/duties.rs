@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use alloy_primitives::Address;
 use clap::{Args, Subcommand};
 use ollin_guard::interchange::Doubt;
+use ollin_protocol::official::Family;
 
 use super::AdminAccess;
 
@@ -80,7 +81,7 @@ pub struct ImportArgs {
     #[arg(required_unless_present = "from_postgres", conflicts_with = "from_postgres")]
     pub(crate) file: Option<PathBuf>,
     /// Take the table validator_duties of the official HA signers over instead: in one transaction their rights to write it are taken
-    /// away and it is read. Connect as its owner or as a superuser; without TLS, so on the database's host or through a tunnel
+    /// away and it is read. Connect as its owner or as a superuser; the URL may have sslmode and sslrootcert
     #[arg(long, value_name = "URL", requires = "l1_chain_id", hide_env_values = true, env = "OLLIN_FROM_POSTGRES")]
     pub(crate) from_postgres: Option<String>,
     /// L1 chain of that table's rollup, which it does not name
@@ -92,6 +93,12 @@ pub struct ImportArgs {
     /// Write what was taken over to this interchange file, and ask no replica. An existing file is not overwritten
     #[arg(long, value_name = "FILE", requires = "from_postgres")]
     pub(crate) out: Option<PathBuf>,
+    /// Bind the attesters of the table or file for official nodes, and no others
+    #[arg(long)]
+    pub(crate) drop_in: bool,
+    /// The releases of those nodes, 4.x or 5/6, where the rollup does not tell; for good
+    #[arg(long, requires = "drop_in")]
+    pub(crate) family: Option<Family>,
     /// A doubt that you have settled: `unreleased` (the old cluster is gone for good) or `frozen`; repeatable
     #[arg(long, value_name = "DOUBT")]
     pub(crate) accept: Vec<Doubt>,
@@ -123,11 +130,20 @@ pub struct MissedArgs {
 /// `ollin attester add`.
 #[derive(Debug, Args)]
 pub struct AddArgs {
-    /// Its address; every replica's keystore holds its key
+    /// Its address; every replica's keystore holds its key, unless it is drop-in
     pub(crate) attester: Address,
-    /// The interchange file of the cluster that released it: nothing is signed at or below its stop line
+    /// The interchange file of the cluster that released it, or of its official table: nothing is signed at or below its stop line
     #[arg(long, value_name = "FILE")]
     pub(crate) after: Option<PathBuf>,
+    /// Bind it for official nodes
+    #[arg(long)]
+    pub(crate) drop_in: bool,
+    /// The releases of those nodes, 4.x or 5/6, where the rollup does not tell; for good
+    #[arg(long, requires = "drop_in")]
+    pub(crate) family: Option<Family>,
+    /// Add it although a refusal names this: unheard, at_work; repeatable
+    #[arg(long, value_name = "WORD", requires = "drop_in")]
+    pub(crate) accept: Vec<String>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
@@ -137,7 +153,7 @@ pub struct AddArgs {
 pub struct ReleaseArgs {
     /// Its address
     pub(crate) attester: Address,
-    /// The last slot in which it may still sign here; the present one if absent
+    /// The last slot in which it may still sign here; if absent, the last that may have begun
     #[arg(long, value_name = "SLOT")]
     pub(crate) last_slot: Option<u64>,
     #[command(flatten)]

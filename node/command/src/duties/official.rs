@@ -1,7 +1,7 @@
 //! The rows of the official HA signer as an interchange file.
 //!
-//! A row holds the *message hash*. What enters ECDSA for a proposal or an attestation is EIP-191 of it, for a vote it is the digest
-//! itself. A row's duty is bound to that root only if the row's signature shows it: by recovering to the row's attester. Every other row
+//! A row holds the *message hash*. What enters ECDSA is EIP-191 of it or the hash itself, by release and kind of duty. A row's duty is
+//! bound to the form under which the row's signature recovers to its attester. Every other row
 //! (still `signing`, or with something else in its fields) is covered by the stop line alone: at or below its slot nothing new is signed.
 //!
 //! Source: npm @aztec/validator-ha-signer 4.1.2, `src/db/schema.ts`; @aztec/validator-client 4.1.2, `src/key_store/ha_key_store.ts`.
@@ -84,22 +84,16 @@ impl Row {
             ("ATTESTATIONS_AND_SIGNERS", _) => DutyKind::AttestationsAndSigners,
             ("GOVERNANCE_VOTE", _) => DutyKind::GovernanceVote,
             ("SLASHING_VOTE", _) => DutyKind::SlashingVote,
-            (other, _) => return Err(field("duty_type", other, "one of the six kinds of 4.1.2")),
+            (other, _) => return Err(field("duty_type", other, "one of the six kinds of duty")),
         };
         let attester = address(&self.validator_address)?;
-        let root = self.root(kind).filter(|root| self.signer(root) == Some(attester));
+        let root = self.root(attester);
         Ok((Duty { slot: slot(self.slot)?, kind, attester }, root))
     }
 
-    fn root(&self, kind: DutyKind) -> Option<SigningRoot> {
+    fn root(&self, attester: Address) -> Option<SigningRoot> {
         let hash = B256::from_str(&self.message_hash).ok()?;
-        Some(match kind {
-            DutyKind::GovernanceVote | DutyKind::SlashingVote => SigningRoot::new(hash),
-            DutyKind::BlockProposal { .. }
-            | DutyKind::CheckpointProposal
-            | DutyKind::Attestation
-            | DutyKind::AttestationsAndSigners => eip191(hash),
-        })
+        [SigningRoot::new(hash), eip191(hash)].into_iter().find(|root| self.signer(root) == Some(attester))
     }
 
     fn signer(&self, root: &SigningRoot) -> Option<Address> {
@@ -151,11 +145,11 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_bound_by_its_eip_191_root_and_a_vote_by_its_digest() {
+    fn a_duty_is_bound_by_the_form_of_its_hash_that_was_signed() {
         let hash = B256::repeat_byte(3);
         let rows = vec![
             signed("ATTESTATION", 9, hash, eip191(hash)),
-            Row { block_index: 2, ..signed("BLOCK_PROPOSAL", 9, hash, eip191(hash)) },
+            Row { block_index: 2, ..signed("BLOCK_PROPOSAL", 9, hash, SigningRoot::new(hash)) },
             signed("SLASHING_VOTE", 8, hash, SigningRoot::new(hash)),
         ];
         let (file, unproven) = table(rows).interchange(31337).unwrap();
@@ -174,8 +168,7 @@ mod tests {
         let unproven = [
             Row { signature: None, slot: 12, ..good.clone() },
             Row { message_hash: other.to_string(), slot: 11, ..good.clone() },
-            // A message's hash signed bare, as only a vote's is.
-            signed("CHECKPOINT_PROPOSAL", 10, hash, SigningRoot::new(hash)),
+            signed("CHECKPOINT_PROPOSAL", 10, hash, eip191(*eip191(hash).get())),
             Row { message_hash: "0x12".to_owned(), slot: 8, ..good.clone() },
         ];
         let (file, count) = table([vec![good], unproven.to_vec()].concat()).interchange(31337).unwrap();

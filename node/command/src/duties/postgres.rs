@@ -5,15 +5,15 @@
 //! is signed any more that was not read. If the connecting role cannot do that, nothing is changed and nothing is read.
 
 use alloy_primitives::Address;
-use anyhow::Context;
 use ollin_guard::limit::MAX_IMPORTED_DUTIES;
-use tokio_postgres::{Client, NoTls, Transaction};
+use tokio_postgres::{Client, IsolationLevel, Transaction};
 
+use super::connection::with_client;
 use super::official::{Row, Table};
 use crate::refusal::Refusal;
 
-/// The schema of 4.1.2.
-const SCHEMA_VERSION: i32 = 1;
+/// Those of 4.x and of 5/6. The columns that are read are the same in both.
+const SCHEMA_VERSIONS: [i32; 2] = [1, 2];
 
 /// A writer that has begun may end; a new one waits behind us. Longer than any of the official signers' statements takes.
 const PREPARE: &str = "SET LOCAL lock_timeout = '30s'; SET LOCAL client_min_messages = 'warning'";
@@ -49,34 +49,43 @@ pub(super) struct TakenOver {
     pub(super) writers: Vec<String>,
 }
 
-/// Takes the table over. `rollup`: which one's duties, where the table holds those of several.
+/// The table as it is now, and the version of its schema, if this role could take it over. No writer waits for it. `rollup`: which one's
+/// duties, where the table holds those of several.
+pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(Table, i32), Refusal> {
+    with_client(url, async |client| {
+        // One snapshot: a row that comes meanwhile must not lie above the stop lines.
+        let transaction =
+            client.build_transaction().isolation_level(IsolationLevel::RepeatableRead).start().await.map_err(failed)?;
+        transaction.batch_execute(PREPARE).await.map_err(failed)?;
+        let (_, version) = owned(&transaction).await?;
+        Ok((read(&transaction, rollup).await?, version))
+    })
+    .await
+}
+
+/// Takes the table over, and reads the duties of `rollup`.
 ///
 /// # Errors
 /// A [`Refusal`] of the code `postgres`; nothing was changed.
-pub(super) async fn take_over(url: &str, rollup: Option<Address>) -> Result<TakenOver, Refusal> {
-    // The message must not repeat the URL, which may hold a password.
-    let (mut client, connection) = tokio_postgres::connect(url, NoTls).await.context("the database of --from-postgres")?;
-    let connection = tokio::spawn(connection);
-    let taken = in_transaction(&mut client, rollup).await;
-    drop(client);
-    // Its errors were those of the statements.
-    let _ended = connection.await;
-    taken
+pub(super) async fn take_over(url: &str, rollup: Address) -> Result<TakenOver, Refusal> {
+    with_client(url, async |client| in_transaction(client, rollup).await).await
 }
 
-async fn in_transaction(client: &mut Client, rollup: Option<Address>) -> Result<TakenOver, Refusal> {
-    let mut transaction = client.transaction().await.context("the database of --from-postgres")?;
+async fn in_transaction(client: &mut Client, rollup: Address) -> Result<TakenOver, Refusal> {
+    // Whatever the server's default: a snapshot from before the lock would lack the rows of the writers that it waited for.
+    let mut transaction =
+        client.build_transaction().isolation_level(IsolationLevel::ReadCommitted).start().await.map_err(failed)?;
     transaction.batch_execute(PREPARE).await.map_err(failed)?;
-    let schema = owned(&transaction).await?;
+    let (schema, _) = owned(&transaction).await?;
     let writers = lock_out(&transaction, &schema).await?;
     refuses_to_be_written(&mut transaction).await?;
-    let table = read(&transaction, rollup).await?;
+    let table = read(&transaction, Some(rollup)).await?;
     transaction.commit().await.map_err(failed)?;
     Ok(TakenOver { table, writers })
 }
 
-/// The table's schema, if it is the official one and this role may take rights away.
-async fn owned(transaction: &Transaction<'_>) -> Result<String, Refusal> {
+/// The table's schema and its version, if it is the official one and this role may take rights away.
+async fn owned(transaction: &Transaction<'_>) -> Result<(String, i32), Refusal> {
     let found = transaction.query_opt(OWNER, &[]).await.map_err(failed)?;
     let found = found.ok_or_else(|| refused("there is no table validator_duties in this database's search path".to_owned()))?;
     let (schema, owner, own, may): (String, String, String, bool) = (found.get(0), found.get(1), found.get(2), found.get(3));
@@ -88,10 +97,11 @@ async fn owned(transaction: &Transaction<'_>) -> Result<String, Refusal> {
     }
     let version = transaction.query_opt("SELECT max(version) FROM schema_version", &[]).await.map_err(failed)?;
     let version: Option<i32> = version.and_then(|row| row.get(0));
-    if version != Some(SCHEMA_VERSION) {
-        return Err(refused(format!("the table's schema has version {version:?}, expected {SCHEMA_VERSION}, that of 4.1.2")));
+    match version {
+        Some(version) if SCHEMA_VERSIONS.contains(&version) => Ok((schema, version)),
+        Some(version) => Err(refused(format!("the table's schema has version {version}, expected 1 (4.x) or 2 (5 and 6)"))),
+        None => Err(refused("the table schema_version is empty, so that no official node starts on this database".to_owned())),
     }
-    Ok(schema)
 }
 
 /// Takes away all rights to write, and puts a trigger before every write. The trigger's making waits for writers that have begun, and

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use ollin_guard::{AttesterState, Duty, DutyKind};
+use ollin_guard::{AttesterState, Duty, DutyKind, Usage};
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_rpc::view::{DutyWord, MissReason, MissedDuty};
 
@@ -35,7 +35,7 @@ pub(super) struct SlotFacts {
     pub(super) seen: SlotSeen,
 }
 
-/// Every duty of ours that was missed in the slot.
+/// Every duty of our own engines that was missed in the slot.
 ///
 /// A slot without a checkpoint is its proposer's miss: there was nothing to attest to. With one, an attester of its committee has
 /// missed its attestation if neither L1 nor the log holds it.
@@ -82,15 +82,19 @@ impl SlotFacts {
         Some(self.missed(DutyWord::CheckpointProposal, vec![proposer], MissReason::LostToReorg, detail))
     }
 
-    /// Ours: its key is here or the cluster signs for it, and it was not released before the slot.
+    /// Ours: the cluster's engines sign for it, or its key is here and the cluster does not know it.
     fn is_ours(&self, attester: &Address) -> bool {
-        match self.standings.get(attester) {
-            Some(state) => state.released.is_none_or(|last_slot| self.slot <= last_slot),
-            None => self.keys.contains(attester),
-        }
+        self.is_used(attester, Usage::Native) || (!self.standings.contains_key(attester) && self.keys.contains(attester))
     }
 
-    fn missed(&self, kind: DutyWord, attesters: Vec<Address>, reason: MissReason, detail: String) -> MissedDuty {
+    /// Whether it is bound by that way, and was not released before the slot.
+    pub(super) fn is_used(&self, attester: &Address, usage: Usage) -> bool {
+        self.standings
+            .get(attester)
+            .is_some_and(|state| state.usage == usage && state.released.is_none_or(|last_slot| self.slot <= last_slot))
+    }
+
+    pub(super) fn missed(&self, kind: DutyWord, attesters: Vec<Address>, reason: MissReason, detail: String) -> MissedDuty {
         let count = u64::try_from(attesters.len()).unwrap_or(u64::MAX);
         MissedDuty { slot: self.slot, until: self.slot, count, kind, attesters, reason, detail }
     }
@@ -111,7 +115,7 @@ impl SlotFacts {
         self.not_permitted(attester, kind).unwrap_or_else(|| self.circumstances())
     }
 
-    fn not_permitted(&self, attester: &Address, kind: DutyKind) -> Option<(MissReason, String)> {
+    pub(super) fn not_permitted(&self, attester: &Address, kind: DutyKind) -> Option<(MissReason, String)> {
         let Some(state) = self.standings.get(attester) else {
             // A replica without the cluster's log knows nobody's standing.
             if self.standings.is_empty() && self.seen.sealed > 0 {
@@ -182,20 +186,20 @@ impl SlotFacts {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use ollin_guard::{Evidence, Sighting};
     use ollin_protocol::units::{L1BlockNumber, SigningRoot};
 
     use super::*;
 
-    const OURS: Address = Address::repeat_byte(0xa1);
-    const ALSO_OURS: Address = Address::repeat_byte(0xa2);
+    pub(crate) const OURS: Address = Address::repeat_byte(0xa1);
+    pub(crate) const ALSO_OURS: Address = Address::repeat_byte(0xa2);
     const THEIRS: Address = Address::repeat_byte(0xee);
     const SLOT: Slot = Slot::new(20);
     const ME: ReplicaId = ReplicaId::new(1);
 
     /// Our slot, led by this replica all the time, with nothing signed and nothing on L1.
-    fn facts() -> SlotFacts {
+    pub(in crate::missed) fn facts() -> SlotFacts {
         SlotFacts {
             slot: SLOT,
             replica: ME,
@@ -213,7 +217,7 @@ mod tests {
         }
     }
 
-    fn duty(kind: DutyKind, attester: Address) -> Duty {
+    pub(crate) fn duty(kind: DutyKind, attester: Address) -> Duty {
         Duty { slot: SLOT, kind, attester }
     }
 

@@ -23,7 +23,7 @@ fn well() -> Report {
 }
 
 fn reference() -> Reference {
-    Reference { l1_head: Some(100), l1_head_delay_ms: Some(300), l1_slot_ms: 12_000, sync_limit_ms: 100 }
+    Reference { l1_head: Some(100), l1_head_delay_ms: Some(300), l1_slot_ms: 12_000, sync_limit_ms: 100, only_signs: false }
 }
 
 fn class_of(change: impl FnOnce(&mut Report)) -> (Class, Vec<Reason>) {
@@ -270,4 +270,13 @@ fn two_replicas_that_fail_in_turns_for_an_hour_move_leadership_a_few_times() {
         (0..240).map(|turn| (15_000, 1 + turn % 2, if turn / 2 % 2 == 0 { Class::Unable } else { Class::Fit })).collect();
     let moved = played(&events).len();
     assert!((2..=14).contains(&moved), "{moved}");
+}
+
+#[test]
+fn a_leader_that_only_signs_needs_the_present_and_no_answer_of_l1() {
+    let class = |report: &Report, only_signs| Assessment::of(report, &Reference { only_signs, ..reference() }).class;
+    let silent = Report { can_grant: true, l1_endpoints: 2, l1_head: Some(40), archiver_block: Some(40), ..Report::default() };
+    assert_eq!([class(&silent, false), class(&silent, true)], [Class::Unable, Class::Degraded]);
+    assert_eq!(class(&Report { l1_head: None, ..silent.clone() }, true), Class::Unable);
+    assert_eq!(class(&Report { can_grant: false, ..silent }, true), Class::Unable);
 }

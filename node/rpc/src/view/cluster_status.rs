@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::decimal;
 use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
+use super::official_nodes::OfficialNodesSection;
 use super::transactions::TransactionsSection;
 
 /// How many slots [`ClusterStatus::released`] holds at most, the newest last.
@@ -51,9 +52,12 @@ pub struct ClusterStatus {
     pub l1: L1Section,
     /// Tips of the L2 chain.
     pub l2_tips: L2Tips,
-    /// Pool, world state and the last block; `null` on a replica that reads nothing of L1.
+    /// Pool, world state and the last block; `null` on a replica that only signs, or reads nothing of L1.
     #[serde(default)]
     pub transactions: Option<TransactionsSection>,
+    /// Absent where neither a port is set nor an attester is bound for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub official_nodes: Option<OfficialNodesSection>,
     /// Accounts that pay for L1 transactions.
     pub publishers: Vec<PublisherBalance>,
     /// What was released for the last [`RECENT_SLOTS`] slots in which anything was, oldest first.
@@ -86,9 +90,14 @@ impl ClusterStatus {
             endpoint.url = None;
             endpoint.error = None;
         }
+        // Refusals quote what clients have sent, and name their addresses.
+        if let Some(official) = &mut summary.official_nodes {
+            official.nodes.clear();
+            official.refusals.clear();
+        }
         // Errors of endpoints and of remote signers name hosts.
         for warning in &mut summary.warnings {
-            if ["signer", "archiver"].contains(&warning.code.as_str()) {
+            if ["signer", "archiver", "official_refused"].contains(&warning.code.as_str()) {
                 ON_THE_ADMIN_PORT.clone_into(&mut warning.message);
             }
         }
@@ -118,6 +127,9 @@ pub struct ReplicaSection {
     pub duty_state: DutyState,
     /// Unix time of its start, in milliseconds.
     pub started_ms: u64,
+    /// Started without `--sequencer`: it builds nothing, and knows no tips of L2.
+    #[serde(default)]
+    pub signs_only: bool,
 }
 
 /// Part in Raft.

@@ -49,6 +49,9 @@ pub struct AuditPosition {
 pub struct AttesterStanding {
     /// Its address.
     pub address: Address,
+    /// Whether official nodes build its duties.
+    #[serde(default)]
+    pub drop_in: bool,
     /// Whether this replica's keystore holds its key; unknown where only a data directory was read.
     pub key: Option<bool>,
     /// Its own floor, if it was added later.
@@ -171,6 +174,10 @@ pub enum MissReason {
     LostToReorg,
     /// The duty needs the p2p network, in which this node does not take part yet.
     NoP2p,
+    /// No official node asked for it.
+    NotAsked,
+    /// An official node asked for it, and never showed a signature.
+    NotSigned,
 }
 
 /// What an import took over.
@@ -195,4 +202,7 @@ pub struct AttesterMoved {
     pub attester: Address,
     /// Added: nothing is signed for it at or below this slot. Released: nothing above it.
     pub slot: Slot,
+    /// When that slot is over, in seconds from 1970; absent where the replica reads nothing of L1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub over_at: Option<u64>,
 }

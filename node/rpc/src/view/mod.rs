@@ -7,6 +7,7 @@ mod duties;
 mod l2_tips;
 mod leadership;
 mod node_description;
+mod official_nodes;
 mod transactions;
 
 pub use admin_config::AdminConfig;
@@ -20,4 +21,5 @@ pub use duties::{
 pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
 pub use leadership::{FitnessWord, LeadershipSection, ReplicaFitness, TimersSection};
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
+pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal};
 pub use transactions::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};

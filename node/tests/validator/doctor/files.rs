@@ -16,6 +16,8 @@ pub(super) async fn settings_and_disk(patient @ Patient { host, cluster, .. }: &
     unfilled.run("doctor").await.says("FAIL  settings").says("-> correct it").hides("\u{1b}");
     patient.finds(&host.with("DATA_DIRECTORY", "admin.key/data"), &[Ailment::DiskUnwritable]).await;
     patient.finds(&host.with("DATA_DIRECTORY", &host.variables["OLLIN_ANCHOR_DIRECTORY"]), &[Ailment::DiskVolatile]).await;
+    let unread = host.with("OLLIN_DATABASE_PORT", UNUSED).with("OLLIN_PORTS_SECRET_FILE", "no-secrets");
+    patient.finds(&unread, &[Ailment::PortsRefused]).await.says("no-secrets");
 
     // A test cannot fill or slow the disk that it shares: it asks more of it than any disk has.
     let modest = DiskNeeds { sync: Duration::MAX, ample_bytes: 0, least_bytes: 0 };
@@ -29,6 +31,9 @@ pub(super) async fn settings_and_disk(patient @ Patient { host, cluster, .. }: &
             replica: ReplicaId::new(1),
             data_directory: host.path("data"),
             disk,
+            witness: true,
+            signs_only: false,
+            ports: None,
             keystore: None,
             rollup: None,
             cluster_directory: host.path("none"),

@@ -1,0 +1,98 @@
+//! The present of safety rule R7: the time on which the wall clock and L1 last agreed, carried on by the monotonic clock. Pure.
+//!
+//! Official nodes have an L1 of their own, so the silence of ours must not stop their signing.
+
+use std::time::{Duration, Instant};
+
+use ollin_planted::{Fault, planted};
+use ollin_protocol::schedule::Schedule;
+
+/// What the looks so far have shown.
+#[derive(Debug)]
+pub(crate) struct Present {
+    schedule: Schedule,
+    /// The timestamp of the head at the last look.
+    head: Option<u64>,
+    /// The present at the last look, and when that was.
+    known: Option<(Duration, Instant)>,
+}
+
+impl Present {
+    pub(crate) const fn new(schedule: Schedule) -> Self {
+        Self { schedule, head: None, known: None }
+    }
+
+    /// The present, from 1970. Once it is lost, it stays so until a new head agrees with the wall clock.
+    pub(crate) fn look(&mut self, wall: Duration, now: Instant, head: Option<u64>) -> Option<Duration> {
+        // An old head confirms nothing: a wall clock that falls back during a silence would agree with it.
+        let new_head = head.filter(|_| head != self.head);
+        self.head = head;
+        let present = new_head.and_then(|head| agreed(&self.schedule, wall, head)).or_else(|| self.carried_on(wall, now));
+        self.known = present.map(|present| (present, now));
+        present
+    }
+
+    fn carried_on(&self, wall: Duration, now: Instant) -> Option<Duration> {
+        let (known, at) = self.known?;
+        let (slot, passed) = (self.schedule.slot_duration, now.saturating_duration_since(at));
+        let present = known.saturating_add(passed);
+        let is_head_ahead = self.head.is_some_and(|head| head > present.as_secs().saturating_add(slot));
+        // Looks come many times a second. After a gap of a slot the machine was paused, or both its clocks have jumped.
+        let has_jumped = wall.abs_diff(present).max(passed).as_secs() > slot;
+        (!is_head_ahead && !has_jumped).then_some(present)
+    }
+}
+
+/// The later of the wall clock and L1's head; `None` if they are more than a slot apart, for then one of them is wrong.
+pub(crate) fn agreed(schedule: &Schedule, wall: Duration, head: u64) -> Option<Duration> {
+    let agree = wall.as_secs().abs_diff(head) <= schedule.slot_duration || planted(Fault::ClockAgainstL1);
+    agree.then(|| wall.max(Duration::from_secs(head)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Takes seconds since the start, the wall clock and the head, after ten slots in which the head has stood at 1000.
+    fn after_silence() -> impl FnMut(u64, u64, u64) -> Option<u64> {
+        let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
+        let (mut present, start) = (Present::new(schedule), Instant::now());
+        assert_eq!(present.look(Duration::from_secs(1000), start, None), None, "L1 has never answered");
+        let mut look = move |passed, wall, head| {
+            present
+                .look(Duration::from_secs(wall), start + Duration::from_secs(passed), Some(head))
+                .map(|present| present.as_secs())
+        };
+        for passed in 0..=720 {
+            assert_eq!(look(passed, 1000 + passed, 1000), Some(1000 + passed));
+        }
+        look
+    }
+
+    #[test]
+    fn the_present_follows_the_monotonic_clock_while_l1_is_silent_or_catches_up() {
+        let mut look = after_silence();
+        assert_eq!(look(721, 1700, 1000), Some(1721));
+        assert_eq!(look(722, 1701, 1200), Some(1722));
+        assert_eq!(look(723, 1702, 1692), Some(1702), "clock and L1 agree anew");
+    }
+
+    #[test]
+    fn a_head_more_than_a_slot_ahead_ends_the_present() {
+        assert_eq!(after_silence()(720, 1720, 1792), Some(1792));
+        assert_eq!(after_silence()(720, 1720, 1793), None);
+    }
+
+    #[test]
+    fn a_wall_clock_that_jumps_ends_the_present_until_a_new_head_agrees() {
+        for wall in [1000, 1647, 1793] {
+            let mut look = after_silence();
+            assert_eq!([look(720, wall, 1000), look(721, 1721, 1000), look(722, 1722, 1716)], [None, None, Some(1722)], "{wall}");
+        }
+    }
+
+    #[test]
+    fn both_clocks_jumping_together_are_not_believed() {
+        assert_eq!(after_silence()(7920, 8920, 1716), None);
+    }
+}

@@ -1,0 +1,159 @@
+//! The connection to the official nodes' PostgreSQL, with `sslmode` as their own client takes it (npm pg-connection-string).
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use reqwest::Url;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use tokio_postgres::config::SslMode;
+use tokio_postgres::{Client, Config};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use crate::refusal::Refusal;
+
+/// For the connection, TLS and the log-in together.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Who vouches for the server's certificate and name.
+#[derive(Debug, PartialEq, Eq)]
+enum Authority {
+    System,
+    File(PathBuf),
+    /// No check was asked for: servers that offer TLS unasked mostly have certificates of their own making.
+    Nobody,
+}
+
+/// Connects, does `work`, and closes. No message repeats the URL, which may hold a password.
+pub(super) async fn with_client<T>(url: &str, work: impl AsyncFnOnce(&mut Client) -> Result<T, Refusal>) -> Result<T, Refusal> {
+    let connect = async {
+        let (config, authority) = parse(url)?;
+        anyhow::Ok(tokio::time::timeout(CONNECT_TIMEOUT, config.connect(tls(&authority)?)).await??)
+    };
+    let (mut client, connection) = connect.await.context("the database of --from-postgres")?;
+    let connection = tokio::spawn(connection);
+    let done = work(&mut client).await;
+    drop(client);
+    // Its errors were those of the statements.
+    let _ended = connection.await;
+    done
+}
+
+/// Takes out of the query what tokio-postgres does not know. The rest stays as it was written.
+fn parse(url: &str) -> Result<(Config, Authority)> {
+    let parsed = Url::parse(url).ok();
+    let value = |name| parsed.as_ref()?.query_pairs().find(|(key, _)| key == name).map(|(_, value)| value.into_owned());
+    let mut config: Config = match url.split_once('?').filter(|_| parsed.is_some()) {
+        Some((base, query)) => {
+            let is_ours = |pair: &str| ["sslmode=", "sslrootcert=", "query_timeout="].iter().any(|name| pair.starts_with(name));
+            format!("{base}?{}", query.split('&').filter(|pair| !is_ours(pair)).collect::<Vec<_>>().join("&")).parse()?
+        }
+        None => url.parse()?,
+    };
+    let (mode, authority) = match (value("sslmode").as_deref(), value("sslrootcert")) {
+        (Some("disable"), _) => (SslMode::Disable, Authority::Nobody),
+        (Some("no-verify"), _) => (SslMode::Require, Authority::Nobody),
+        (None, None) if config.get_ssl_mode() == SslMode::Require => (SslMode::Require, Authority::System),
+        (None | Some("prefer"), None) => (config.get_ssl_mode(), Authority::Nobody),
+        (None | Some("prefer" | "require" | "verify-ca" | "verify-full"), file) => {
+            (SslMode::Require, file.map_or(Authority::System, |file| Authority::File(file.into())))
+        }
+        (Some(other), _) => bail!("sslmode is {other:?}, expected disable, prefer, no-verify, require, verify-ca or verify-full"),
+    };
+    config.ssl_mode(mode);
+    Ok((config, authority))
+}
+
+fn tls(authority: &Authority) -> Result<MakeRustlsConnect> {
+    let builder = match authority {
+        Authority::System => {
+            let found = MakeRustlsConnect::with_native_certs();
+            return found
+                .map(|(tls, _unread)| tls)
+                .map_err(|_| anyhow!("this system has no root certificates: add sslrootcert=FILE to the URL"));
+        }
+        Authority::File(file) => {
+            let certificates = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+            let mut roots = RootCertStore::empty();
+            roots.add_parsable_certificates(certificates.with_context(|| format!("sslrootcert {}", file.display()))?);
+            if roots.is_empty() {
+                bail!("sslrootcert {} holds no certificate, expected PEM", file.display());
+            }
+            ClientConfig::builder().with_root_certificates(roots)
+        }
+        Authority::Nobody => {
+            let unchecked = AnyCertificate(ring::default_provider().signature_verification_algorithms);
+            ClientConfig::builder().dangerous().with_custom_certificate_verifier(Arc::new(unchecked))
+        }
+    };
+    Ok(MakeRustlsConnect::new(builder.with_no_client_auth()))
+}
+
+/// Checks only that the server holds the key of the certificate that it shows.
+#[derive(Debug)]
+struct AnyCertificate(WebPkiSupportedAlgorithms);
+
+type Checked<T> = Result<T, rustls::Error>;
+
+impl ServerCertVerifier for AnyCertificate {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Checked<ServerCertVerified> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        of: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Checked<HandshakeSignatureValid> {
+        verify_tls12_signature(message, of, signed, &self.0)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        of: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Checked<HandshakeSignatureValid> {
+        verify_tls13_signature(message, of, signed, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_is_checked_wherever_the_url_asks_for_it() {
+        for (query, mode, authority) in [
+            ("", SslMode::Prefer, Authority::Nobody),
+            ("?sslmode=disable", SslMode::Disable, Authority::Nobody),
+            ("?sslmode=no-verify", SslMode::Require, Authority::Nobody),
+            ("?query_timeout=4000&sslmode=require&application_name=a", SslMode::Require, Authority::System),
+            ("?sslmode=verify-full&sslrootcert=/a%20b.pem", SslMode::Require, Authority::File("/a b.pem".into())),
+            ("?sslrootcert=ca.pem", SslMode::Require, Authority::File("ca.pem".into())),
+        ] {
+            let (config, found) = parse(&format!("postgresql://owner:p%40ss@db.example/ha{query}")).unwrap();
+            assert_eq!((config.get_ssl_mode(), found, config.get_password()), (mode, authority, Some(&b"p@ss"[..])), "{query}");
+        }
+        assert_eq!(parse("host=db.example password=a?b sslmode=require").unwrap().1, Authority::System);
+        let refused = parse("postgresql://owner:hunter2@db.example/ha?sslmode=always").unwrap_err().to_string();
+        assert!(refused.contains("\"always\"") && !refused.contains("hunter2"), "{refused}");
+    }
+}

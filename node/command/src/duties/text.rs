@@ -1,0 +1,125 @@
+//! The answers about duties and attesters, for a person.
+
+use std::fmt::Write as _;
+
+use ollin_protocol::units::Slot;
+use ollin_rpc::DutiesAnswer;
+use ollin_rpc::view::{AttesterStanding, DutyList, ListedDuty, MissedDuties};
+use ollin_stake::words::date;
+
+use crate::status_text::duty_word;
+
+pub(super) fn text(answer: &DutiesAnswer) -> String {
+    match answer {
+        DutiesAnswer::List(list) => list_text(list),
+        DutiesAnswer::Exported(file) => file.clone(),
+        DutiesAnswer::Missed(missed) => missed_text(missed),
+        DutiesAnswer::Imported(imported) => {
+            let mut text = format!(
+                "{} duties of {} attesters taken over, stop line {}: nothing is signed at or below it\n",
+                imported.duties,
+                imported.attesters.len(),
+                imported.stop_line
+            );
+            for attester in &imported.unlisted {
+                text += &format!("attester {attester} is not in the file: is it new?\n");
+            }
+            text + "now create the cluster: ollin cluster create, at the same replica\n"
+        }
+        DutiesAnswer::Added(moved) => {
+            format!("attester {} added: its first slot is after {}\n", moved.attester, moved.slot)
+        }
+        DutiesAnswer::Unfrozen(moved) => {
+            format!(
+                "attester {} unfrozen: its first slot is after {}, and up to there nothing is signed\n",
+                moved.attester, moved.slot
+            )
+        }
+        DutiesAnswer::Released(moved) => {
+            let (attester, slot) = (moved.attester, moved.slot);
+            let over = moved
+                .over_at
+                .map(|at| format!("that slot is over at {}: start no signer without this cluster's file before then\n", date(at)))
+                .unwrap_or_default();
+            format!(
+                "attester {attester} released: this cluster never signs for it after slot {slot}\n\
+                 {over}hand its file over: ollin duties export --attester {attester} --out {attester}.json\n"
+            )
+        }
+    }
+}
+
+fn list_text(list: &DutyList) -> String {
+    let mut text = String::new();
+    let slot = |slot: Option<Slot>| slot.map_or("-".to_owned(), |slot| slot.to_string());
+    let _ = writeln!(text, "cluster {} as replica {} has applied it: {}", list.cluster_id, list.replica, list.phase);
+    if let (Some(chain_id), Some(rollup)) = (list.chain_id, list.rollup) {
+        let _ = writeln!(text, "rollup {rollup} on chain {chain_id}");
+    }
+    let _ = writeln!(text, "floor {}, watermark {}, closed {}", slot(list.floor), slot(list.watermark), slot(list.closed));
+    let _ = writeln!(text, "audit {} records, head {}", list.audit.records, list.audit.hash);
+    for attester in &list.attesters {
+        let _ = writeln!(text, "attester {}{}", attester.address, standing(attester));
+    }
+    let _ = writeln!(text, "{} duties{}", list.total, if list.total > list.duties.len() { ", the newest are" } else { "" });
+    for duty in &list.duties {
+        let _ = writeln!(text, "  {}", line(duty));
+    }
+    text
+}
+
+fn standing(attester: &AttesterStanding) -> String {
+    let mut text = String::new();
+    if attester.drop_in {
+        text += ", drop-in";
+    }
+    if let Some(floor) = attester.floor {
+        text += &format!(", since slot {floor}");
+    }
+    if let Some(last_slot) = attester.released {
+        text += &format!(", released after slot {last_slot}");
+    }
+    if let Some(duty) = &attester.frozen {
+        let seen = attester.seen.as_ref().map_or(String::new(), |seen| format!(" ({seen})"));
+        text += &format!(", FROZEN: its key has signed elsewhere, {}{seen}", line(duty));
+    }
+    if let Some(thawed) = attester.thawed {
+        text += &format!(", nothing up to slot {thawed}: it was frozen");
+    }
+    if attester.key == Some(false) && attester.released.is_none() {
+        text += if attester.drop_in { ", its key is not here" } else { ", NO KEY in this replica's keystore" };
+    }
+    text
+}
+
+fn line(duty: &ListedDuty) -> String {
+    let index = duty.index.map_or(String::new(), |index| format!(" {index}"));
+    let root = duty.root.map_or("(not over)".to_owned(), |root| root.to_string());
+    format!("slot {} {}{index} of {} {root}", duty.slot, duty_word(duty.kind), duty.attester)
+}
+
+fn count(missed: &MissedDuties) -> u64 {
+    missed.missed.iter().map(|duty| duty.count).fold(0, u64::saturating_add)
+}
+
+fn missed_text(missed: &MissedDuties) -> String {
+    let (Some(since), Some(until)) = (missed.since, missed.until) else {
+        return format!("replica {} has not judged a slot yet\n", missed.replica);
+    };
+    let mut text = format!("{} missed in slots {since} to {until}, as replica {} saw them\n", count(missed), missed.replica);
+    for duty in &missed.missed {
+        let reason = serde_json::to_value(duty.reason).ok().and_then(|word| word.as_str().map(str::to_owned)).unwrap_or_default();
+        let whose = match duty.attesters.as_slice() {
+            [one] => one.to_string(),
+            several => format!("{} attesters", several.len()),
+        };
+        let (slot, until, kind) = (duty.slot, duty.until, duty_word(duty.kind));
+        let what = if slot == until {
+            format!("slot {slot} {kind}")
+        } else {
+            format!("slots {slot} to {until} {kind} {} times", duty.count)
+        };
+        let _ = writeln!(text, "  {what} of {whose}: {reason}: {}", duty.detail);
+    }
+    text
+}

@@ -1,0 +1,80 @@
+//! What official nodes have missed in a slot: duties that none asked for, and those that one asked for and never showed a signature of. Pure.
+
+use alloy_primitives::Address;
+use ollin_consensus::DutyRecord;
+use ollin_guard::{Duty, DutyKind, Usage};
+use ollin_rpc::view::{MissReason, MissedDuty};
+
+use super::judge::SlotFacts;
+use crate::list::words;
+
+/// The duties of `kind` that the drop-in ones of `attesters` had, and that the log does not bind.
+pub(super) fn unasked(facts: &SlotFacts, kind: DutyKind, attesters: &[Address]) -> Vec<MissedDuty> {
+    let is_bound = |attester| facts.bound.contains(&Duty { slot: facts.slot, kind, attester });
+    let unbound = attesters.iter().filter(|attester| facts.is_used(attester, Usage::DropIn) && !is_bound(**attester));
+    let missed = |attester: &Address| {
+        let (reason, detail) = facts.not_permitted(attester, kind).unwrap_or_else(|| circumstances(facts));
+        facts.missed(words(kind).0, vec![*attester], reason, detail)
+    };
+    unbound.map(missed).collect()
+}
+
+/// The bound duties of drop-in attesters that have no signature.
+pub(super) fn unsigned(facts: &SlotFacts, record: impl Fn(&Duty) -> Option<DutyRecord>) -> Vec<MissedDuty> {
+    let missed = |duty: &Duty| {
+        // An imported root has neither signature nor holder.
+        let record = record(duty).filter(|record| record.signature.is_none())?;
+        let outcome = if record.given_back { "its signer failed" } else { "showed no signature" };
+        let detail = format!("node {} asked for it, and {outcome}", record.holder?.node);
+        Some(facts.missed(words(duty.kind).0, vec![duty.attester], MissReason::NotSigned, detail))
+    };
+    facts.bound.iter().filter(|duty| facts.is_used(&duty.attester, Usage::DropIn)).filter_map(missed).collect()
+}
+
+/// The nodes are not blamed for a slot in which they may have found no port open.
+fn circumstances(SlotFacts { seen, .. }: &SlotFacts) -> (MissReason, String) {
+    if seen.looks == 0 {
+        (MissReason::NotRunning, "no request for it is in the log, and this replica was started after the slot".to_owned())
+    } else if seen.leaderless.saturating_mul(2) > seen.looks {
+        (MissReason::NoQuorum, format!("no leader in {} of {} looks", seen.leaderless, seen.looks))
+    } else {
+        (MissReason::NotAsked, "no official node asked for it: see their logs, and the refusals in `ollin status`".to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_guard::AttesterState;
+
+    use super::super::judge::judge;
+    use super::super::judge::tests::{ALSO_OURS, OURS, duty, facts};
+    use super::super::seen::SlotSeen;
+    use super::*;
+
+    /// The proposer is drop-in, another member of the committee native.
+    fn mixed() -> SlotFacts {
+        let drop_in = AttesterState { usage: Usage::DropIn, ..AttesterState::default() };
+        SlotFacts { standings: [(OURS, drop_in), (ALSO_OURS, AttesterState::default())].into(), ..facts() }
+    }
+
+    #[test]
+    fn a_drop_in_attesters_slot_is_no_miss_of_our_engines() {
+        assert_eq!(judge(&mixed()), []);
+    }
+
+    #[test]
+    fn an_unbound_duty_was_not_asked_for_unless_the_cluster_stood_in_its_way() {
+        let leaderless = SlotSeen { leaderless: 60, ..mixed().seen };
+        for (facts, reason) in [
+            (mixed(), Some(MissReason::NotAsked)),
+            (SlotFacts { floor: Some(mixed().slot), ..mixed() }, Some(MissReason::Floor)),
+            (SlotFacts { seen: leaderless, ..mixed() }, Some(MissReason::NoQuorum)),
+            (SlotFacts { seen: SlotSeen::default(), ..mixed() }, Some(MissReason::NotRunning)),
+            (SlotFacts { bound: [duty(DutyKind::Attestation, OURS)].into(), ..mixed() }, None),
+        ] {
+            let missed = unasked(&facts, DutyKind::Attestation, &facts.committee);
+            let found: Vec<_> = missed.into_iter().map(|missed| (missed.attesters, missed.reason)).collect();
+            assert_eq!(found, Vec::from_iter(reason.map(|reason| (vec![OURS], reason))));
+        }
+    }
+}

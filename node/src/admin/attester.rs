@@ -1,0 +1,116 @@
+//! Attesters that come to an open cluster, go, or thaw.
+
+use std::time::{Duration, Instant};
+
+use alloy_primitives::Address;
+use ollin_consensus::{CreateError, Phase, Usage};
+use ollin_evidence::listen::{Before, Hearing};
+use ollin_guard::CommandRejection;
+use ollin_guard::interchange::ImportRefusal;
+use ollin_protocol::units::Slot;
+use ollin_rpc::view::AttesterMoved;
+use ollin_rpc::{CommandRefused, DropInOrder};
+
+use super::refusal::{of_command, of_creation, refused};
+use super::sources::Sources;
+
+/// How long one command to the log may take.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Sources {
+    /// Above the present slot, and above the stop line of the former cluster if there was one (rules R7 and R9).
+    pub(super) async fn add(&self, attester: Address, after: Option<Slot>) -> Result<AttesterMoved, CommandRefused> {
+        if !self.native()?.attesters.contains_key(&attester) {
+            let message = format!(
+                "this replica's keystore holds no key of {attester}: put it into the keystore of every replica and restart \
+                 them one by one, then add it"
+            );
+            return Err(refused("no_key", message));
+        }
+        let floor = self.begun_slot(Usage::Native).await?.max(after.unwrap_or_default());
+        let deadline = Instant::now() + COMMAND_TIMEOUT;
+        self.log.add_attester(attester, floor, deadline).await.map_err(|error| of_command(&error))?;
+        tracing::warn!(%attester, %floor, "attester added");
+        Ok(self.moved(attester, floor))
+    }
+
+    /// The same for official nodes, with or without its key here, once it is known who has signed for it so far.
+    pub(super) async fn add_drop_in(
+        &self,
+        attester: Address,
+        after: Option<Slot>,
+        order: &DropInOrder,
+        accept: &[String],
+    ) -> Result<AttesterMoved, CommandRefused> {
+        let (binding, view) = (&self.binding([(attester, Usage::DropIn)])?, self.log.view());
+        if let Some((chain_id, rollup)) = order.after_of.filter(|of| *of != (binding.chain_id, binding.rollup)) {
+            let other =
+                ImportRefusal::OtherRollup { chain_id, rollup, bound_chain_id: binding.chain_id, bound_rollup: binding.rollup };
+            return Err(refused("file", other.to_string()));
+        }
+        let family = self.family(order)?;
+        // What the log would refuse is refused before the family is written, which is for good.
+        if view.phase != Phase::Open {
+            return Err(refused(
+                "rejected",
+                "the cluster is not created: name the attester in `ollin cluster create --drop-in`".to_owned(),
+            ));
+        }
+        if let Some((_, known)) = self.log.attesters().into_iter().find(|(known, _)| *known == attester) {
+            let released = known.released.map(|last_slot| CommandRejection::Released { attester, last_slot });
+            return Err(refused("rejected", released.unwrap_or(CommandRejection::AlreadyBound { attester }).to_string()));
+        }
+        let begun = self.begun_slot(Usage::DropIn).await?;
+        let before = after.map_or(Before::Unknown, Before::StopLine);
+        Hearing { binding, before, accept, slots: None }.hold(self.chain()?.l1.as_ref(), begun).await?;
+        let (drop_in, floor) = (self.log.drop_in(), begun.max(after.unwrap_or_default()));
+        let not_added = |error| if let CreateError::Command(error) = &error { of_command(error) } else { of_creation(&error) };
+        drop_in.declare(family).await.map_err(not_added)?;
+        drop_in.add_attester(attester, floor, Instant::now() + COMMAND_TIMEOUT).await.map_err(not_added)?;
+        tracing::warn!(%attester, %floor, %family, "attester added for official nodes");
+        Ok(self.moved(attester, floor))
+    }
+
+    pub(super) async fn release(&self, attester: Address, last_slot: Option<Slot>) -> Result<AttesterMoved, CommandRefused> {
+        let last_slot = match (last_slot, self.begun_slot(Usage::Native).await) {
+            // It cannot be taken back, and is the floor of whatever cluster takes the key over.
+            (Some(last_slot), Ok(begun)) if last_slot > begun.saturating_add(self.slots_of_a_day()) => {
+                let message = format!(
+                    "slot {last_slot} is more than a day away, for the present one is {begun}: name an earlier one, or none"
+                );
+                return Err(refused("last_slot", message));
+            }
+            (Some(last_slot), _) => last_slot,
+            (None, begun) => begun?,
+        };
+        let deadline = Instant::now() + COMMAND_TIMEOUT;
+        self.log.release_attester(attester, last_slot, deadline).await.map_err(|error| of_command(&error))?;
+        tracing::warn!(%attester, %last_slot, "attester released");
+        Ok(self.moved(attester, last_slot))
+    }
+
+    /// Above whatever may have begun anywhere, and above the evidence (rule R10).
+    pub(super) async fn unfreeze(
+        &self,
+        attester: Address,
+        last_seen: Slot,
+        reason: String,
+    ) -> Result<AttesterMoved, CommandRefused> {
+        let floor = self.begun_slot(Usage::Native).await?;
+        let deadline = Instant::now() + COMMAND_TIMEOUT;
+        self.log.unfreeze(attester, floor, last_seen, reason.clone(), deadline).await.map_err(|error| of_command(&error))?;
+        let thawed = self.log.attesters().into_iter().find(|(address, _)| *address == attester);
+        let slot = thawed.and_then(|(_, standing)| standing.thawed).unwrap_or(floor);
+        tracing::warn!(%attester, %slot, reason, "attester unfrozen");
+        Ok(self.moved(attester, slot))
+    }
+
+    fn moved(&self, attester: Address, slot: Slot) -> AttesterMoved {
+        AttesterMoved { attester, slot, over_at: self.chain.as_ref().map(|chain| chain.outline.schedule().slot_end(slot)) }
+    }
+
+    fn slots_of_a_day(&self) -> u64 {
+        let slot = self.chain.as_ref().map_or(1, |chain| chain.outline.schedule().slot_duration);
+        86_400_u64.checked_div(slot).unwrap_or(u64::MAX)
+    }
+}

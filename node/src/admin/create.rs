@@ -1,0 +1,180 @@
+//! The one way into a new cluster: at most one import, then the creation (rules R7 and R9).
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::str::FromStr;
+use std::time::{Duration, Instant};
+
+use ollin_consensus::{Binding, ClusterView, CreateError, Phase, Usage, in_full};
+use ollin_drop_in::{PortsConfig, database_name};
+use ollin_evidence::listen::{Before, Hearing};
+use ollin_guard::interchange::{Doubt, Interchange};
+use ollin_protocol::official::Family;
+use ollin_rpc::view::DutiesImported;
+use ollin_rpc::{ClusterCreated, CommandRefused, CreateOrder, DropInOrder};
+
+use super::refusal::{UNREACHABLE, of_creation, refused};
+use super::sources::Sources;
+
+/// How long a creation waits for replicas that do not answer yet.
+const ANSWER_DEADLINE: Duration = Duration::from_secs(20);
+/// Pause between asking them.
+const ANSWER_EVERY: Duration = Duration::from_millis(500);
+
+/// An import against which nothing speaks, and of which nothing is written yet.
+pub(super) struct Import {
+    file: Interchange,
+    accepted: BTreeSet<Doubt>,
+    binding: Binding,
+    family: Option<Family>,
+}
+
+impl Sources {
+    /// Replicas that were started together are not ready together: a creation waits for the slower ones.
+    pub(super) async fn create_when_all_answer(&self, order: &CreateOrder) -> Result<ClusterCreated, CommandRefused> {
+        let deadline = Instant::now() + ANSWER_DEADLINE;
+        loop {
+            match self.create(order).await {
+                Err(refused) if refused.code == UNREACHABLE && Instant::now() < deadline => {
+                    tracing::info!(reason = refused.message, "creation waits for all replicas");
+                    tokio::time::sleep(ANSWER_EVERY).await;
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Binds chain, rollup and attesters, and writes the first floor.
+    async fn create(&self, order: &CreateOrder) -> Result<ClusterCreated, CommandRefused> {
+        let (chain, view) = (self.chain()?, self.sealed()?);
+        let binding = self.to_open(view.binding, order)?;
+        let family = match (binding.attesters.values().any(|usage| *usage == Usage::DropIn), order.family) {
+            (true, family) => Some(self.family(&DropInOrder { family, ..DropInOrder::default() })?),
+            (false, Some(_)) => {
+                return Err(refused("family", "--family is given, and no attester is drop-in: add --drop-in".to_owned()));
+            }
+            (false, None) => None,
+        };
+        let floor = self.begun_slot(family.map_or(Usage::Native, |_| Usage::DropIn)).await?;
+        let before = if view.phase == Phase::Imported {
+            Before::Imported(self.log.duties().into_iter().collect())
+        } else {
+            Before::Unknown
+        };
+        Hearing { binding: &binding, before, accept: &order.accept, slots: order.listen_slots }
+            .hold(chain.l1.as_ref(), floor)
+            .await?;
+        let attesters: Vec<_> = binding.attesters.keys().copied().collect();
+        self.declare(family).await?;
+        self.log.create_cluster(binding, floor).await.map_err(|error| of_creation(&error))?;
+        let view = self.log.view();
+        // The stop line of an import prevails over what was asked.
+        let floor = view.floor.unwrap_or(floor);
+        tracing::info!(%floor, attesters = attesters.len(), "cluster created");
+        let database = family.map(|_| database_name(&view.cluster_id));
+        let database_url = family.and(self.ports.as_ref()).and_then(|ports| database_url(ports, &view));
+        Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url })
+    }
+
+    /// What an import, or a creation that was cut short, has bound; else the attesters of the order and of the keystore.
+    fn to_open(&self, bound: Option<Binding>, order: &CreateOrder) -> Result<Binding, CommandRefused> {
+        match bound {
+            Some(bound) => match order.drop_in.iter().find(|attester| bound.attesters.get(*attester) != Some(&Usage::DropIn)) {
+                // For the rollup that is read here: were another one bound, the log would refuse a floor that is not of its slots.
+                None => self.binding(bound.attesters),
+                Some(attester) => {
+                    let remedy = "create the cluster without --drop-in, then `ollin attester add`";
+                    Err(refused("rejected", format!("the attesters are bound already, and {attester} not as drop-in: {remedy}")))
+                }
+            },
+            None if order.drop_in.is_empty() => self.native(),
+            None => {
+                let native = self.native().into_iter().flat_map(|native| native.attesters);
+                self.binding(native.chain(order.drop_in.iter().map(|attester| (*attester, Usage::DropIn))))
+            }
+        }
+    }
+
+    /// Finds whatever would refuse an import: after one from PostgreSQL the old signers have no rights any more.
+    pub(super) async fn judge_import(
+        &self,
+        file: &str,
+        accept: &[String],
+        drop_in: Option<DropInOrder>,
+    ) -> Result<Import, CommandRefused> {
+        let file = Interchange::parse(file.as_bytes()).map_err(|error| refused("file", in_full(&error)))?;
+        let accepted = accept.iter().map(|word| Doubt::from_str(word)).collect::<Result<BTreeSet<_>, _>>();
+        let accepted = accepted.map_err(|error| refused("accept", error.to_string()))?;
+        let binding = match drop_in {
+            Some(_) => self.binding(file.attesters().keys().map(|attester| (*attester, Usage::DropIn)))?,
+            None => self.native()?,
+        };
+        file.command(&binding, &accepted).map_err(|error| of_creation(&error.into()))?;
+        let view = self.sealed()?;
+        if view.phase == Phase::Imported || view.binding.is_some_and(|bound| bound != binding) {
+            let remedy = "`ollin cluster create` opens it, and `ollin attester add --after` takes further attesters";
+            return Err(refused("rejected", format!("the cluster is {} already: {remedy}", view.phase)));
+        }
+        let family = drop_in.map(|order| self.family(&order)).transpose()?;
+        if family.is_some() {
+            self.require_creatable().await?;
+        }
+        Ok(Import { file, accepted, binding, family })
+    }
+
+    /// Official nodes sign nothing between import and creation, which needs L1, the clock and a quorum.
+    async fn require_creatable(&self) -> Result<(), CommandRefused> {
+        self.begun_slot(Usage::DropIn).await?;
+        let deadline = Instant::now() + ANSWER_DEADLINE;
+        while self.log.drop_in().led().is_none() {
+            if Instant::now() >= deadline {
+                return Err(refused(
+                    UNREACHABLE,
+                    "no quorum of the replicas answers: start them, and look at `ollin status`".to_owned(),
+                ));
+            }
+            tokio::time::sleep(ANSWER_EVERY).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn import(&self, import: &Import) -> Result<(), CommandRefused> {
+        self.declare(import.family).await?;
+        self.log.import_duties(import.binding.clone(), &import.file, &import.accepted).await.map_err(|error| of_creation(&error))
+    }
+
+    async fn declare(&self, family: Option<Family>) -> Result<(), CommandRefused> {
+        let Some(family) = family else { return Ok(()) };
+        self.log.drop_in().declare(family).await.map_err(|error| of_creation(&error))
+    }
+
+    fn sealed(&self) -> Result<ClusterView, CommandRefused> {
+        let view = self.log.view();
+        if view.phase == Phase::Open { Err(of_creation(&CreateError::Exists { replica: view.replica })) } else { Ok(view) }
+    }
+}
+
+impl Import {
+    pub(super) fn summary(&self, cluster_id: String) -> DutiesImported {
+        let listed = self.file.attesters();
+        DutiesImported {
+            cluster_id,
+            duties: self.file.duties().len(),
+            attesters: listed.keys().copied().collect(),
+            unlisted: self.binding.attesters.keys().copied().filter(|attester| !listed.contains_key(attester)).collect(),
+            stop_line: self.file.stop_line(),
+        }
+    }
+}
+
+/// With a `query_timeout` above the longest wait of a statement.
+fn database_url(ports: &PortsConfig, view: &ClusterView) -> Option<String> {
+    let port = ports.database_port?;
+    let own = view.members.iter().find(|member| member.id == view.replica).and_then(|member| member.address.rsplit_once(':'));
+    let address = match own.filter(|_| !ports.listen.is_loopback()) {
+        Some((host, _)) => format!("{host}:{port}"),
+        None => SocketAddr::new(ports.listen, port).to_string(),
+    };
+    let tls = if ports.certificate.is_some() { "sslmode=verify-full&" } else { "" };
+    Some(format!("postgresql://NAME:SECRET@{address}/{}?{tls}query_timeout=4000", database_name(&view.cluster_id)))
+}

@@ -1,0 +1,64 @@
+//! Which family of official nodes a cluster signs for. It is never guessed: a cluster of 5/6 signs a bare `eth_sign`, which in 4.x is a block.
+
+use ollin_consensus::DropInRefusal;
+use ollin_evidence::listen::DEVELOPMENT_CHAIN;
+use ollin_protocol::official::Family;
+use ollin_rpc::{CommandRefused, DropInOrder};
+
+use super::refusal::refused;
+use super::sources::Sources;
+
+impl Sources {
+    /// The family that the log has, or would take. Writes nothing.
+    pub(super) fn family(&self, order: &DropInOrder) -> Result<Family, CommandRefused> {
+        let l1 = &self.chain()?.outline;
+        let of_log = |refusal: DropInRefusal| Err(refused(refusal.code(), refusal.to_string()));
+        let family = match (self.log.drop_in().require_family(), order.family) {
+            (Ok(bound), Some(requested)) if bound != requested => of_log(DropInRefusal::OtherFamily { bound, requested }),
+            (Ok(bound), _) => Ok(bound),
+            (Err(DropInRefusal::NoFamily), named) => choose(l1.rollup().chain_id, l1.family(), named),
+            (Err(refusal), _) => of_log(refusal),
+        }?;
+        let expected = family.schema_version();
+        match order.schema_version.filter(|version| *version != expected) {
+            None => Ok(family),
+            Some(version) => {
+                let fault = format!("the table has schema {version}, and nodes of {family} have schema {expected}");
+                Err(refused(
+                    "family",
+                    format!("{fault}: its nodes would not start on this cluster. Check --family and the database"),
+                ))
+            }
+        }
+    }
+}
+
+/// On the development chain the operator's word prevails: clients of 5/6 are tried there against the rollup of 4.1.2.
+fn choose(chain_id: u64, of_rollup: Option<Family>, named: Option<Family>) -> Result<Family, CommandRefused> {
+    match (of_rollup, named) {
+        (Some(known), Some(named)) if known != named && chain_id != DEVELOPMENT_CHAIN => Err(refused(
+            "family",
+            format!("--family is {named}, but the rollup is one of {known}: leave it out, or check ROLLUP_VERSION"),
+        )),
+        (_, Some(family)) | (Some(family), None) => Ok(family),
+        (None, None) => {
+            let remedy = "name that of your official nodes with `--family 4.x` or `--family 5/6`. It cannot be changed later";
+            Err(refused("family", format!("this program does not know the rollup's release: {remedy}")))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_family_is_the_rollups_or_the_operators_and_never_a_guess() {
+        let [v4, v5] = [Family::V4, Family::V5].map(Some);
+        for (chain_id, of_rollup, named, chosen) in
+            [(1, v5, None, v5), (1, None, v4, v4), (1, None, None, None), (1, v4, v5, None), (DEVELOPMENT_CHAIN, v4, v5, v5)]
+        {
+            assert_eq!(choose(chain_id, of_rollup, named).ok(), chosen, "{of_rollup:?} on chain {chain_id}, named {named:?}");
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! What a replica does with L1 and its keys. A witness without L1 settings has none of it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ollin_archiver::{Archiver, ArchiverHandle};
+use ollin_clock::{HeadFeed, HeadPoll, Horizon, Retention};
+use ollin_config::NodeConfig;
+use ollin_consensus::SigningLog;
+use ollin_evidence::EvidenceScan;
+use ollin_journal::missed::{self, MissedFeed};
+use ollin_keystore::{OutletRecord, UnboundKeystore};
+use ollin_l1::L1;
+use ollin_lead::{Chain, LeadHandle, signers};
+use ollin_publisher::{Publisher, PublisherConfig};
+use ollin_sequencer::{Readiness, Rehearsal, Sequencer, SequencerConfig};
+use tokio_util::sync::CancellationToken;
+
+use super::rollup::Reached;
+use super::task::{Tasks, ok, spawn};
+use crate::transactions::Transactions;
+
+/// How long one claim may take before its outcome counts as unknown.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Where engines are started.
+pub(super) struct Engines<'a> {
+    pub(super) config: &'a NodeConfig,
+    pub(super) log: &'a SigningLog,
+    pub(super) tasks: &'a mut Tasks,
+    pub(super) shutdown: &'a CancellationToken,
+}
+
+/// What the status reads of a replica that builds.
+type Building = (Transactions, Readiness);
+
+impl Engines<'_> {
+    /// Starts following L1: all of the rollup to build, its head to sign.
+    pub(super) fn follow(
+        &mut self,
+        reached: &Reached,
+        keystore: UnboundKeystore,
+        outlets: Option<OutletRecord>,
+    ) -> anyhow::Result<Chain> {
+        let Self { config, log, ref mut tasks, shutdown } = *self;
+        let (outline, l1) = (reached.outline.clone(), reached.l1.clone());
+        let (head, archiver) = if let (Some(l1), Some((genesis, _))) = (&l1, &reached.to_build) {
+            let archiver = Archiver::open(&config.data_directory.join("archiver"), l1.clone(), genesis)?;
+            let handle = archiver.handle();
+            spawn(tasks, "archiver", ok(archiver.run(shutdown.clone())));
+            (HeadFeed::from(handle.clone()), Some(handle))
+        } else {
+            let (poll, head) = HeadPoll::new(outline.clone());
+            spawn(tasks, "watch of L1's head", ok(poll.run(shutdown.clone())));
+            (head, None)
+        };
+        let horizon = Horizon::new(log.clone(), head.clone(), outline.schedule());
+        spawn(tasks, "slot's clock", ok(horizon.clone().run(shutdown.clone())));
+        let keystore =
+            Arc::new(keystore.bind(config.cluster.replica, outline.rollup().chain_id, outline.rollup().address, outlets));
+        Ok(Chain { outline, head, horizon, l1, archiver, keystore, is_witness: config.cluster.witness })
+    }
+
+    /// Starts all the rest.
+    pub(super) fn work(&mut self, chain: &Chain, leading: &LeadHandle) -> anyhow::Result<(MissedFeed, Option<Building>)> {
+        let Self { config, log, ref mut tasks, shutdown } = *self;
+        let sources = missed::Sources { log: log.clone(), chain: chain.clone(), leadership: leading.view() };
+        let (recorder, reports, missed) = missed::Recorder::open(sources, &config.data_directory)?;
+        spawn(tasks, "record of missed duties", recorder.run(shutdown.clone()));
+        spawn(tasks, "retention of records", ok(Retention::new(log.clone(), chain.outline.clone()).run(shutdown.clone())));
+        spawn(tasks, "watch of remote signers", ok(signers::watch(Arc::clone(&chain.keystore), shutdown.clone())));
+        let Some(l1) = &chain.l1 else {
+            tracing::warn!(
+                "the checkpoints of this rollup cannot be read: foreign signatures of our attesters are not looked for"
+            );
+            return Ok((missed, None));
+        };
+        let scan = EvidenceScan::new(log.clone(), l1.clone(), chain.head.clone());
+        spawn(tasks, "scan of L1 for foreign signatures", ok(scan.run(shutdown.clone())));
+        Ok((missed, chain.archiver.as_ref().map(|archiver| self.build(chain, l1, archiver, reports)).transpose()?))
+    }
+
+    fn build(&mut self, chain: &Chain, l1: &L1, archiver: &ArchiverHandle, reports: missed::Reports) -> anyhow::Result<Building> {
+        let Self { config, log, ref mut tasks, shutdown } = *self;
+        let (transactions, exchange) = Transactions::open(l1, archiver, log, config)?;
+        spawn(tasks, "exchange of transactions", ok(exchange.run(shutdown.clone())));
+        let (executor, keystore) = (transactions.executor.clone(), || Arc::clone(&chain.keystore));
+        let engine = SequencerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, claim_timeout: CLAIM_TIMEOUT };
+        let (readiness, drafts) = Readiness::open(log.clone());
+        let sequencer =
+            Sequencer::new(log.clone(), keystore(), l1.clone(), executor.clone(), readiness.clone(), engine, reports.sequencer);
+        spawn(tasks, "sequencer", ok(sequencer.run(chain.horizon.clone(), shutdown.clone())));
+        spawn(tasks, "rehearsal", ok(Rehearsal::new(drafts, log.clone(), l1.clone(), executor).run(shutdown.clone())));
+        let engine = PublisherConfig {
+            caps: config.publishing.caps,
+            stall: config.publishing.stall.as_secs(),
+            max_attempts: config.publishing.max_raises.saturating_add(1),
+            claim_timeout: CLAIM_TIMEOUT,
+        };
+        let publisher = Publisher::new(log.clone(), keystore(), l1.clone(), archiver.clone(), engine, reports.publisher);
+        spawn(tasks, "publisher", ok(publisher.run(shutdown.clone())));
+        Ok((transactions, readiness))
+    }
+}

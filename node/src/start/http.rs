@@ -1,0 +1,147 @@
+//! The public port and the admin port.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use ollin_config::NodeConfig;
+use ollin_l1::{L1, Surroundings};
+use ollin_rpc::view::{AdminConfig, L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
+use ollin_rpc::{AdminCommand, AdminKey, AdminViews, NodeDescription, Views, serve_admin, serve_public};
+use tokio::net::TcpListener;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use super::task::{Tasks, ok, spawn};
+use crate::status::Feeds;
+use crate::transactions::{PROOFS_CHECKED, Transactions};
+
+/// The official version that this node stands in for.
+const AZTEC_VERSION: &str = "4.1.2";
+/// So often the recorder of metrics is told to drop what nobody asked for.
+const UPKEEP_EVERY: Duration = Duration::from_secs(5);
+
+/// Both ports, taken before anything slow: a port in use is said at once.
+pub(super) struct Http {
+    public: TcpListener,
+    admin: TcpListener,
+    key: AdminKey,
+    metrics: PrometheusHandle,
+    /// Where they are served: whatever is asked there does not keep heartbeats waiting.
+    runtime: Handle,
+}
+
+impl Http {
+    pub(super) async fn bind(config: &NodeConfig, runtime: Handle) -> anyhow::Result<Self> {
+        let metrics = PrometheusBuilder::new().install_recorder().context("metrics")?;
+        let key = AdminKey::resolve(config.rpc.admin_key.clone())?;
+        // At once: its hash is stored, and whatever fails next must not keep the key from its owner.
+        if let Some(fresh) = key.fresh() {
+            announce(fresh);
+        }
+        let bind = async |address: SocketAddr, setting: &str| {
+            let bound = TcpListener::bind(address).await;
+            bound.with_context(|| format!("cannot listen on {address}: is another process using the port? Set {setting}"))
+        };
+        let (public, admin) = (bind(config.rpc.public, "AZTEC_PORT").await?, bind(config.rpc.admin, "AZTEC_ADMIN_PORT").await?);
+        Ok(Self { public, admin, key, metrics, runtime })
+    }
+
+    /// What both ports show.
+    pub(super) fn views(&self, node: Option<(NodeDescription, Transactions)>, config: &NodeConfig, feeds: Feeds) -> Views {
+        let (metrics, process) = (self.metrics.clone(), metrics_process::Collector::default());
+        process.describe();
+        let (node, chain) = node.map(|(node, transactions)| (node, transactions.api)).unzip();
+        Views {
+            l2_tips: feeds.l2_tips,
+            cluster: feeds.cluster,
+            node,
+            chain,
+            ready: feeds.ready,
+            metrics: Arc::new(move || {
+                process.collect();
+                metrics.render()
+            }),
+            limits: config.rpc.limits,
+        }
+    }
+
+    /// Serves until `shutdown`; returns the commands that the admin port takes.
+    pub(super) fn serve(
+        self,
+        views: Views,
+        config: &NodeConfig,
+        tasks: &mut Tasks,
+        shutdown: &CancellationToken,
+    ) -> mpsc::Receiver<AdminCommand> {
+        let (send, commands) = mpsc::channel(4);
+        let admin_views = AdminViews { views: views.clone(), config: admin_config(config), key: self.key, commands: send };
+        let public = serve_public(self.public, views, shutdown.clone());
+        tasks.spawn_on(async move { ("public port", public.await.map_err(Into::into)) }, &self.runtime);
+        let admin = serve_admin(self.admin, admin_views, shutdown.clone());
+        tasks.spawn_on(async move { ("admin port", admin.await.map_err(Into::into)) }, &self.runtime);
+        spawn(tasks, "upkeep of metrics", ok(upkeep(self.metrics, shutdown.clone())));
+        commands
+    }
+}
+
+pub(super) fn describe(l1: &L1, around: &Surroundings) -> NodeDescription {
+    let (constants, contracts) = (l1.constants(), l1.contracts());
+    let version = VersionHeaders {
+        package_version: AZTEC_VERSION.to_owned(),
+        l1_chain_id: constants.chain_id,
+        l1_rollup_address: contracts.rollup,
+        rollup_version: constants.rollup_version,
+        l2_protocol_contracts_hash: constants.protocol_contracts_hash.to_word(),
+        l2_circuits_vk_tree_root: constants.vk_tree_root.to_word(),
+    };
+    let node_info = NodeInfo {
+        node_version: AZTEC_VERSION.to_owned(),
+        l1_chain_id: constants.chain_id,
+        rollup_version: constants.rollup_version,
+        enr: None,
+        l1_contract_addresses: L1ContractAddresses {
+            registry_address: contracts.registry,
+            rollup_address: contracts.rollup,
+            inbox_address: contracts.inbox,
+            outbox_address: contracts.outbox,
+            fee_juice_address: around.fee_asset,
+            staking_asset_address: around.staking_asset,
+            fee_juice_portal_address: around.fee_asset_portal,
+            coin_issuer_address: around.coin_issuer,
+            reward_distributor_address: around.reward_distributor,
+            governance_proposer_address: around.governance_proposer,
+            governance_address: around.governance,
+            gse_address: Some(around.gse),
+            ..L1ContractAddresses::default()
+        },
+        protocol_contract_addresses: ProtocolContractAddresses::default(),
+        real_proofs: PROOFS_CHECKED,
+    };
+    NodeDescription { info: Arc::new(node_info), version }
+}
+
+fn admin_config(config: &NodeConfig) -> AdminConfig {
+    AdminConfig {
+        min_txs_per_block: config.sequencer.min_txs_per_block,
+        build_checkpoint_if_empty: config.sequencer.build_checkpoint_if_empty,
+        l1_publishing_time: config.sequencer.l1_publishing_time.as_secs(),
+        attestation_propagation_time: config.sequencer.attestation_propagation_time.as_secs(),
+    }
+}
+
+/// Shows a freshly made admin key, once, on standard output and never in the log.
+fn announce(key: &secrecy::SecretString) {
+    use secrecy::ExposeSecret;
+    println!("admin API key (shown this once): {}", key.expose_secret());
+}
+
+/// Samples pile up until they are rendered, which nobody may ever ask for.
+async fn upkeep(metrics: PrometheusHandle, shutdown: CancellationToken) {
+    while tokio::time::timeout(UPKEEP_EVERY, shutdown.cancelled()).await.is_err() {
+        metrics.run_upkeep();
+    }
+}

@@ -1,0 +1,58 @@
+//! The signing log as the settings describe it.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use anyhow::{Context, bail};
+use ollin_config::NodeConfig;
+use ollin_consensus::{ClusterFile, ConsensusConfig, MemberKind, Role};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+/// Whether this replica holds keys is said twice, by its settings and by its cluster file: a witness must not get keys by a slip, and
+/// one that is counted on to act must have them.
+pub(super) fn check_kind(cluster: &ollin_config::ClusterConfig) -> anyhow::Result<()> {
+    let path = cluster.directory.join("cluster.json");
+    let file = ClusterFile::load(&path)?;
+    let Some(own) = file.replica(cluster.replica) else { return Ok(()) };
+    let said = if cluster.witness { MemberKind::Witness } else { MemberKind::Full };
+    if own.kind != said {
+        let witness = cluster.witness;
+        bail!("OLLIN_WITNESS is {witness}, but replica {} is a {} replica in {}", own.id, own.kind, path.display());
+    }
+    Ok(())
+}
+
+pub(super) fn consensus_config(config: &NodeConfig) -> anyhow::Result<ConsensusConfig> {
+    let cluster = &config.cluster;
+    let listen = match cluster.listen {
+        Some(listen) => listen,
+        None => {
+            let path = cluster.directory.join("cluster.json");
+            let file = ClusterFile::load(&path)?;
+            let own = file.replica(cluster.replica);
+            let own =
+                own.with_context(|| format!("OLLIN_REPLICA_ID is {}, expected an id in {}", cluster.replica, path.display()))?;
+            let port = own.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+            let port = port.with_context(|| format!("{} in {}: no port", own.address, path.display()))?;
+            SocketAddr::from((Ipv4Addr::UNSPECIFIED, port))
+        }
+    };
+    let data_directory = config.data_directory.join("consensus");
+    let mut consensus = ConsensusConfig::new(data_directory, cluster.directory.clone(), cluster.replica, listen);
+    consensus.set_timers(cluster.timers);
+    consensus.snapshot_every = cluster.snapshot_every;
+    consensus.rules = config.rules;
+    // Until its engines run it leaves leading to others.
+    consensus.campaigns = config.l1.is_none();
+    consensus.anchor_directory = cluster.anchor_directory.clone().or_else(ollin_consensus::default_anchor_directory);
+    Ok(consensus)
+}
+
+/// Returns once nobody tells the role any more: Raft has panicked.
+pub(super) async fn until_it_ends(mut role: watch::Receiver<Role>, shutdown: CancellationToken) {
+    let ended = async { while role.changed().await.is_ok() {} };
+    tokio::select! {
+        () = shutdown.cancelled() => {}
+        () = ended => {}
+    }
+}

@@ -1,0 +1,159 @@
+//! Which rollup a replica reads, and how much of it. The settings name it until the log is bound; from then on the binding does.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+use ollin_config::{L1Config, NodeConfig, is_public_chain};
+use ollin_consensus::{SigningLog, Usage};
+use ollin_l1::{L1, L1Error, Outline, RollupId, Surroundings, VoteContracts};
+use ollin_protocol::genesis::{Genesis, GenesisSettings};
+
+/// How long the first look at L1 may take: another replica may need this one's vote.
+const L1_WITHIN: Duration = Duration::from_secs(15);
+/// Pause before an L1 that did not answer at the start is tried again.
+const L1_AGAIN: Duration = Duration::from_secs(5);
+/// So many times in a row it must answer before the process starts anew for it.
+const L1_ANSWERS: u32 = 2;
+/// So often it is said why it is still of no use.
+const L1_SAID_EVERY: Duration = Duration::from_secs(60);
+
+/// What a replica needs of L1.
+pub(super) struct Search {
+    config: L1Config,
+    signs_only: bool,
+    has_signer_port: bool,
+}
+
+/// L1, and what never changes about the rollup on it.
+pub(super) struct Reached {
+    pub(super) outline: Outline,
+    /// `None` for another release than 4.1.2.
+    pub(super) l1: Option<L1>,
+    /// `None` on a replica that only signs.
+    pub(super) to_build: Option<(Genesis, Surroundings)>,
+    /// Read for the signer port only.
+    pub(super) votes: VoteContracts,
+}
+
+impl Search {
+    /// `None` on a witness without settings of L1.
+    pub(super) fn of(config: &NodeConfig) -> Option<Self> {
+        let has_signer_port = config.ports.as_ref().is_some_and(|ports| ports.signer_port.is_some());
+        Some(Self { config: config.l1.clone()?, signs_only: config.signs_only, has_signer_port })
+    }
+
+    /// The first look, with the `log` if there is one yet. Without L1 a replica does what a witness does, and starts anew when L1 answers.
+    ///
+    /// # Errors
+    /// What waiting does not cure.
+    pub(super) async fn reach(config: &NodeConfig, log: Option<&SigningLog>) -> anyhow::Result<Option<Reached>> {
+        let Some(search) = Self::of(config) else { return Ok(None) };
+        let warn =
+            |reason: &String| tracing::warn!(reason, "no use of L1 yet: this replica votes, and does nothing else until then");
+        Ok(search.try_to_reach(log).await?.inspect_err(warn).ok())
+    }
+
+    /// Connects to L1, or says why it is of no use yet: a node that has just started may not know its chain.
+    async fn try_to_reach(&self, log: Option<&SigningLog>) -> anyhow::Result<Result<Reached, String>> {
+        let Ok(connected) = tokio::time::timeout(L1_WITHIN, self.connect(log)).await else {
+            return Ok(Err(format!("no answer within {} s", L1_WITHIN.as_secs())));
+        };
+        connected.map(Ok).or_else(|error| match error.downcast_ref::<L1Error>() {
+            Some(
+                reason @ (L1Error::Unreachable(_)
+                | L1Error::Rpc { .. }
+                | L1Error::Malformed { .. }
+                | L1Error::StillSyncing { .. }),
+            ) => Ok(Err(reason.to_string())),
+            Some(_) | None => Err(error),
+        })
+    }
+
+    /// Returns when a new process would read another rollup than `read`, or one at all.
+    pub(super) async fn until_outdated(&self, log: &SigningLog, read: Option<RollupId>) {
+        let Some(read) = read else { return self.until_l1_answers(log).await };
+        // A replica that joins learns the binding from the others.
+        let mut applied = log.applied();
+        while bound(log).is_none() && applied.changed().await.is_ok() {}
+        match bound(log).filter(|bound| *bound != read) {
+            Some(bound) => tracing::warn!(?bound, ?read, "the cluster is bound to another rollup: starting anew, with that one"),
+            None => std::future::pending().await,
+        }
+    }
+
+    async fn until_l1_answers(&self, log: &SigningLog) {
+        let (mut answers, mut said_at) = (0, Instant::now());
+        while answers < L1_ANSWERS {
+            tokio::time::sleep(L1_AGAIN).await;
+            let Err(reason) = self.try_to_reach(Some(log)).await.unwrap_or_else(|error| Err(format!("{error:#}"))) else {
+                answers += 1;
+                continue;
+            };
+            answers = 0;
+            if said_at.elapsed() >= L1_SAID_EVERY {
+                tracing::warn!(reason, "still no use of L1");
+                said_at = Instant::now();
+            }
+        }
+        tracing::info!("L1 answers: starting anew, with it");
+    }
+
+    async fn connect(&self, log: Option<&SigningLog>) -> anyhow::Result<Reached> {
+        let chain_id = self.config.chain_id;
+        let native = log
+            .into_iter()
+            .flat_map(SigningLog::attesters)
+            .find(|(_, state)| state.usage == Usage::Native && state.released.is_none());
+        if let Some((attester, _)) = native.filter(|_| is_public_chain(chain_id)) {
+            bail!(
+                "the log binds attester {attester} as native, and on the public chain {chain_id} only official nodes build: check L1_CHAIN_ID, \
+                 or make a new cluster in another DATA_DIRECTORY"
+            );
+        }
+        let outline = Outline::connect(self.config.client(), log.and_then(bound)).await.context("L1")?;
+        let (slot_s, l1_slot_s) = (outline.schedule().slot_duration, self.config.slot_duration_s);
+        if !slot_s.is_multiple_of(l1_slot_s) {
+            bail!(
+                "ETHEREUM_SLOT_DURATION is {l1_slot_s} s, and a slot of the rollup, {slot_s} s, is no multiple of that: expected the time \
+                 between L1 blocks (1 on the development L1, 12 on Ethereum)"
+            );
+        }
+        let votes = if self.has_signer_port {
+            outline.vote_contracts().await.context("the contracts that count votes")?
+        } else {
+            VoteContracts::default()
+        };
+        if self.signs_only && !outline.is_readable() {
+            return Ok(Reached { outline, l1: None, to_build: None, votes });
+        }
+        let l1 = L1::of(outline.clone()).await.context("L1")?;
+        let to_build = if self.signs_only { None } else { Some(self.to_build(&l1).await?) };
+        Ok(Reached { outline, l1: Some(l1), to_build, votes })
+    }
+
+    async fn to_build(&self, l1: &L1) -> anyhow::Result<(Genesis, Surroundings)> {
+        let genesis = genesis(l1, &self.config.genesis)?;
+        l1.check_compatibility(&genesis).context("the rollup on L1 is not one of version 4.1.2 as this replica knows it")?;
+        Ok((genesis, l1.surroundings().await.context("the contracts around the rollup")?))
+    }
+}
+
+fn bound(log: &SigningLog) -> Option<RollupId> {
+    log.view().binding.map(|binding| RollupId { chain_id: binding.chain_id, address: binding.rollup })
+}
+
+/// The rollup's genesis where its root tells it, else the configured one, which is then refused with both roots.
+fn genesis(l1: &L1, configured: &GenesisSettings) -> anyhow::Result<Genesis> {
+    let Some((genesis, deployed)) = Genesis::with_root(l1.constants().genesis_archive_root, configured) else {
+        return Genesis::new(configured).context("PREFUND_ADDRESSES");
+    };
+    if deployed != *configured {
+        tracing::warn!(
+            "the rollup was deployed with TEST_ACCOUNTS={}, SPONSORED_FPC={} and {} PREFUND_ADDRESSES: going by that, not by the settings",
+            deployed.test_accounts,
+            deployed.sponsored_fpc,
+            deployed.prefund_addresses.len()
+        );
+    }
+    Ok(genesis)
+}

@@ -1,0 +1,109 @@
+//! Official nodes in the status. They log a refused duty at `verbose` only, so it is here that an operator learns of it.
+
+use std::time::Duration;
+
+use ollin_consensus::{SigningLog, Usage};
+use ollin_drop_in::{Activity, ActivitySnapshot, NodeHeard, Refusals, database_name};
+use ollin_lead::Chain;
+use ollin_protocol::official::Family;
+use ollin_rpc::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, Warning};
+
+/// Refusals that go on until an operator acts. The others pass by themselves, have a warning of their own, or can be caused by any stranger.
+const LASTING: [&str; 10] = [
+    "unbound",
+    "native",
+    "released",
+    "same_hash",
+    "keystore",
+    "statement",
+    "parameters",
+    "other_rollup",
+    "other_database",
+    "secret_file",
+];
+/// How long such a refusal is a warning.
+const WARNED_MS: u64 = 600_000;
+
+/// `None` where neither a port is set nor the cluster signs for official nodes.
+pub(super) fn section(log: &SigningLog, chain: Option<&Chain>, activity: Option<&Activity>) -> Option<OfficialNodesSection> {
+    let family = log.drop_in().family();
+    let off = |_| {
+        let closed_because = Some("neither OLLIN_DATABASE_PORT nor OLLIN_SIGNER_PORT is set".to_owned());
+        ActivitySnapshot { closed_because, nodes: Vec::new(), refusals: Vec::new(), asked_early: None }
+    };
+    let ActivitySnapshot { closed_because, mut nodes, refusals, asked_early } =
+        activity.map(Activity::snapshot).or_else(|| family.map(off))?;
+    nodes.sort_by_key(|node| node.ago);
+    let at_ms = |ago| millis(ollin_clock::now().saturating_sub(ago));
+    let refusal =
+        |Refusals { reason, count, last, ago }| OfficialRefusal { reason: reason.to_owned(), count, last, last_ms: at_ms(ago) };
+    let attesters = log.attesters().into_iter().filter(|(_, state)| state.usage == Usage::DropIn && state.released.is_none());
+    Some(OfficialNodesSection {
+        family,
+        releases: family.map(|family| releases(family).to_owned()),
+        database: database_name(&log.view().cluster_id),
+        attesters: attesters.map(|(attester, _)| attester).collect(),
+        ports_open: closed_because.is_none(),
+        closed_because,
+        nodes: nodes.into_iter().map(|NodeHeard { node, ago }| OfficialNode { node, last_asked_ms: at_ms(ago) }).collect(),
+        refusals: refusals.into_iter().map(refusal).collect(),
+        asked_early_ms: asked_early.map(millis),
+        looks_for_foreign: chain.is_some_and(|chain| chain.l1.is_some()),
+    })
+}
+
+/// Of a replica that has ports, in an open cluster.
+pub(super) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<Warning> {
+    let closed =
+        section.closed_because.iter().map(|reason| ("ports_closed", format!("official nodes cannot connect here: {reason}")));
+    let is_warned = |refusal: &&OfficialRefusal| {
+        LASTING.contains(&refusal.reason.as_str()) && now_ms.saturating_sub(refusal.last_ms) < WARNED_MS
+    };
+    let refused = section.refusals.iter().filter(is_warned).map(|refusal| ("official_refused", refusal.last.clone()));
+    let early = section.asked_early_ms.map(|early_ms| {
+        let seconds = early_ms.saturating_add(500) / 1000;
+        (
+            "asked_early",
+            format!("official nodes ask {seconds} s too early for this replica's clock: set the clocks of both by NTP"),
+        )
+    });
+    closed.chain(refused).chain(early).map(|(code, message)| Warning { code: code.to_owned(), message }).collect()
+}
+
+/// Those whose statements the database port knows.
+const fn releases(family: Family) -> &'static str {
+    match family {
+        Family::V4 => "4.1.2",
+        Family::V5 => "5.0.0 to 6.0.0",
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_rpc::view::ClusterStatus;
+
+    use super::*;
+
+    #[test]
+    fn a_lasting_refusal_warns_for_a_while_and_its_text_stays_off_the_public_port() {
+        let refusal = |reason: &str| OfficialRefusal {
+            reason: reason.to_owned(),
+            count: 1,
+            last: format!("{reason} at 192.0.2.1"),
+            last_ms: 5,
+        };
+        let section = OfficialNodesSection {
+            refusals: ["login", "floor", "unbound"].map(refusal).into(),
+            ..OfficialNodesSection::default()
+        };
+        assert_eq!(warnings(&section, 5 + WARNED_MS), []);
+        let warnings = warnings(&section, 6);
+        assert_eq!(warnings, [Warning { code: "official_refused".to_owned(), message: "unbound at 192.0.2.1".to_owned() }]);
+        let public = ClusterStatus { official_nodes: Some(section), warnings, ..ClusterStatus::default() }.summary();
+        assert!(!format!("{public:?}").contains("192.0.2.1"));
+    }
+}
