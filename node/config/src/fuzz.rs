@@ -9,7 +9,7 @@ use crate::{Environment, NodeConfig};
 
 /// In the guide's URL of an endpoint.
 const SECRET: &str = "SECRETKEY";
-const URL: &str = "//user:secret@rpc.example/v3/SECRETKEY";
+const URL: &str = "//user:hunter2@rpc.example/v3/SECRETKEY";
 
 /// Lines `key = "value"` of every setting: numbers where they are numbers.
 fn file() -> String {

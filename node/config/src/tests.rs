@@ -19,7 +19,7 @@ pub(crate) fn guide() -> Environment {
         ("DATA_DIRECTORY", "./data"),
         ("KEY_STORE_DIRECTORY", "./keys"),
         ("LOG_LEVEL", "info"),
-        ("ETHEREUM_HOSTS", "http://127.0.0.1:8545,https://user:secret@rpc.example/v3/SECRETKEY"),
+        ("ETHEREUM_HOSTS", "http://127.0.0.1:8545,https://user:hunter2@rpc.example/v3/SECRETKEY"),
         ("L1_CONSENSUS_HOST_URLS", "http://127.0.0.1:5052"),
         ("P2P_IP", "203.0.113.7"),
         ("P2P_PORT", "40400"),
@@ -258,7 +258,7 @@ fn the_printed_configuration_hides_secrets_and_reads_back() {
     let hash = "ab".repeat(32);
     let config = NodeConfig::load(&request(), &with(&[("AZTEC_ADMIN_API_KEY_HASH", &hash)])).unwrap();
     let printed = config.print();
-    for secret in ["secret", "SECRETKEY", "user", hash.as_str()] {
+    for secret in ["hunter2", "SECRETKEY", "user", hash.as_str()] {
         assert!(!printed.contains(secret), "{secret} in {printed}");
     }
     assert!(printed.contains("port = 8080 # AZTEC_PORT"), "{printed}");
