@@ -123,6 +123,12 @@ impl Search {
         } else {
             VoteContracts::default()
         };
+        if self.has_signer_port && votes.governance.and(votes.slashing).is_none() {
+            tracing::warn!(
+                ?votes,
+                "L1 does not name both contracts that count votes: the signer port refuses votes for a missing one"
+            );
+        }
         if self.signs_only && !outline.is_readable() {
             return Ok(Reached { outline, l1: None, to_build: None, votes });
         }
