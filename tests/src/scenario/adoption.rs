@@ -1,0 +1,31 @@
+//! Attesters of official nodes come to a cluster that only signs, and leave it again.
+//!
+//! It begins on the development chain. Then L1 takes Sepolia's chain id, so that every rule of a public network holds; at last its
+//! registry gets a next rollup, of a release that Ollin does not know. The nodes are the project's own client, on a real PostgreSQL.
+
+mod clock;
+mod contract;
+mod engines;
+mod migration;
+mod next_rollup;
+mod stage;
+
+use anyhow::Result;
+
+use crate::drop_in::Site;
+use crate::report::Outcome;
+use stage::Stage;
+
+pub(super) async fn play(site: &Site) -> Result<Outcome> {
+    let mut stage = Stage::new(site).await?;
+    let native = engines::take_over(&mut stage).await?;
+    stage.go_public().await?;
+    engines::stay_off_public_networks(&mut stage, native).await?;
+    let mut cluster = migration::of_4(&mut stage).await?;
+    migration::add(&mut stage, &cluster).await?;
+    next_rollup::becomes_canonical(&mut stage, &mut cluster).await?;
+    drop(cluster);
+    migration::of_5(&mut stage).await?;
+    clock::play(&mut stage).await?;
+    Ok(stage.outcome)
+}

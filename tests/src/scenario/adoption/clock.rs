@@ -1,0 +1,73 @@
+//! Clocks that differ: that of an old node, and that of an L1 which falls silent and then runs ahead.
+
+use anyhow::Result;
+use ollin_dev_l1::Account;
+use ollin_protocol::official::Family;
+use serde_json::json;
+
+use super::stage::{Stage, done, lists, verdict};
+use crate::clock::now_ms;
+use crate::drop_in::{Cluster, Duty, Kind, attester};
+use crate::l1_proxy::{L1Proxy, Mode};
+
+/// By so many seconds the old node's clock is ahead.
+const AHEAD_S: u64 = 5;
+const SILENT_SLOTS: u64 = 10;
+
+pub(super) async fn play(stage: &mut Stage<'_>) -> Result<()> {
+    let (keys, endpoint) = ([3, 4].map(attester), L1Proxy::start(stage.l1.url()).await?);
+    let mut cluster = stage.lay_out("clock", &keys).await?;
+    for replica in &mut cluster.replicas {
+        replica.set("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", endpoint.port()));
+    }
+    cluster.start().await?;
+    done(&cluster, "cluster upgrade").await?;
+    after_a_fast_node(stage, &cluster, &keys[0], "cluster create").await?;
+    after_a_fast_node(stage, &cluster, &keys[1], "attester add").await?;
+    cluster.serving().await?;
+    silence(stage, &cluster, &endpoint, &keys[0]).await
+}
+
+/// A node without HA has signed as early as 5/6 does, by a clock that is ahead, and is stopped. At once its attester is bound by `command`.
+async fn after_a_fast_node(stage: &mut Stage<'_>, cluster: &Cluster, key: &Account, command: &str) -> Result<()> {
+    let clock = stage.site.clock;
+    // At a slot's start the two clocks differ on the slot of the next L1 block.
+    stage.site.reach(clock.slot_now() + 1).await?;
+    let slot = clock.slot_at(now_ms() / 1000 + AHEAD_S + clock.ethereum_slot_duration).unwrap_or_default() + 1;
+    done(cluster, &format!("{command} --drop-in {} --family 5/6 --accept unheard", key.address)).await?;
+    let verdict = verdict(&mut stage.node(cluster, Family::V5)?, &Duty::new(key, slot, Kind::Block(0))).await?;
+    stage.outcome.check(
+        format!("after `{command}` the slot of an old node that was {AHEAD_S} s ahead is refused: {verdict:?}"),
+        verdict.refusal().is_some(),
+    );
+    Ok(())
+}
+
+async fn silence(stage: &mut Stage<'_>, cluster: &Cluster, endpoint: &L1Proxy, key: &Account) -> Result<()> {
+    let mut node = stage.node(cluster, Family::V5)?;
+    let first = stage.signed(&mut node, key, Kind::Block(0)).await?.slot;
+    endpoint.set(Mode::Down);
+    let mut last = first;
+    for _ in 0..SILENT_SLOTS {
+        last = stage.signed(&mut node, key, Kind::Block(0)).await?.slot;
+    }
+    let [_, successor, _] = Cluster::order(cluster.leader().await?);
+    done(cluster, &format!("cluster transfer --to {successor}")).await?;
+    stage.signed(&mut node, key, Kind::Checkpoint).await?;
+    let status =
+        cluster.shows(1, "the silent endpoint", |status| lists(&status["warnings"], &json!({"code": "l1_endpoint"}))).await?;
+    let was_silent = status["l1"]["clock_skew_s"].as_u64() >= Some((SILENT_SLOTS - 2) * stage.site.clock.slot_duration);
+    stage.outcome.check(format!("with L1 silent the node signs in {SILENT_SLOTS} slots, and under another leader"), was_silent);
+    stage.outcome.goal("it leaves out no slot", last == first + SILENT_SLOTS);
+
+    endpoint.set(Mode::Future);
+    for id in 1..=3 {
+        cluster.shows(id, "closed ports", |status| lists(&status["warnings"], &json!({"code": "ports_closed"}))).await?;
+    }
+    let is_stopped = node.sign(&Duty::new(key, stage.site.clock.slot_now(), Kind::Attestation)).await.is_err();
+    stage.outcome.check("a head more than a slot ahead closes the ports, and stops claims on an open connection", is_stopped);
+    endpoint.set(Mode::Honest);
+    stage.signed(&mut node, key, Kind::Attestation).await?;
+    stage.outcome.check("once clock and L1 agree again, the node signs", true);
+    Ok(())
+}

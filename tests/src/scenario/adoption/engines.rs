@@ -1,0 +1,110 @@
+//! From official nodes to our own engines, which then work beside the ports.
+
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use ollin_protocol::official::Family;
+use serde_json::{Value, json};
+
+use super::stage::{Stage, done, lists, on_testnet, verdict};
+use crate::drop_in::{Access, Client, Cluster, Duty, Kind, PATIENCE, Site, Verdict, attester, token};
+use crate::replica::Replica;
+use crate::wait::until;
+
+/// Returns the cluster that has built, stopped.
+pub(super) async fn take_over(stage: &mut Stage<'_>) -> Result<Cluster> {
+    let (site, validator) = (stage.site, &stage.site.facts().validators[0]);
+    let file = site.directory.join("released.json").display().to_string();
+    let mut unaware = Cluster::lay_out(site, "unaware", &[]).await?;
+    // A publisher that did not pass this attester over would find its bundle first.
+    let guest =
+        (0..).map(attester).find(|guest| guest.address < validator.address).context("an address below the validator's")?;
+    let mut own = Cluster::lay_out(site, "own", std::slice::from_ref(validator)).await?;
+    own.replicas.iter_mut().for_each(|replica| with_sequencer(replica, site));
+    let (last_slot, ()) = tokio::try_join!(released(stage, &file), own.start())?;
+    done(&own, &format!("duties import {file}")).await?;
+    let floor = done(&own, "cluster create").await?["floor"].as_u64();
+    stage.outcome.check("a released drop-in attester becomes native by its file, above its last slot", floor >= Some(last_slot));
+    let add = format!("attester add {} --drop-in", guest.address);
+    stage.refuses(&own, &add, "rules", "a drop-in attester under rules version 1").await?;
+    done(&own, "cluster upgrade").await?;
+    done(&own, &add).await?;
+    unaware.start().await?;
+    unaware.create(Family::V4, std::slice::from_ref(validator)).await?;
+
+    let access = Access { signer_port: None, ..own.access("node-1", &[1, 2, 3]) };
+    let (mut node, deadline) = (Client::new(access, Family::V4, site.rollup)?, Instant::now() + PATIENCE);
+    let mut bundles = Vec::new();
+    while !site.landed().await?.keys().any(|slot| bundles.contains(slot)) {
+        ensure!(Instant::now() < deadline, "no checkpoint in the slots {bundles:?}, which have an official node's bundle too");
+        // Asked for early, it is bound as soon as the horizon admits it: before our own.
+        let bundle = Duty::new(&guest, site.clock.slot_now() + 1, Kind::Bundle);
+        bundles.extend((verdict(&mut node, &bundle).await? == Verdict::Signed).then_some(bundle.slot));
+        site.reach(bundle.slot).await?;
+    }
+    stage.outcome.check("a replica that builds serves an official node too, and publishes only its own bundle", true);
+    unaware.shows(1, "a frozen attester", |status| lists(&status["frozen"], &json!({"attester": validator.address}))).await?;
+    missed(&unaware, json!({"kind": "attestation", "reason": "frozen"})).await?;
+    stage.outcome.check(
+        "a replica that only signs freezes a key that signs elsewhere, and knows that a checkpoint wanted its attestation",
+        true,
+    );
+    own.replicas.iter_mut().try_for_each(|replica| replica.kill())?;
+    Ok(own)
+}
+
+/// The rollup's only validator is drop-in, misses duties, and is released into `file`. Returns its last slot.
+async fn released(stage: &mut Stage<'_>, file: &str) -> Result<u64> {
+    let (site, validator) = (stage.site, &stage.site.facts().validators[0]);
+    let mut cluster = Cluster::lay_out(site, "released", std::slice::from_ref(validator)).await?;
+    with_sequencer(cluster.replica_mut(3), site);
+    cluster.start().await?;
+    cluster.create(Family::V4, std::slice::from_ref(validator)).await?;
+    done(&cluster, "cluster transfer --to 3").await?;
+    let mut node = stage.node(&cluster, Family::V4)?;
+    stage.signed(&mut node, validator, Kind::SlashingVote).await?;
+    let hold = || async {
+        let duty = Duty::new(validator, site.clock.slot_now(), Kind::Block(0));
+        let row = stage.node(&cluster, Family::V4).ok()?.insert(&duty, &token()).await.ok()?;
+        (row["is_new"] == "t").then_some(duty)
+    };
+    let begun = until("a block that is claimed and never signed", PATIENCE, hold).await?;
+
+    let released = done(&cluster, &format!("attester release {}", validator.address)).await?;
+    let last_slot = released["slot"].as_u64().context("a release without its slot")?;
+    let is_named = last_slot >= begun.slot + 2 && released["over_at"] == site.clock.slot_end(last_slot);
+    stage.outcome.check("a release reaches two slots ahead, and names the time at which they are over", is_named);
+    done(&cluster, &format!("duties export --out {file}")).await?;
+
+    missed(&cluster, json!({"kind": "block_proposal", "reason": "not_signed", "slot": begun.slot})).await?;
+    let all = missed(&cluster, json!({"kind": "checkpoint_proposal", "reason": "not_asked"})).await?;
+    let is_exact = !lists(&all, &json!({"kind": "attestation"})) && !lists(&all, &json!({"kind": "slashing_vote"}));
+    stage.outcome.check(
+        "`duties missed` has not_signed and not_asked, but neither a signed vote nor attestations to no checkpoint",
+        is_exact,
+    );
+    let status = cluster.shows(3, "a slot that is over", |status| status["released"][0].is_object()).await?;
+    let has_begun =
+        ["ready", "unprotected"].iter().any(|protection| lists(&status["released"], &json!({"protection": protection})));
+    stage.outcome.check("a sequencer that holds a drop-in attester's key begins none of its slots", !has_begun);
+    let stores = ["consensus", "archiver", "pool"].map(|store| cluster.replica(1).directory().join("data").join(store).exists());
+    stage.outcome.check("a replica that only signs has a log, and neither archive nor pool", stores == [true, false, false]);
+    Ok(last_slot)
+}
+
+pub(super) async fn stay_off_public_networks(stage: &mut Stage<'_>, mut native: Cluster) -> Result<()> {
+    on_testnet(native.replica_mut(1));
+    stage.does_not_start(native.replica(1), "as native", "on a public chain, a log with a native attester").await
+}
+
+fn with_sequencer(replica: &mut Replica, site: &Site) {
+    replica.set_arguments(&["start", "--node", "--sequencer"]);
+    replica.set("BLOB_FILE_STORE_URLS", site.facts().blob_url.as_str());
+}
+
+/// Waits for a missed duty with these fields; returns all.
+async fn missed(cluster: &Cluster, fields: Value) -> Result<Value> {
+    let look =
+        || async { Some(done(cluster, "duties missed").await.ok()?["missed"].take()).filter(|missed| lists(missed, &fields)) };
+    Ok(until(format!("a missed duty with {fields}"), PATIENCE, look).await?)
+}

@@ -1,0 +1,150 @@
+//! The move from PostgreSQL on a public chain, with the keys staying on the nodes; and imports that must leave the old nodes alone.
+
+use anyhow::{Context, Result, ensure};
+use ollin_protocol::official::Family;
+use serde_json::{Value, json};
+
+use super::stage::{SEPOLIA, Stage, done, lists, ollin, verdict};
+use crate::child::run;
+use crate::drop_in::{Client, Cluster, Duty, HOST_NAME, Kind, PATIENCE, Verdict, attester};
+use crate::world::command;
+
+/// Schema 1, on the rollup of 4.1.2. Returns the cluster, which signs for attester 1.
+pub(super) async fn of_4(stage: &mut Stage<'_>) -> Result<Cluster> {
+    let mut cluster = stage.lay_out("four", &[]).await?;
+    cluster.start().await?;
+    stage.postgres.demand_tls(&cluster.directory.join("cluster/replica-1")).await?;
+    let (mut old, native_import) = stage.old_node("four", Family::V4).await?;
+    let (mut later, later_import) = stage.old_node("later", Family::V5).await?;
+    stage.signed(&mut old, &attester(1), Kind::Attestation).await?;
+    stage.signed(&mut later, &attester(1), Kind::Attestation).await?;
+    let import = format!("{native_import} --drop-in");
+    stage.refuses(&cluster, &import, "rules", "an import before `cluster upgrade`").await?;
+    done(&cluster, "cluster upgrade").await?;
+    let at_work = stage.site.facts().validators[0].address;
+    for (line, code, what) in [
+        (native_import, "native", "an import without --drop-in"),
+        (import.replace(&SEPOLIA.to_string(), "1"), "import", "an import for another chain"),
+        (format!("{import} --family 5/6"), "family", "another family than the rollup's"),
+        (format!("{later_import} --drop-in"), "family", "a table of the other family"),
+        ("cluster create".to_owned(), "native", "a creation without --drop-in"),
+        (format!("cluster create --drop-in {}", attester(1).address), "unheard", "a creation without import or word"),
+        (
+            format!("cluster create --drop-in {at_work} --accept unheard"),
+            "at_work",
+            "the operator's word against a checkpoint on L1",
+        ),
+    ] {
+        stage.refuses(&cluster, &line, code, what).await?;
+    }
+    let stranger = ollin(&cluster, &import.replace("four/cluster", "own/cluster")).await?;
+    stage.outcome.check(
+        "a server with another authority's certificate is not used",
+        stranger.code == Some(1) && stranger.text.contains("certificate"),
+    );
+    let unwritable = ollin(&cluster, &format!("{import} --out {}", cluster.directory.join("secrets").display())).await?;
+    let signs_on = old.sign(&Duty::new(&attester(1), stage.site.clock.slot_now(), Kind::Checkpoint)).await? == Verdict::Signed;
+    stage
+        .outcome
+        .check("after these refusals, and an --out that exists, the old node signs on", unwritable.code == Some(1) && signs_on);
+    let status = moves(stage, &mut cluster, old, &import).await?;
+    stage.outcome.check("on a rollup of 4.1.2 foreign signatures are looked for", status["looks_for_foreign"] == true);
+    Ok(cluster)
+}
+
+/// Schema 2, on a rollup whose checkpoints cannot be read.
+pub(super) async fn of_5(stage: &mut Stage<'_>) -> Result<()> {
+    let mut cluster = stage.lay_out("five", &[]).await?;
+    renew_certificates(&cluster).await?;
+    cluster.replica_mut(3).set("ROLLUP_VERSION", stage.site.facts().rollup_version.to_string());
+    cluster.start().await?;
+    done(&cluster, "cluster upgrade").await?;
+    let (mut old, import) = stage.old_node("five", Family::V5).await?;
+    stage.signed(&mut old, &attester(1), Kind::Attestation).await?;
+    let import = import.replace("verify-full", "no-verify") + " --drop-in";
+    stage.refuses(&cluster, &import, "family", "an import without --family, on a rollup of an unknown release,").await?;
+    let create = format!("cluster create --drop-in {} --family 5/6", attester(1).address);
+    stage.refuses(&cluster, &create, "unheard", "a creation without import or word, where checkpoints cannot be read,").await?;
+    let status = moves(stage, &mut cluster, old, &format!("{import} --family 5/6")).await?;
+    stage.outcome.check("there the status says that foreign signatures are not looked for", status["looks_for_foreign"] == false);
+    cluster.shows(3, "the bound rollup", |status| status["official_nodes"]["looks_for_foreign"] == false).await?;
+    stage.outcome.check("a replica whose ROLLUP_VERSION names another rollup goes by the binding", true);
+    cluster.shows(1, "a watermark", |status| status["watermark"].is_u64()).await?;
+    stage.outcome.check("the watermark rises without a publisher", true);
+    Ok(())
+}
+
+/// As for a cluster whose folders were made without certificates for the ports.
+async fn renew_certificates(cluster: &Cluster) -> Result<()> {
+    let out = cluster.directory.join("cluster").display().to_string();
+    for id in 1..=3 {
+        ["cert", "key"].iter().try_for_each(|file| std::fs::remove_file(format!("{out}/replica-{id}/ports-{file}.pem")))?;
+    }
+    let words = ["cluster", "certificates", "--out", &out, "--ports", "--port-name", HOST_NAME].map(String::from);
+    let (status, output) = run(command("cluster certificates", &words, cluster.directory.join("ports.log"))?, PATIENCE).await?;
+    ensure!(status.success(), "{output}");
+    Ok(())
+}
+
+/// One node gets the new URL, and one keeps the old. Returns what the status says of official nodes.
+async fn moves(stage: &mut Stage<'_>, cluster: &mut Cluster, mut old: Client, import: &str) -> Result<Value> {
+    let (family, key) = (old.family, attester(1));
+    let last = stage.signed(&mut old, &key, Kind::Block(0)).await?;
+    let imported = done(cluster, import).await?;
+    let is_whole = imported["attesters"] == json!([key.address]) && imported["stop_line"] == last.slot;
+    stage.outcome.check(format!("{family}: the import, over TLS, binds the table's attester up to its last slot"), is_whole);
+    let created = done(cluster, "cluster create").await?;
+    let access = cluster.access("node-1", &[1]);
+    let url = format!(
+        "postgresql://NAME:SECRET@{}:{}/{}?sslmode=verify-full&query_timeout=4000",
+        access.hosts[0], access.database_port, access.database
+    );
+    stage.outcome.check(
+        format!("{family}: `create` opens it and prints the URL"),
+        created["database_url"] == url && created["family"] == family.to_string(),
+    );
+    cluster.serving().await?;
+    let mut new = stage.node(cluster, family)?;
+    let is_protected = verdict(&mut new, &last.rival()).await? == Verdict::OtherData;
+    stage.outcome.check(format!("{family}: the old table's last block is bound under its root"), is_protected);
+    let first = stage.signed(&mut new, &key, Kind::Block(1)).await?;
+    let is_out = old.sign(&first.rival()).await.is_err_and(|error| error.to_string().contains("permission denied"));
+    let is_above = Some(first.slot) > created["floor"].as_u64();
+    stage.outcome.check(
+        format!("{family}: the node with the new URL signs above the floor, the one with the old URL nothing"),
+        is_out && is_above,
+    );
+    let is_content =
+        |status: &Value| !["signer", "ports_closed"].iter().any(|code| lists(&status["warnings"], &json!({"code": code})));
+    Ok(cluster.shows(1, "no want of keys or ports", |status| status.is_object() && is_content(status)).await?["official_nodes"]
+        .take())
+}
+
+/// A further key, which signs by another database.
+pub(super) async fn add(stage: &mut Stage<'_>, cluster: &Cluster) -> Result<()> {
+    let (key, clock) = (attester(2), stage.site.clock);
+    let mut new = Client::new(cluster.access("node-1", &[1]), Family::V4, stage.rollup)?;
+    verdict(&mut new, &Duty::new(&key, clock.slot_now(), Kind::Attestation)).await?;
+    let status =
+        cluster.shows(1, "the refusal", |status| lists(&status["warnings"], &json!({"code": "official_refused"}))).await?;
+    let is_named = lists(&status["official_nodes"]["nodes"], &json!({"node": "node-1"}))
+        && status["warnings"].to_string().contains("attester add");
+    stage.outcome.check("the status names a node that asks for an unbound attester, and the remedy", is_named);
+
+    let (mut old, import) = stage.old_node("other", Family::V4).await?;
+    // Beyond the floor that the clock gives.
+    let last = Duty::new(&key, clock.slot_now() + 4, Kind::Block(0));
+    old.sign(&last).await?;
+    let add = format!("attester add {} --drop-in", key.address);
+    stage.refuses(cluster, &add, "unheard", "adding a key that signs by another database").await?;
+    let [file, of_mainnet] = ["other.json", "mainnet.json"].map(|name| cluster.directory.join(name).display().to_string());
+    done(cluster, &format!("{import} --drop-in --out {file}")).await?;
+    done(cluster, &format!("{} --out {of_mainnet}", import.replace(&SEPOLIA.to_string(), "1"))).await?;
+    stage.refuses(cluster, &format!("{add} --after {of_mainnet}"), "file", "the stop line of another chain").await?;
+    let floor = done(cluster, &format!("{add} --after {file}")).await?["slot"].as_u64().context("no floor")?;
+    let first = stage.signed(&mut new, &key, Kind::Block(0)).await?;
+    stage
+        .outcome
+        .check("with --after nothing is signed at or below the file's stop line", floor >= last.slot && first.slot > floor);
+    Ok(())
+}
