@@ -95,6 +95,11 @@ impl Child {
         Ok(())
     }
 
+    /// Blocks until it has ended: for a `Drop`, after a signal that it obeys at once.
+    pub fn wait(&mut self) {
+        self.ended = self.process.wait().ok();
+    }
+
     /// Waits until it ends by itself.
     ///
     /// # Errors

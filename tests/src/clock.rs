@@ -2,6 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use ollin_dev_l1::Description;
+
 /// Milliseconds since the Unix epoch: the unit of the outlet records.
 pub fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -22,6 +24,12 @@ pub struct SlotClock {
 }
 
 impl SlotClock {
+    /// The schedule of a development L1.
+    pub const fn of(facts: &Description) -> Self {
+        let Description { genesis_time, slot_duration, ethereum_slot_duration, .. } = *facts;
+        Self { genesis_time, slot_duration, ethereum_slot_duration }
+    }
+
     /// Slot that contains the second `timestamp`, or `None` before genesis.
     pub fn slot_at(&self, timestamp: u64) -> Option<u64> {
         timestamp.checked_sub(self.genesis_time)?.checked_div(self.slot_duration)

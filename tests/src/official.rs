@@ -1,4 +1,4 @@
-//! An official 4.1.2 node without p2p: it knows only L1 and the blob store.
+//! An official 4.1.2 node. Unless it is given peers, it knows only L1 and the blob store.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -21,6 +21,18 @@ const READY: Duration = Duration::from_secs(180);
 pub struct Official {
     child: Child,
     rpc: Rpc,
+    admin: Rpc,
+}
+
+/// Whom a node gossips with.
+#[derive(Clone, Copy, Debug)]
+pub enum Peers<'a> {
+    /// Nobody.
+    None,
+    /// Whoever comes.
+    First,
+    /// Those that it finds through the node with this record.
+    Through(&'a str),
 }
 
 impl Official {
@@ -62,9 +74,35 @@ impl Official {
         Self::start(recipe).await
     }
 
+    /// Starts a validator that builds in every slot, and signs as the variables of `signing` say.
+    ///
+    /// # Errors
+    /// As [`Self::follower`].
+    pub async fn validator(
+        facts: &Description,
+        directory: &Path,
+        signing: BTreeMap<String, String>,
+        peers: Peers<'_>,
+    ) -> Result<Self> {
+        let mut recipe = recipe(facts, directory)?;
+        recipe.arguments.push("--sequencer".into());
+        let mut settings =
+            vec![("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true"), ("SEQ_MIN_TX_PER_BLOCK", "0"), ("P2P_MIN_TX_POOL_AGE_MS", "0")];
+        if !matches!(peers, Peers::None) {
+            settings.extend([("P2P_ENABLED", "true"), ("P2P_PEER_CHECK_INTERVAL_MS", "1000")]);
+            settings.extend([("P2P_IP", "127.0.0.1"), ("P2P_LISTEN_ADDR", "127.0.0.1")]);
+        }
+        if let Peers::Through(record) = peers {
+            settings.push(("BOOTSTRAP_NODES", record));
+        }
+        recipe.environment.extend(settings.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).chain(signing));
+        Self::start(recipe).await
+    }
+
     async fn start(recipe: Recipe) -> Result<Self> {
         let rpc = Rpc::new(format!("http://127.0.0.1:{}", recipe.environment["AZTEC_PORT"]))?;
-        let mut node = Self { child: Child::start(recipe)?, rpc };
+        let admin = rpc.at(format!("http://127.0.0.1:{}", recipe.environment["AZTEC_ADMIN_PORT"])).patient();
+        let mut node = Self { child: Child::start(recipe)?, rpc, admin };
         node.wait_ready().await?;
         Ok(node)
     }
@@ -88,6 +126,14 @@ impl Official {
         waited.map_err(|fault| anyhow::Error::new(fault).context(self.child.tail(15)))
     }
 
+    /// What it would vote to slash.
+    ///
+    /// # Errors
+    /// When it does not answer.
+    pub async fn offences(&self) -> Result<Vec<Value>> {
+        self.admin.call("nodeAdmin_getSlashOffenses", json!(["all"])).await.with_context(|| self.child.tail(15))
+    }
+
     /// Client of its public port.
     pub fn rpc(&self) -> Rpc {
         self.rpc.patient()
@@ -99,7 +145,7 @@ impl Official {
     }
 
     async fn wait_ready(&mut self) -> Result<()> {
-        let Self { child, rpc } = self;
+        let Self { child, rpc, .. } = self;
         let look = || {
             let ended = child.ended();
             let rpc = rpc.clone();

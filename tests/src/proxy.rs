@@ -88,6 +88,8 @@ async fn carry(near: TcpStream, target: String, mut state: watch::Receiver<State
         return;
     }
     let Ok(far) = TcpStream::connect(target).await else { return };
+    // Nagle's algorithm would add a delay of its own.
+    let Ok(()) = near.set_nodelay(true).and(far.set_nodelay(true)) else { return };
     let delays = state.clone();
     let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
     tokio::select! {

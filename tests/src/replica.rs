@@ -35,6 +35,7 @@ pub struct Replica {
     ports: Ports,
     environment: BTreeMap<String, String>,
     program: PathBuf,
+    arguments: Vec<OsString>,
     /// Runs the rest of its line on the replica's host; empty where that is the harness' own.
     prefix: Vec<OsString>,
     failpoints: Failpoints,
@@ -68,6 +69,7 @@ impl Replica {
             ports,
             environment,
             program: program.to_owned(),
+            arguments: ["start", "--node", "--archiver", "--sequencer", "--network", "local"].map(OsString::from).into(),
             prefix: Vec::new(),
             failpoints,
             public: Rpc::new(format!("http://{}:{}", ports.host, ports.public))?,
@@ -127,6 +129,11 @@ impl Replica {
         self.program = program;
     }
 
+    /// Gives the program these arguments from the next start on.
+    pub fn set_arguments(&mut self, arguments: &[&str]) {
+        self.arguments = arguments.iter().map(Into::into).collect();
+    }
+
     /// Changes one variable from the next start on.
     pub fn set(&mut self, name: &str, value: impl Into<String>) {
         self.environment.insert(name.to_owned(), value.into());
@@ -144,9 +151,8 @@ impl Replica {
 
     /// The recipe of `ollin start` for it, with its output in `log`.
     pub fn recipe(&self, log: &str) -> Recipe {
-        let own = ["start", "--node", "--archiver", "--sequencer", "--network", "local"].map(OsString::from);
         let program = OsString::from(&self.program);
-        let mut words = self.prefix.iter().cloned().chain([program]).chain(own);
+        let mut words = self.prefix.iter().cloned().chain([program]).chain(self.arguments.clone());
         Recipe {
             name: format!("replica {}", self.id),
             program: words.next().map_or_else(PathBuf::new, PathBuf::from),

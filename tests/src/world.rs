@@ -24,7 +24,7 @@ use crate::replica::{Ports, Replica};
 use crate::wait::until;
 
 /// The admin key of every replica. Only its hash is given to them.
-const ADMIN_KEY: &str = "scenario-admin-key";
+pub(crate) const ADMIN_KEY: &str = "scenario-admin-key";
 /// How long a replica may take from its start to its first answer.
 const REPLICA_UP: Duration = Duration::from_secs(180);
 
@@ -120,11 +120,7 @@ impl World {
         std::fs::create_dir_all(directory)?;
         let l1 = ollin_dev_l1::start(options).await.context("the development L1")?;
         let facts = l1.info();
-        let clock = SlotClock {
-            genesis_time: facts.genesis_time,
-            slot_duration: facts.slot_duration,
-            ethereum_slot_duration: facts.ethereum_slot_duration,
-        };
+        let clock = SlotClock::of(facts);
         let chain = Chain::new(facts, clock)?;
         let ready_ms = now_ms();
         let replicas = lay_out(facts, directory, network.as_mut()).await?;
@@ -692,14 +688,14 @@ fn apart(mut replica: Replica, directory: &Path, network: Option<&Network>) -> R
 }
 
 /// A replica whose certificate is in the world's `cluster` directory.
-fn member(id: u64, directory: &Path, ports: Ports, environment: &BTreeMap<String, String>) -> Result<Replica> {
+pub(crate) fn member(id: u64, directory: &Path, ports: Ports, environment: &BTreeMap<String, String>) -> Result<Replica> {
     let mut replica = Replica::new(&program("ollin")?, id, directory, ports, environment)?.with_admin_key(ADMIN_KEY);
     replica.set("OLLIN_CLUSTER_DIRECTORY", directory.join("cluster").join(format!("replica-{id}")).display().to_string());
     Ok(replica)
 }
 
 /// The environment that all replicas share.
-fn shared_environment(facts: &Description, keystore: &Path, network: Option<&Network>) -> BTreeMap<String, String> {
+pub(crate) fn shared_environment(facts: &Description, keystore: &Path, network: Option<&Network>) -> BTreeMap<String, String> {
     // The development L1 gives its addresses as the harness reaches it.
     let seen = |url: &dyn std::fmt::Display| match network {
         Some(_) => url.to_string().replace("127.0.0.1", &network::L1.to_string()),

@@ -1,0 +1,139 @@
+// The classes by which an official node signs, wired as its validator client wires them: classes.mjs PORT. Takes orders by JSON-RPC.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { json } from 'node:stream/consumers';
+import { setTimeout as pause } from 'node:timers/promises';
+
+import { Buffer32 } from '@aztec/foundation/buffer';
+import { EthAddress } from '@aztec/foundation/eth-address';
+import { KeystoreManager, loadKeystoreFile } from '@aztec/node-keystore';
+import { getConfigEnvVars } from '@aztec/validator-ha-signer/config';
+import * as schema from '@aztec/validator-ha-signer/db';
+import { createHASigner } from '@aztec/validator-ha-signer/factory';
+import { runMigrations } from '@aztec/validator-ha-signer/migrations';
+
+// The package's index would load the whole node.
+import { HAKeyStore } from './node_modules/@aztec/validator-client/dest/key_store/ha_key_store.js';
+import { NodeKeystoreAdapter } from './node_modules/@aztec/validator-client/dest/key_store/node_keystore_adapter.js';
+
+// The node that orders go to, and its signing that `begin` left unfinished.
+let node, unfinished;
+
+async function startNode({ environment, keystore }, rollup) {
+  for (const name of Object.keys(process.env)) if (name.startsWith('VALIDATOR_HA_')) delete process.env[name];
+  Object.assign(process.env, environment);
+  const config = { ...getConfigEnvVars(), l1Contracts: { rollupAddress: EthAddress.fromString(rollup) } };
+  const { signer, db } = config.haSigningEnabled ? await createHASigner(config) : {};
+  const file = `${process.env.KEY_STORE_DIRECTORY}/keystore.json`;
+  writeFileSync(file, JSON.stringify(keystore));
+  const manager = new KeystoreManager(loadKeystoreFile(file));
+  await manager.validateSigners();
+  const keys = NodeKeystoreAdapter.fromKeyStoreManager(manager);
+  const store = signer ? new HAKeyStore(keys, signer) : keys;
+  await store.start();
+  return { config, signer, db, keys, store };
+}
+
+// Resolves to {signature} or {error, message}. A node with several attesters signs for all, and the first one's signature is told.
+async function sign({ store }, { attester, hash, typed, context }) {
+  const [address, message] = [EthAddress.fromString(attester), Buffer32.fromString(hash)];
+  try {
+    if (store.getAddresses().length > 1) return { signature: String((await store.signMessage(message, context))[0]) };
+    const signing = typed ? store.signTypedDataWithAddress(address, typed, context) : store.signMessageWithAddress(address, message, context);
+    return { signature: String(await signing) };
+  } catch (error) {
+    return { error: error.name, message: error.message };
+  }
+}
+
+// The next call of a method goes to `instead`, which gets the original and the arguments.
+function interceptOnce(object, method, instead) {
+  object[method] = (...parameters) => {
+    delete object[method];
+    return instead(object[method].bind(object), parameters);
+  };
+}
+
+const faults = {
+  signerFails: () => interceptOnce(node.keys, 'signMessageWithAddress', () => Promise.reject(new Error('the signer is down'))),
+  answerLost: () => interceptOnce(node.db.pool, 'query', (query, parameters) => query(...parameters).then(() => Promise.reject(new Error('reset')))),
+  wrongToken: () => interceptOnce(node.db, 'tryInsertOrGetExisting', async (insert, parameters) => {
+    const { isNew, record } = await insert(...parameters);
+    return { isNew, record: { ...record, lockToken: '0'.repeat(32) } };
+  }),
+};
+
+const orders = {
+  // A signing that the former node left unfinished stays so, as after a crash.
+  async start(setup, rollup) {
+    await orders.stop();
+    node = await startNode(setup, rollup);
+    await node.signer?.slashingProtection.cleanup();
+  },
+
+  async stop() {
+    await node?.store.stop();
+    node = undefined;
+  },
+
+  fault: name => faults[name](),
+  sign: duty => sign(node, duty),
+
+  // Answers when the node is about to call its signer, and holds it there; or when it finds that another node signs.
+  async begin(duty) {
+    const [reached, gate] = [Promise.withResolvers(), Promise.withResolvers()];
+    interceptOnce(node.keys, 'signMessageWithAddress', (original, parameters) => {
+      reached.resolve();
+      return gate.promise.then(() => original(...parameters));
+    });
+    interceptOnce(node.db, 'tryInsertOrGetExisting', async (insert, parameters) => {
+      const row = await insert(...parameters);
+      if (!row.isNew) reached.resolve();
+      return row;
+    });
+    const recorded = Promise.withResolvers();
+    if (node.keys.getAddresses().length === 1) recorded.resolve();
+    else interceptOnce(node.db, 'updateDutySigned', (update, parameters) => update(...parameters).finally(recorded.resolve));
+    unfinished = { gate, signing: sign(node, duty) };
+    await Promise.race([Promise.all([reached.promise, recorded.promise]), unfinished.signing]);
+  },
+
+  finish() {
+    unfinished.gate.resolve();
+    return unfinished.signing;
+  },
+
+  // A node of its own for each duty, all at once.
+  async race(setup, rollup, duties) {
+    const nodes = [];
+    for (const index of duties.keys()) {
+      nodes.push(await startNode({ ...setup, environment: { ...setup.environment, VALIDATOR_HA_NODE_ID: `racer-${index}` } }, rollup));
+    }
+    const results = await Promise.all(nodes.map((racer, index) => sign(racer, duties[index])));
+    await Promise.all(nodes.map(({ store }) => store.stop()));
+    return results;
+  },
+
+  // What the node's timer does once its rows are older than the configured ages.
+  async cleanUp() {
+    await node.db.cleanupOwnStuckDuties(node.config.nodeId, 0);
+  },
+
+  migrate: (url, direction) => runMigrations(url, { direction }),
+
+  // Every statement that the installed package's database class imports.
+  statements() {
+    const source = readFileSync(new URL('postgres.js', import.meta.resolve('@aztec/validator-ha-signer/db')), 'utf8');
+    const names = source.match(/import \{([^}]*)\} from '.\/schema.js'/)[1].match(/\w+/g);
+    return names.map(name => schema[name]).filter(value => typeof value === 'string');
+  },
+};
+
+createServer(async (request, response) => {
+  const { method, params } = await json(request);
+  const answer = await Promise.try(orders[method], ...params).then(result => ({ result }), error => ({ error: error.message }));
+  // A fault that follows must not fall into the millisecond in which a connection is still idle.
+  while (node?.config.poolIdleTimeoutMs === 1 && node.db?.pool.totalCount > 0) await pause(2);
+  response.setHeader('connection', 'close');
+  response.end(JSON.stringify(answer));
+}).listen(Number(process.argv[2]), '127.0.0.1');

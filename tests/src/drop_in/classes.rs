@@ -1,0 +1,60 @@
+//! The official signer classes of 4.1.2 in a process of their own: `classes.mjs`, which takes orders by JSON-RPC.
+
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::setup::Setup;
+use super::site::PATIENCE;
+use crate::child::{Child, Recipe};
+use crate::official::wrapper;
+use crate::port;
+use crate::rpc::Rpc;
+use crate::wait::until;
+
+/// The process of one node.
+#[derive(Debug)]
+pub struct Classes {
+    child: Child,
+    rpc: Rpc,
+}
+
+impl Classes {
+    /// Starts a process that trusts the authority of `setup`.
+    ///
+    /// # Errors
+    /// When it does not come up.
+    pub async fn start(setup: Setup, directory: &Path) -> Result<Self> {
+        let environment = setup.with("LOG_LEVEL", "warn").install(directory)?;
+        let (script, port) = (directory.join("classes.mjs"), port::free(1)?[0]);
+        std::fs::write(&script, include_str!("classes.mjs"))?;
+        let arguments = vec!["script".into(), script.into(), port.to_string().into()];
+        let recipe = Recipe {
+            name: "official signer".into(),
+            program: wrapper()?,
+            arguments,
+            environment,
+            log: directory.join(format!("{port}.log")),
+        };
+        let classes = Self { child: Child::start(recipe)?, rpc: Rpc::new(format!("http://127.0.0.1:{port}"))?.patient() };
+        let up = until("the official signer", PATIENCE, || async { classes.order::<()>("stop", json!([])).await.ok() }).await;
+        up.with_context(|| classes.child.tail(20))?;
+        Ok(classes)
+    }
+
+    /// Has one of the script's orders carried out.
+    ///
+    /// # Errors
+    /// What the classes threw.
+    pub async fn order<T: DeserializeOwned>(&self, order: &str, parameters: Value) -> Result<T> {
+        self.rpc.call(order, parameters).await
+    }
+
+    /// Whether it answers no more because its pool of connections threw an error that nobody handled.
+    pub async fn died_of_its_pool(&self) -> bool {
+        self.order::<Value>("statements", json!([])).await.is_err()
+            && self.child.tail(usize::MAX).contains("Unhandled 'error' event")
+    }
+}

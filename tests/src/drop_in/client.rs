@@ -1,0 +1,247 @@
+//! The project's own stand-in for the signer of an official node.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use alloy::primitives::B256;
+use alloy::signers::SignerSync;
+use alloy::signers::local::PrivateKeySigner;
+use anyhow::{Context, Result, bail, ensure};
+use ollin_protocol::official::Family;
+use serde_json::{Value, json};
+
+use super::access::{Access, HOST_NAME};
+use super::duty::{Duty, Kind, Rollup, signer_of};
+use super::site::PATIENCE;
+use super::statement;
+use super::wire::{Answer, Connection, Row};
+
+/// The official signer's pauses before it repeats an insert that failed.
+const BACKOFF_MS: [u64; 3] = [10, 20, 30];
+/// How often it asks while another node signs.
+const POLL: Duration = Duration::from_millis(100);
+/// When it stops asking.
+const GIVE_UP: Duration = Duration::from_secs(3);
+
+/// One node. Like the official pool it connects when it has to, and drops a connection after an error.
+///
+/// Every method's error is the server's ([`super::wire::SqlError`] from a database) or a fault of the connection.
+#[derive(Debug)]
+pub struct Client {
+    /// Whose statements it sends.
+    pub family: Family,
+    /// For which rollup.
+    pub rollup: Rollup,
+    access: Access,
+    connection: Option<Connection>,
+    http: reqwest::Client,
+}
+
+/// How a duty ended for a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// It has the attester's signature, and may send it.
+    Signed,
+    /// The row is `signed` with its own hash by this node id; `ollin: <reason>` is a refusal.
+    AlreadySigned(String),
+    /// The row is `signed` with another hash.
+    OtherData,
+    /// Another node held the duty for 3 s.
+    GaveUp,
+    /// `UPDATE 0`: 5 and 6 throw the signature away.
+    Discarded,
+}
+
+impl Client {
+    /// A node whose id is the user of `access`.
+    pub fn new(access: Access, family: Family, rollup: Rollup) -> Result<Self> {
+        let addresses: Vec<SocketAddr> = access.hosts.iter().map(|host| (*host, 0).into()).collect();
+        let http = reqwest::Client::builder().no_proxy().http1_only().timeout(PATIENCE).resolve_to_addrs(HOST_NAME, &addresses);
+        let http = http.pool_idle_timeout(Duration::from_secs(4)).tls_backend_preconfigured(access.tls()?).build()?;
+        Ok(Self { family, rollup, access, connection: None, http })
+    }
+
+    /// What a node sends at its start: the clean-ups of every release of its family.
+    pub async fn start(&mut self) -> Result<()> {
+        let expected = if self.family == Family::V4 { "1" } else { "2" };
+        let rows = self.query(statement::VERSION, &[]).await?.rows;
+        ensure!(rows.len() == 1 && rows[0]["version"] == expected, "the schema has {rows:?}, expected version {expected}");
+        self.query(statement::DELETE_OTHER_ROLLUPS, &[format!("{:#x}", self.rollup.address)]).await?;
+        self.query(statement::DELETE_STUCK, &[self.access.user.clone(), "144000".into()]).await?;
+        self.query(statement::DELETE_OLD_SIGNED, &["86400000".into()]).await?;
+        if self.family == Family::V5 {
+            self.query(statement::DELETE_OLD, &["86400000".into()]).await?;
+        }
+        Ok(())
+    }
+
+    /// Insert, signature and update, with the official signer's repetitions.
+    pub async fn sign(&mut self, duty: &Duty) -> Result<Verdict> {
+        let started = Instant::now();
+        loop {
+            let token = token();
+            let row = self.insist(duty, &token).await?;
+            if row["is_new"] == "t" {
+                return self.finish(duty, &token).await;
+            }
+            if row["status"] == "signed" {
+                let same = row["message_hash"] == duty.hash(self.family, &self.rollup).to_string();
+                return Ok(if same { Verdict::AlreadySigned(row["node_id"].clone()) } else { Verdict::OtherData });
+            }
+            if started.elapsed() > GIVE_UP {
+                return Ok(Verdict::GaveUp);
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// What follows an insert that was new.
+    pub async fn finish(&mut self, duty: &Duty, token: &str) -> Result<Verdict> {
+        let signature = self.signature(duty).await;
+        if signature.is_err() {
+            self.delete(duty, token).await?;
+        }
+        let recorded = self.update(duty, &signature?, token).await? == "UPDATE 1";
+        Ok(if recorded || self.family == Family::V4 { Verdict::Signed } else { Verdict::Discarded })
+    }
+
+    /// An insert, four times at most.
+    pub async fn insist(&mut self, duty: &Duty, token: &str) -> Result<Row> {
+        for pause_ms in BACKOFF_MS {
+            if let Ok(row) = self.insert(duty, token).await {
+                return Ok(row);
+            }
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        }
+        self.insert(duty, token).await
+    }
+
+    /// One insert.
+    pub async fn insert(&mut self, duty: &Duty, token: &str) -> Result<Row> {
+        let parameters: Vec<String> = self.columns(duty, token).into_iter().map(|(_, value)| value).collect();
+        let mut rows = self.query(statement::insert(self.family), &parameters).await?.rows;
+        ensure!(rows.len() == 1, "an insert gave {} rows", rows.len());
+        Ok(rows.remove(0))
+    }
+
+    /// The parameters of an insert with the names of their columns.
+    pub fn columns(&self, duty: &Duty, token: &str) -> Vec<(&'static str, String)> {
+        let [rollup, attester, slot, kind, index, token] = self.key(duty, token);
+        let block = if matches!(duty.kind, Kind::Block(_)) { "7" } else { "0" };
+        let mut columns =
+            vec![("rollup_address", rollup), ("validator_address", attester), ("slot", slot), ("block_number", block.into())];
+        if self.family == Family::V5 {
+            let is_vote = matches!(duty.kind, Kind::SlashingVote | Kind::GovernanceVote);
+            columns.push(("checkpoint_number", if is_vote { "0" } else { "5" }.into()));
+        }
+        columns.extend([
+            ("block_index_within_checkpoint", index),
+            ("duty_type", kind),
+            ("message_hash", duty.hash(self.family, &self.rollup).to_string()),
+            ("node_id", self.access.user.clone()),
+            ("lock_token", token),
+        ]);
+        columns
+    }
+
+    /// Shows a signature; returns `UPDATE 1` or `UPDATE 0`.
+    pub async fn update(&mut self, duty: &Duty, signature: &str, token: &str) -> Result<String> {
+        let parameters = [&[signature.to_owned()][..], &self.key(duty, token)].concat();
+        Ok(self.query(statement::UPDATE, &parameters).await?.tag)
+    }
+
+    /// Gives a duty back; returns `DELETE 1` or `DELETE 0`.
+    pub async fn delete(&mut self, duty: &Duty, token: &str) -> Result<String> {
+        Ok(self.query(statement::DELETE, &self.key(duty, token)).await?.tag)
+    }
+
+    /// Any statement.
+    pub async fn query(&mut self, text: &str, parameters: &[String]) -> Result<Answer> {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => Connection::open(&self.access).await?,
+        };
+        let answer = connection.query(text, parameters).await?;
+        self.connection = Some(connection);
+        Ok(answer)
+    }
+
+    /// The signature by the signer port, checked; by the attester's own key where there is no such port.
+    pub async fn signature(&self, duty: &Duty) -> Result<String> {
+        if self.access.signer_port.is_none() {
+            return self.own_signature(duty);
+        }
+        let attester = duty.attester.address;
+        let answer = match duty.typed_data(self.family, &self.rollup) {
+            Some(typed) => self.call("eth_signTypedData", json!([attester, typed.to_string()])).await?,
+            None => self.call("eth_sign", json!([attester, duty.payload])).await?,
+        };
+        let is_valid = |signature: &&str| signer_of(signature, self.root(duty)) == Some(attester);
+        Ok(answer.as_str().filter(is_valid).with_context(|| format!("{answer} is no signature of {attester}"))?.to_owned())
+    }
+
+    /// The signature of a node that has the key.
+    pub fn own_signature(&self, duty: &Duty) -> Result<String> {
+        let signature = PrivateKeySigner::from_bytes(&duty.attester.private_key)?.sign_hash_sync(&self.root(duty))?;
+        Ok(alloy::hex::encode_prefixed(signature.as_bytes()))
+    }
+
+    /// One call of the signer; a refusal is a [`CallError`].
+    pub async fn call(&self, method: &str, params: Value) -> Result<Value> {
+        let id = &token()[..8];
+        let body = json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params});
+        let mut answer: Value = self.post(body.to_string()).await?.error_for_status()?.json().await?;
+        ensure!(answer["id"] == id, "the answer to call {id} is {answer}");
+        if let Some(error) = answer.get("error") {
+            ensure!(answer.get("result").is_none(), "an error with a result: {answer}");
+            bail!(serde_json::from_value::<CallError>(error.clone())?);
+        }
+        Ok(answer["result"].take())
+    }
+
+    /// Any body, to the signer's path.
+    pub async fn post(&self, body: String) -> Result<reqwest::Response> {
+        let scheme = if self.access.authority.is_some() { "https" } else { "http" };
+        let url = format!("{scheme}://{HOST_NAME}:{}/{}", self.access.signer_port.context("no signer port")?, self.access.secret);
+        Ok(self.http.post(url).header("content-type", "application/json").body(body).send().await?)
+    }
+
+    /// The signing root of a duty in this node's family.
+    pub fn root(&self, duty: &Duty) -> B256 {
+        duty.root(self.family, &self.rollup)
+    }
+
+    fn key(&self, duty: &Duty, token: &str) -> [String; 6] {
+        let [rollup, attester] = [self.rollup.address, duty.attester.address].map(|address| format!("{address:#x}"));
+        [rollup, attester, duty.slot.to_string(), duty.kind.name().into(), duty.kind.index().to_string(), token.into()]
+    }
+}
+
+impl Verdict {
+    /// The reason, if the signing log refused the duty.
+    pub fn refusal(&self) -> Option<&str> {
+        if let Self::AlreadySigned(node) = self { node.strip_prefix("ollin: ") } else { None }
+    }
+}
+
+/// A JSON-RPC error of the signer port.
+#[derive(Debug, serde::Deserialize, thiserror::Error)]
+#[error("{code}: {message}")]
+pub struct CallError {
+    /// Its code.
+    pub code: i64,
+    /// Its reason.
+    pub message: String,
+}
+
+impl CallError {
+    /// The signer's error, if `result` is one.
+    pub fn of<T>(result: &Result<T>) -> Option<&Self> {
+        result.as_ref().err()?.downcast_ref()
+    }
+}
+
+/// A new `lock_token`.
+pub fn token() -> String {
+    alloy::hex::encode(rand::random::<[u8; 16]>())
+}

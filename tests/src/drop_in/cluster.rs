@@ -1,0 +1,257 @@
+//! Three replicas that only sign, behind one name: the same two ports on three loopback addresses.
+
+use std::fs::Permissions;
+use std::net::Ipv4Addr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use alloy::primitives::keccak256;
+use alloy::signers::local::PrivateKeySigner;
+use anyhow::{Context, Result, ensure};
+use nix::sys::signal::Signal;
+use ollin_dev_l1::Account;
+use ollin_protocol::official::Family;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::access::{Access, HOST_NAME};
+use super::site::{PATIENCE, Site};
+use crate::child::run;
+use crate::replica::{Ports, Replica};
+use crate::wait::until;
+use crate::world::{ADMIN_KEY, command, last_json, member, shared_environment};
+use crate::{backup, port};
+
+/// The names in the file of secrets.
+const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
+
+/// A cluster of replicas 1, 2 and 3. A method fails when a process does not do its part within [`PATIENCE`].
+#[derive(Debug)]
+pub struct Cluster {
+    /// The replicas, by id.
+    pub replicas: Vec<Replica>,
+    /// Holds `cluster/` with the certificates, `secrets`, `keystore.json` and each replica's directory.
+    pub directory: PathBuf,
+    database_port: u16,
+    signer_port: Option<u16>,
+    database: String,
+    /// In memory, with a directory for each replica.
+    anchors: TempDir,
+}
+
+/// How a command ended.
+#[derive(Debug)]
+pub struct Said {
+    /// Its exit code.
+    pub code: Option<i32>,
+    /// Its output.
+    pub text: String,
+    /// The last JSON object in it, or null.
+    pub json: Value,
+}
+
+impl Cluster {
+    /// Writes certificates, secrets and a keystore with `keys`; without keys there is no signer port. Nothing is started.
+    pub async fn lay_out(site: &Site, name: &str, keys: &[Account]) -> Result<Self> {
+        let directory = site.directory.join(name);
+        std::fs::create_dir_all(&directory)?;
+        let path = |file: &str| directory.join(file).display().to_string();
+        let free = port::free(14)?;
+        let (database_port, signer_port) = (free[12], (!keys.is_empty()).then_some(free[13]));
+        write_private(&directory.join("admin-key"), ADMIN_KEY)?;
+        write_private(&directory.join("secrets"), &NODES.map(|node| format!("{node} {}\n", secret(node))).concat())?;
+        let mut environment = shared_environment(site.facts(), &directory.join("keystore.json"), None);
+        environment.retain(|name, _| !["SEQ_", "P2P_", "BLOB_", "TEST_"].iter().any(|of_builders| name.starts_with(of_builders)));
+        environment.insert("OLLIN_DATABASE_PORT".into(), database_port.to_string());
+        environment.insert("OLLIN_PORTS_SECRET_FILE".into(), path("secrets"));
+        if let Some(port) = signer_port {
+            write_private(&directory.join("keystore.json"), &keystore(keys).to_string())?;
+            environment.insert("OLLIN_SIGNER_PORT".into(), port.to_string());
+        } else {
+            environment.remove("KEY_STORE_DIRECTORY");
+        }
+        let mut words =
+            ["cluster", "certificates", "--out", &path("cluster"), "--port-name", HOST_NAME].map(String::from).to_vec();
+        let (mut replicas, anchors) = (Vec::new(), tempfile::tempdir_in("/dev/shm")?);
+        for (id, free) in (1..).zip(free.chunks_exact(4)) {
+            let ports = Ports { host: Ipv4Addr::LOCALHOST, public: free[0], admin: free[1], p2p: free[2], cluster: free[3] };
+            words.extend(["--replica".into(), format!("{id}={}:{}", ports.host, ports.cluster)]);
+            let mut replica = member(id, &directory, ports, &environment)?;
+            replica.set_arguments(&["start", "--node"]);
+            replica.set("OLLIN_PORTS_LISTEN_ADDRESS", Self::host(id).to_string());
+            replica.set("OLLIN_PORTS_CERTIFICATE", path(&format!("cluster/replica-{id}/ports-cert.pem")));
+            replica.set("OLLIN_PORTS_KEY", path(&format!("cluster/replica-{id}/ports-key.pem")));
+            replica.set("OLLIN_ANCHOR_DIRECTORY", anchors.path().join(id.to_string()).display().to_string());
+            replicas.push(replica);
+        }
+        let (status, output) =
+            run(command("cluster certificates", &words, directory.join("certificates.log"))?, PATIENCE).await?;
+        ensure!(status.success(), "ollin cluster certificates: {status}\n{output}");
+        let file: Value = serde_json::from_slice(&std::fs::read(path("cluster/cluster.json"))?)?;
+        let database = format!("ollin-{:.8}", file["cluster_id"].as_str().context("a cluster file without an id")?);
+        Ok(Self { replicas, directory, database_port, signer_port, database, anchors })
+    }
+
+    /// Starts the replicas that do not run, and waits until all answer.
+    pub async fn start(&mut self) -> Result<()> {
+        for replica in &mut self.replicas {
+            if !replica.alive() {
+                replica.start()?;
+            }
+        }
+        for id in 1..=3 {
+            self.supervised(id, "its status", |_| true).await?;
+        }
+        Ok(())
+    }
+
+    /// Ends a replica in order, as an upgrade does, starts it again and waits for its ports.
+    pub async fn restart(&mut self, id: u64) -> Result<()> {
+        self.signal(id, Signal::SIGTERM)?;
+        let replica = self.replica_mut(id);
+        let code = until(format!("the end of replica {id}"), PATIENCE, || std::future::ready(replica.exit_code())).await?;
+        ensure!(code == 0, "replica {id} ended with {code}:\n{}", replica.log_tail(10));
+        self.start().await?;
+        self.serving().await.map(drop)
+    }
+
+    /// Kills a replica and forgets what its machine's memory held.
+    pub fn power_off(&mut self, id: u64) -> Result<()> {
+        self.replica_mut(id).kill()?;
+        backup::empty(&self.anchors.path().join(id.to_string()))
+    }
+
+    /// Sends `signal` to a replica.
+    pub fn signal(&self, id: u64, signal: Signal) -> Result<()> {
+        self.replica(id).child().with_context(|| format!("replica {id} does not run"))?.signal(signal)
+    }
+
+    /// Raises the rules, binds `attesters` and waits for the ports; returns the floor.
+    pub async fn create(&mut self, family: Family, attesters: &[Account]) -> Result<u64> {
+        let addresses = attesters.iter().map(|account| account.address.to_string()).collect::<Vec<_>>().join(",");
+        self.ollin(1, &["cluster", "upgrade"]).await?.done()?;
+        let words =
+            ["cluster", "create", "--json", "--drop-in", &addresses, "--family", &family.to_string(), "--accept", "unheard"];
+        let created = self.ollin(1, &words).await?.done()?;
+        self.serving().await?;
+        created.json["floor"].as_u64().context("`cluster create` names no floor")
+    }
+
+    /// Waits until the ports of all replicas are open; returns the leader.
+    pub async fn serving(&mut self) -> Result<u64> {
+        for id in 1..=3 {
+            self.supervised(id, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
+        }
+        self.leader().await
+    }
+
+    /// Waits for a replica that acts as the leader.
+    pub async fn leader(&self) -> Result<u64> {
+        let look = || async {
+            for id in 1..=3 {
+                if self.status(id).await["replica"]["duty_state"] == "active" {
+                    return Some(id);
+                }
+            }
+            None
+        };
+        Ok(until("a leader", PATIENCE, look).await?)
+    }
+
+    /// The status of a replica; null while it does not answer.
+    pub async fn status(&self, id: u64) -> Value {
+        self.replica(id).admin().get("/cluster/status").await.unwrap_or_default()
+    }
+
+    /// Waits until the status of a replica shows `what`; returns that status.
+    pub async fn shows(&self, id: u64, what: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
+        let shown = until(format!("{what} at replica {id}"), PATIENCE, || async { Some(self.status(id).await).filter(&holds) });
+        shown.await.with_context(|| self.replica(id).log_tail(8))
+    }
+
+    /// Runs `ollin WORDS` at the admin port of the replica `via`.
+    pub async fn ollin(&self, via: u64, words: &[&str]) -> Result<Said> {
+        let key_file = self.directory.join("admin-key").display().to_string();
+        let at = ["--admin-url", self.replica(via).admin().url(), "--api-key-file", &key_file];
+        let arguments: Vec<String> = words.iter().chain(&at).map(|word| (*word).to_owned()).collect();
+        let log = self.directory.join(format!("command-{:08x}.log", rand::random::<u32>()));
+        let (status, text) = run(command(&words.join(" "), &arguments, log)?, PATIENCE).await?;
+        Ok(Said { code: status.code(), json: last_json(&text).unwrap_or_default(), text })
+    }
+
+    /// What `node-1`, `node-2` or `node-3` is told: the addresses of these replicas, in this order.
+    pub fn access(&self, node: &str, replicas: &[u64]) -> Access {
+        Access {
+            hosts: replicas.iter().copied().map(Self::host).collect(),
+            database_port: self.database_port,
+            signer_port: self.signer_port,
+            user: node.to_owned(),
+            secret: secret(node),
+            database: self.database.clone(),
+            authority: Some(self.directory.join("cluster/ca.pem")),
+        }
+    }
+
+    /// The replica `id`.
+    pub fn replica(&self, id: u64) -> &Replica {
+        self.replicas.iter().find(|replica| replica.id() == id).expect("an id from 1 to 3")
+    }
+
+    /// The replica `id`, to change it.
+    pub fn replica_mut(&mut self, id: u64) -> &mut Replica {
+        self.replicas.iter_mut().find(|replica| replica.id() == id).expect("an id from 1 to 3")
+    }
+
+    /// All ids, `first` first.
+    pub const fn order(first: u64) -> [u64; 3] {
+        [first, first % 3 + 1, (first + 1) % 3 + 1]
+    }
+
+    /// The address of a replica's two ports.
+    pub fn host(id: u64) -> Ipv4Addr {
+        Ipv4Addr::new(127, 0, 0, 10 + u8::try_from(id).expect("an id from 1 to 3"))
+    }
+
+    /// As [`Self::shows`]; a replica that found the machine too slow for its timers is started again, as a supervisor would.
+    async fn supervised(&mut self, id: u64, what: &str, holds: impl Fn(&Value) -> bool) -> Result<()> {
+        let (replica, holds) = (self.replica_mut(id), &holds);
+        let admin = &replica.admin().clone();
+        let look = || {
+            let runs = replica.alive() || (replica.log_tail(15).contains("timers do not fit") && replica.start().is_ok());
+            async move { if runs { admin.get("/cluster/status").await.ok().filter(holds).map(|_| true) } else { Some(false) } }
+        };
+        let shown = until(what, PATIENCE, look).await;
+        ensure!(matches!(shown, Ok(true)), "replica {id} does not show {what}:\n{}", replica.log_tail(10));
+        Ok(())
+    }
+}
+
+impl Said {
+    /// Itself if the command succeeded, else its output as an error.
+    pub fn done(self) -> Result<Self> {
+        ensure!(self.code == Some(0), "a command ended with {:?}: {}", self.code, self.text);
+        Ok(self)
+    }
+}
+
+/// An attester that L1 does not know. Cases that have one each can share a slot.
+pub fn attester(number: usize) -> Account {
+    let private_key = keccak256(format!("attester {number}"));
+    let key = PrivateKeySigner::from_bytes(&private_key).expect("a hash is below the curve's order but for one in 2^128");
+    Account { address: key.address(), private_key }
+}
+
+/// An official keystore that holds these attesters' keys.
+pub fn keystore(keys: &[Account]) -> Value {
+    let keys: Vec<_> = keys.iter().map(|account| account.private_key).collect();
+    json!({"schemaVersion": 1, "validators": [{"attester": keys, "feeRecipient": format!("{:#066x}", 0)}]})
+}
+
+fn secret(node: &str) -> String {
+    alloy::hex::encode(keccak256(node))
+}
+
+fn write_private(path: &Path, text: &str) -> Result<()> {
+    std::fs::write(path, text)?;
+    Ok(std::fs::set_permissions(path, Permissions::from_mode(0o600))?)
+}

@@ -1,0 +1,211 @@
+//! A duty as an official node states it, and what its signer is asked for.
+//!
+//! Sources of the typed data: npm @aztec/ethereum 4.1.2, `src/contracts/{tally_slashing_proposer,empire_base}.ts`; for 5 and 6
+//! aztec-labs-eng/aztec-node, `stdlib/src/p2p/signature_utils.ts` and `ethereum/src/contracts/slashing_proposer.ts`.
+
+use alloy::dyn_abi::TypedData;
+use alloy::primitives::{Address, B256, Bytes, Signature, eip191_hash_message, keccak256};
+use anyhow::Result;
+use ollin_dev_l1::{Account, Description};
+use ollin_protocol::official::Family;
+use serde_json::{Value, json};
+
+use crate::rpc::Rpc;
+
+/// One payload for one duty.
+#[derive(Clone, Debug)]
+pub struct Duty {
+    /// Who signs.
+    pub attester: Account,
+    /// For which slot.
+    pub slot: u64,
+    /// What.
+    pub kind: Kind,
+    /// Stands for the block, the checkpoint or the vote.
+    pub payload: B256,
+}
+
+/// The six kinds of duty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// A block with its index.
+    Block(u16),
+    /// A checkpoint.
+    Checkpoint,
+    /// An attestation.
+    Attestation,
+    /// The proposer's signature over the attestations.
+    Bundle,
+    /// A vote to slash.
+    SlashingVote,
+    /// A signal to governance.
+    GovernanceVote,
+}
+
+/// The contracts that typed data names.
+#[derive(Clone, Copy, Debug)]
+pub struct Rollup {
+    /// Of L1.
+    pub chain_id: u64,
+    /// The rollup contract.
+    pub address: Address,
+    /// Takes votes to slash.
+    pub slashing_proposer: Address,
+    /// Takes signals.
+    pub governance_proposer: Address,
+}
+
+impl Duty {
+    /// A duty whose payload is the same for all attesters, and differs by slot and kind.
+    pub fn new(attester: &Account, slot: u64, kind: Kind) -> Self {
+        Self { attester: attester.clone(), slot, kind, payload: keccak256(format!("{kind:?} of slot {slot}")) }
+    }
+
+    /// Another payload for the same duty.
+    pub fn rival(&self) -> Self {
+        Self { payload: keccak256(self.payload), ..self.clone() }
+    }
+
+    /// What `eth_signTypedData` is given; `None` where the family uses `eth_sign`.
+    pub fn typed_data(&self, family: Family, rollup: &Rollup) -> Option<Value> {
+        let slot = self.slot.to_string();
+        let of_rollup = |name| (family == Family::V5).then(|| rollup.typed_hash(name, self.payload));
+        match self.kind {
+            Kind::Block(_) => of_rollup("BlockProposal"),
+            Kind::Checkpoint => of_rollup("CheckpointProposal"),
+            Kind::Attestation => of_rollup("CheckpointAttestation"),
+            Kind::Bundle => of_rollup("AttestationsAndSigners"),
+            Kind::SlashingVote => {
+                let name = if family == Family::V4 { "TallySlashingProposer" } else { "SlashingProposer" };
+                let message = json!({"votes": self.payload, "slot": slot});
+                Some(rollup.typed((name, rollup.slashing_proposer), "Vote(bytes votes,uint256 slot)", message))
+            }
+            Kind::GovernanceVote => {
+                let message = json!({"payload": Address::from_word(self.payload), "slot": slot, "instance": rollup.address});
+                let signal = "Signal(address payload,uint256 slot,address instance)";
+                Some(rollup.typed(("EmpireBase", rollup.governance_proposer), signal, message))
+            }
+        }
+    }
+
+    /// The `message_hash` of its row.
+    pub fn hash(&self, family: Family, rollup: &Rollup) -> B256 {
+        self.typed_data(family, rollup).map_or(self.payload, |typed| digest(&typed))
+    }
+
+    /// The 32 bytes that enter ECDSA.
+    pub fn root(&self, family: Family, rollup: &Rollup) -> B256 {
+        self.typed_data(family, rollup).map_or_else(|| eip191_hash_message(self.payload), |typed| digest(&typed))
+    }
+}
+
+impl Kind {
+    /// A proposer's duties of one slot, in their order.
+    pub const OF_A_SLOT: [Self; 7] = [
+        Self::SlashingVote,
+        Self::GovernanceVote,
+        Self::Block(0),
+        Self::Block(1),
+        Self::Checkpoint,
+        Self::Attestation,
+        Self::Bundle,
+    ];
+
+    /// The column `duty_type`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Block(_) => "BLOCK_PROPOSAL",
+            Self::Checkpoint => "CHECKPOINT_PROPOSAL",
+            Self::Attestation => "ATTESTATION",
+            Self::Bundle => "ATTESTATIONS_AND_SIGNERS",
+            Self::SlashingVote => "SLASHING_VOTE",
+            Self::GovernanceVote => "GOVERNANCE_VOTE",
+        }
+    }
+
+    /// The column `block_index_within_checkpoint`.
+    pub fn index(self) -> i32 {
+        if let Self::Block(index) = self { index.into() } else { -1 }
+    }
+}
+
+impl Rollup {
+    /// Asks L1 for the contracts.
+    ///
+    /// # Errors
+    /// When L1 does not answer.
+    pub async fn read(facts: &Description) -> Result<Self> {
+        let l1 = Rpc::new(facts.rpc_url.as_str())?.patient();
+        let ask = async |to: Address, function: &str| {
+            let call = json!([{"to": to, "data": Bytes::copy_from_slice(&keccak256(function)[..4])}, "latest"]);
+            l1.call("eth_call", call).await.map(Address::from_word)
+        };
+        Ok(Self {
+            chain_id: facts.chain_id,
+            address: facts.rollup,
+            slashing_proposer: ask(ask(facts.rollup, "getSlasher()").await?, "PROPOSER()").await?,
+            governance_proposer: ask(ask(facts.registry, "getGovernance()").await?, "governanceProposer()").await?,
+        })
+    }
+
+    /// Typed data of 5 and 6 around a payload's hash. It lists all five types, whichever is meant.
+    pub fn typed_hash(&self, primary: &str, hash: B256) -> Value {
+        let declaration = format!("{primary}(bytes32 payloadHash)");
+        let mut typed = self.typed(("Aztec Rollup", self.address), &declaration, json!({"payloadHash": hash}));
+        for name in ["BlockProposal", "CheckpointProposal", "CheckpointAttestation", "AttestationsAndSigners", "SignedTxs"] {
+            typed["types"][name] = typed["types"][primary].clone();
+        }
+        typed
+    }
+
+    /// Typed data in the domain of a name and a contract; `declaration` is the type as EIP-712 encodes it.
+    pub fn typed(&self, (name, contract): (&str, Address), declaration: &str, message: Value) -> Value {
+        let fields = |list: &str| -> Value {
+            list.split(',')
+                .filter_map(|field| field.split_once(' '))
+                .map(|(kind, name)| json!({"name": name, "type": kind}))
+                .collect()
+        };
+        let (primary, list) = declaration.trim_end_matches(')').split_once('(').expect("a declaration has fields");
+        json!({
+            "domain": {"name": name, "version": "1", "chainId": self.chain_id, "verifyingContract": contract},
+            "types": {"EIP712Domain": fields("string name,string version,uint256 chainId,address verifyingContract"), primary: fields(list)},
+            "primaryType": primary,
+            "message": message,
+        })
+    }
+}
+
+/// The EIP-712 digest of typed data that [`Rollup::typed`] made.
+pub fn digest(typed: &Value) -> B256 {
+    let typed: TypedData = serde_json::from_value(typed.clone()).expect("it has the four parts of typed data");
+    typed.eip712_signing_hash().expect("its message fits its type")
+}
+
+/// Whose signature of `root` this is, if it has the form that official nodes need: `0x`, r, s, and 27 or 28.
+pub fn signer_of(signature: &str, root: B256) -> Option<Address> {
+    let digits = signature.strip_prefix("0x").filter(|digits| digits.ends_with("1b") || digits.ends_with("1c"))?;
+    digits.parse::<Signature>().ok()?.recover_address_from_prehash(&root).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy::primitives::address;
+
+    use super::*;
+
+    #[test]
+    fn typed_data_of_the_live_rollup_has_the_digests_that_viem_computes() {
+        let address = address!("e37a2663cc9c119ba41572c40fab0bbb23a5402f");
+        let rollup = Rollup { chain_id: 1, address, slashing_proposer: Address::ZERO, governance_proposer: Address::ZERO };
+        for (primary, expected) in [
+            ("BlockProposal", "0xb91107fe8295ad084d5c0c0aafd840447359a3423f8dd5c8eebcdfef553e2dc4"),
+            ("CheckpointProposal", "0x0181bf0a7c869d2afbddb5f57c5fd45a0751fb152b425b6ad62ff7e5ba868e67"),
+            ("CheckpointAttestation", "0x0e7e743601b211586da7efc20afec60c1ad19feaa50dcc0c6c38c82b5ad8e4d0"),
+            ("AttestationsAndSigners", "0x1ee76a2a235d5d5a2399dfc6f4516d0782aa8cc786a567e80262057ff5805373"),
+            ("SignedTxs", "0xbcf670ab106e5591575b8020b298616f965b0fb7130b773ea6f84bce80c5d982"),
+        ] {
+            assert_eq!(digest(&rollup.typed_hash(primary, B256::repeat_byte(0x11))).to_string(), expected);
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The statements of the official signer.
+//!
+//! Sources: npm @aztec/validator-ha-signer 4.1.2, `src/db/schema.ts`; the same file of aztec-labs-eng/aztec-node for 5 and 6.
+
+use ollin_protocol::official::Family;
+
+/// The first statement of every node.
+pub const VERSION: &str = "SELECT version FROM schema_version ORDER BY version DESC LIMIT 1";
+/// At the start of 4.x and 5.
+pub const DELETE_OTHER_ROLLUPS: &str = "DELETE FROM validator_duties WHERE rollup_address != $1;";
+/// At the start, and every two slots.
+pub const DELETE_STUCK: &str = "DELETE FROM validator_duties WHERE node_id = $1 AND status = 'signing'
+    AND started_at < CURRENT_TIMESTAMP - ($2 || ' milliseconds')::INTERVAL;";
+/// The clean-up of 4.x and 5.
+pub const DELETE_OLD_SIGNED: &str = "DELETE FROM validator_duties WHERE status = 'signed' AND started_at < CURRENT_TIMESTAMP - ($1 || ' milliseconds')::INTERVAL;";
+/// The clean-up of 6.
+pub const DELETE_OLD: &str =
+    "DELETE FROM validator_duties WHERE started_at < CURRENT_TIMESTAMP - ($1 || ' milliseconds')::INTERVAL;";
+/// After a signature.
+pub const UPDATE: &str = "UPDATE validator_duties SET status = 'signed', signature = $1, completed_at = CURRENT_TIMESTAMP
+    WHERE rollup_address = $2 AND validator_address = $3 AND slot = $4 AND duty_type = $5 AND block_index_within_checkpoint = $6
+    AND status = 'signing' AND lock_token = $7;";
+/// After a signer's failure.
+pub const DELETE: &str = "DELETE FROM validator_duties WHERE rollup_address = $1 AND validator_address = $2 AND slot = $3
+    AND duty_type = $4 AND block_index_within_checkpoint = $5 AND status = 'signing' AND lock_token = $6;";
+/// What `migrate-ha-db` asks to learn what is applied.
+pub const MIGRATIONS: &str = r#"SELECT name FROM "public"."pgmigrations" ORDER BY run_on, id"#;
+
+const INSERT_4: &str = "WITH inserted AS ( INSERT INTO validator_duties ( rollup_address, validator_address, slot, block_number,
+    block_index_within_checkpoint, duty_type, status, message_hash, node_id, lock_token, started_at )
+    VALUES ($1, $2, $3, $4, $5, $6, 'signing', $7, $8, $9, CURRENT_TIMESTAMP)
+    ON CONFLICT (rollup_address, validator_address, slot, duty_type, block_index_within_checkpoint) DO NOTHING
+    RETURNING rollup_address, validator_address, slot, block_number, block_index_within_checkpoint, duty_type, status, message_hash,
+    signature, node_id, lock_token, started_at, completed_at, error_message, TRUE as is_new )
+    SELECT * FROM inserted UNION ALL
+    SELECT rollup_address, validator_address, slot, block_number, block_index_within_checkpoint, duty_type, status, message_hash,
+    signature, node_id, '' as lock_token, started_at, completed_at, error_message, FALSE as is_new
+    FROM validator_duties WHERE rollup_address = $1 AND validator_address = $2 AND slot = $3 AND duty_type = $6
+    AND block_index_within_checkpoint = $5 AND NOT EXISTS (SELECT 1 FROM inserted);";
+
+const INSERT_5: &str = "WITH inserted AS ( INSERT INTO validator_duties ( rollup_address, validator_address, slot, block_number,
+    checkpoint_number, block_index_within_checkpoint, duty_type, status, message_hash, node_id, lock_token, started_at )
+    VALUES ($1, $2, $3, $4, $5, $6, $7, 'signing', $8, $9, $10, CURRENT_TIMESTAMP)
+    ON CONFLICT (rollup_address, validator_address, slot, duty_type, block_index_within_checkpoint) DO NOTHING
+    RETURNING rollup_address, validator_address, slot, block_number, checkpoint_number, block_index_within_checkpoint, duty_type, status,
+    message_hash, signature, node_id, lock_token, started_at, completed_at, error_message, TRUE as is_new )
+    SELECT * FROM inserted UNION ALL
+    SELECT rollup_address, validator_address, slot, block_number, checkpoint_number, block_index_within_checkpoint, duty_type, status,
+    message_hash, signature, node_id, '' as lock_token, started_at, completed_at, error_message, FALSE as is_new
+    FROM validator_duties WHERE rollup_address = $1 AND validator_address = $2 AND slot = $3 AND duty_type = $7
+    AND block_index_within_checkpoint = $6 AND NOT EXISTS (SELECT 1 FROM inserted);";
+
+/// Before a signature.
+pub const fn insert(family: Family) -> &'static str {
+    match family {
+        Family::V4 => INSERT_4,
+        Family::V5 => INSERT_5,
+    }
+}
+
+/// Makes the tables that a family's migrations leave, for tests that run no official software.
+pub fn schema(family: Family) -> String {
+    let (version, checkpoint) = match family {
+        Family::V4 => (1, ""),
+        Family::V5 => (2, "checkpoint_number bigint NOT NULL DEFAULT 0,"),
+    };
+    format!(
+        "CREATE TABLE schema_version AS SELECT {version} AS version;
+         CREATE TABLE validator_duties (rollup_address varchar(42), validator_address varchar(42), slot bigint, block_number bigint,
+            block_index_within_checkpoint int, duty_type varchar(30), status varchar(20), message_hash varchar(66),
+            signature varchar(132), node_id varchar(255), lock_token varchar(64), started_at timestamp DEFAULT CURRENT_TIMESTAMP,
+            completed_at timestamp, error_message text, {checkpoint}
+            PRIMARY KEY (rollup_address, validator_address, slot, duty_type, block_index_within_checkpoint))"
+    )
+}

@@ -1,0 +1,223 @@
+//! PostgreSQL's protocol, frame for frame as npm `pg` speaks it: unnamed statements, text both ways, five frames in one write.
+//!
+//! `tokio-postgres` cannot stand in for it: it asks for binary rows, and sends no malformed frame.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, bail};
+use postgres_protocol::authentication::sasl::{ChannelBinding, ScramSha256};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use super::access::{Access, HOST_NAME};
+use super::site::PATIENCE;
+
+const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
+const PROTOCOL_3: [u8; 4] = [0, 3, 0, 0];
+
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug> Stream for S {}
+
+/// One connection to a database.
+#[derive(Debug)]
+pub struct Connection(Box<dyn Stream>);
+
+/// The values of a row by column; a NULL is absent.
+pub type Row = BTreeMap<String, String>;
+
+/// What a statement gave.
+#[derive(Debug, Default)]
+pub struct Answer {
+    /// Names and type ids.
+    pub columns: Vec<(String, u32)>,
+    /// The rows.
+    pub rows: Vec<Row>,
+    /// `UPDATE 1` and the like.
+    pub tag: String,
+}
+
+/// An error that the server sent.
+#[derive(Debug, thiserror::Error)]
+#[error("{code}: {message}")]
+pub struct SqlError {
+    /// Its SQLSTATE.
+    pub code: String,
+    /// Its message and its hint.
+    pub message: String,
+}
+
+/// How parameters are declared.
+#[derive(Clone, Copy, Debug)]
+pub enum Format {
+    /// As the official signer does.
+    Text = 0,
+    /// As most other clients do.
+    Binary = 1,
+}
+
+impl Connection {
+    /// Connects to the first address that accepts, and logs in.
+    ///
+    /// # Errors
+    /// An [`SqlError`], or a fault of the connection.
+    pub async fn open(access: &Access) -> Result<Self> {
+        let mut connection = Self::connect(access).await?;
+        connection.greet(access).await?;
+        let mut scram = ScramSha256::new(access.secret.as_bytes(), ChannelBinding::unsupported());
+        loop {
+            let (kind, body) = connection.receive().await?;
+            match (kind, body.as_slice()) {
+                (b'R', [0, 0, 0, 10, ..]) => {
+                    let first = [&b"SCRAM-SHA-256\0"[..], &length(scram.message().len()), scram.message()].concat();
+                    connection.send(&frame(b'p', &first)).await?;
+                }
+                (b'R', [0, 0, 0, 11, challenge @ ..]) => {
+                    scram.update(challenge)?;
+                    connection.send(&frame(b'p', scram.message())).await?;
+                }
+                (b'R', [0, 0, 0, 12, proof @ ..]) => scram.finish(proof)?,
+                (b'E', fields) => bail!(SqlError::read(fields)),
+                (b'Z', _) => return Ok(connection),
+                _ => {}
+            }
+        }
+    }
+
+    /// Connects and makes the TLS handshake, no more.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub async fn connect(access: &Access) -> Result<Self> {
+        let addresses: Vec<SocketAddr> = access.hosts.iter().map(|host| (*host, access.database_port).into()).collect();
+        let mut stream = TcpStream::connect(&addresses[..]).await?;
+        stream.set_nodelay(true)?;
+        if access.authority.is_none() {
+            return Ok(Self(Box::new(stream)));
+        }
+        stream.write_all(&TLS_REQUEST).await?;
+        match tokio::time::timeout(PATIENCE, stream.read_u8()).await?? {
+            b'S' => Ok(Self(Box::new(TlsConnector::from(Arc::new(access.tls()?)).connect(HOST_NAME.try_into()?, stream).await?))),
+            b'E' => bail!(SqlError::read(&Self(Box::new(stream)).body().await?)),
+            _ => bail!("the server offers no TLS"),
+        }
+    }
+
+    /// Names user and database.
+    ///
+    /// # Errors
+    /// A fault of the connection.
+    pub async fn greet(&mut self, access: &Access) -> Result<()> {
+        let pairs = format!("user\0{}\0database\0{}\0client_encoding\0UTF8\0\0", access.user, access.database);
+        self.send(&[&length(pairs.len() + 8), &PROTOCOL_3, pairs.as_bytes()].concat()).await
+    }
+
+    /// Sends a statement and reads its answer.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub async fn query(&mut self, text: &str, parameters: &[String]) -> Result<Answer> {
+        self.send(&request(text, parameters, Format::Text)).await?;
+        self.answer().await
+    }
+
+    /// Writes bytes as they are.
+    ///
+    /// # Errors
+    /// A fault of the connection.
+    pub async fn send(&mut self, bytes: &[u8]) -> Result<()> {
+        self.0.write_all(bytes).await?;
+        Ok(self.0.flush().await?)
+    }
+
+    /// Reads until the server is ready again or closes.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub async fn answer(&mut self) -> Result<Answer> {
+        let (mut answer, mut refusal) = (Answer::default(), None);
+        loop {
+            match self.receive().await {
+                Ok((b'T', body)) => answer.columns = columns(&body).context("a malformed row description")?,
+                Ok((b'D', body)) => answer.rows.push(row(&body, &answer.columns).context("a malformed row")?),
+                Ok((b'C', body)) => answer.tag = String::from_utf8(body)?.replace('\0', ""),
+                Ok((b'E', body)) => refusal = Some(SqlError::read(&body).into()),
+                Ok((b'Z', _)) => return refusal.map_or(Ok(answer), Err),
+                Ok(_) => {}
+                Err(fault) => return Err(refusal.unwrap_or(fault)),
+            }
+        }
+    }
+
+    async fn receive(&mut self) -> Result<(u8, Vec<u8>)> {
+        let kind = tokio::time::timeout(PATIENCE, self.0.read_u8()).await.context("the server is silent")??;
+        Ok((kind, self.body().await?))
+    }
+
+    async fn body(&mut self) -> Result<Vec<u8>> {
+        let mut body = vec![0; usize::try_from(self.0.read_u32().await?.saturating_sub(4))?];
+        self.0.read_exact(&mut body).await?;
+        Ok(body)
+    }
+}
+
+impl SqlError {
+    /// The server's error, if `result` is one.
+    pub fn of<T>(result: &Result<T>) -> Option<&Self> {
+        result.as_ref().err()?.downcast_ref()
+    }
+
+    fn read(fields: &[u8]) -> Self {
+        let fields = String::from_utf8_lossy(fields);
+        let field =
+            |kinds: &[char]| fields.split('\0').filter_map(|field| field.strip_prefix(kinds)).collect::<Vec<_>>().join("; ");
+        Self { code: field(&['C']), message: field(&['M', 'H']) }
+    }
+}
+
+/// The frames of one statement: `Query` without parameters, else `Parse`, `Bind`, `Describe`, `Execute`, `Sync`.
+pub fn request(text: &str, parameters: &[String], format: Format) -> Vec<u8> {
+    if parameters.is_empty() {
+        return frame(b'Q', format!("{text}\0").as_bytes());
+    }
+    let count = &length(parameters.len())[2..];
+    let values = parameters.iter().flat_map(|value| [&length(value.len()), value.as_bytes()].concat());
+    let formats = [0, format as u8].repeat(parameters.len());
+    let bind = [b"\0\0", count, &formats, count, &values.collect::<Vec<_>>(), &[0, 1, 0, 0]].concat();
+    let parse = format!("\0{text}\0\0\0");
+    [frame(b'P', parse.as_bytes()), frame(b'B', &bind), frame(b'D', b"P\0"), frame(b'E', &[0; 5]), frame(b'S', &[])].concat()
+}
+
+/// A frame with its kind and its length.
+pub fn frame(kind: u8, body: &[u8]) -> Vec<u8> {
+    [&[kind][..], &length(body.len() + 4), body].concat()
+}
+
+fn length(bytes: usize) -> [u8; 4] {
+    u32::try_from(bytes).expect("no test sends gigabytes").to_be_bytes()
+}
+
+fn columns(body: &[u8]) -> Option<Vec<(String, u32)>> {
+    let (mut rest, mut columns) = (body.get(2..)?, Vec::new());
+    while let Some(end) = rest.iter().position(|byte| *byte == 0) {
+        let name = String::from_utf8_lossy(rest.split_off(..end)?).into_owned();
+        // The name's end, table (4 bytes), column (2), type (4), size (2), modifier (4), format (2).
+        let description = rest.split_off(..19)?;
+        columns.push((name, u32::from_be_bytes(*description[7..].first_chunk()?)));
+    }
+    Some(columns)
+}
+
+fn row(body: &[u8], columns: &[(String, u32)]) -> Option<Row> {
+    let (mut rest, mut row) = (body.get(2..)?, Row::new());
+    for (name, _) in columns {
+        // A NULL has the length -1.
+        if let Ok(length) = usize::try_from(i32::from_be_bytes(*rest.split_off(..4)?.first_chunk()?)) {
+            row.insert(name.clone(), String::from_utf8_lossy(rest.split_off(..length)?).into_owned());
+        }
+    }
+    Some(row)
+}
