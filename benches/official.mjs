@@ -1,5 +1,6 @@
 // Drives the official HA signer: node official.mjs NODE_MODULES DATABASE_URL...
 // Reads orders {database, callers, millis}, one JSON a line; answers {spent_us, elapsed_us}, the time of every signWithProtection.
+// {chain} makes the duties fit a running chain, and {settings} adds a database: both for a cluster of ours.
 import { createRequire } from 'node:module';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
@@ -15,41 +16,64 @@ const { Buffer32 } = await official('@aztec/foundation/buffer');
 const { Secp256k1Signer } = await official('@aztec/foundation/crypto/secp256k1-signer');
 
 // As many attesters as the other side has, and its defaults everywhere.
-const attesters = Array.from({ length: 500 }, (_, at) => new Secp256k1Signer(Buffer32.fromBigInt(BigInt(at + 1))));
+let attesters = Array.from({ length: 500 }, (_, at) => new Secp256k1Signer(Buffer32.fromBigInt(BigInt(at + 1))));
+let rollup = `0x${'cc'.repeat(20)}`;
+// The duty of each attester in a round.
+let contextOf = round => ({ slot: 10 + round, blockNumber: 10 + round, dutyType: DutyType.ATTESTATION });
+let next = 0;
 const signers = [];
-for (const databaseUrl of urls) {
-  await runMigrations(databaseUrl);
+
+async function add(settings) {
+  await runMigrations(settings.databaseUrl);
   const { signer } = await createHASigner({
-    databaseUrl,
+    ...settings,
     haSigningEnabled: true,
     nodeId: 'bench',
-    l1Contracts: { rollupAddress: EthAddress.fromString(`0x${'cc'.repeat(20)}`) },
+    l1Contracts: { rollupAddress: EthAddress.fromString(rollup) },
     pollingIntervalMs: 100,
     signingTimeoutMs: 3000,
   });
   await signer.start();
-  signers.push({ signer, next: 0 });
+  return signers.push(signer) - 1;
 }
 
-const call = async (target, until, spent) => {
+// A cluster grants only the present slot, so its many duties are blocks, numbered anew in each slot.
+function useChain(chain) {
+  attesters = chain.keys.map(key => new Secp256k1Signer(Buffer32.fromString(key)));
+  rollup = chain.rollup;
+  const firstRounds = {};
+  contextOf = round => {
+    const slot = Math.floor((Date.now() / 1000 - chain.genesis) / chain.seconds);
+    firstRounds[slot] ??= round;
+    return { slot, blockNumber: round, blockIndexWithinCheckpoint: round - firstRounds[slot], dutyType: DutyType.BLOCK_PROPOSAL };
+  };
+  return null;
+}
+
+async function call(signer, until, spent) {
   while (performance.now() < until) {
-    const number = target.next++;
+    const number = next++;
     const attester = attesters[number % attesters.length];
-    const slot = 10 + Math.floor(number / attesters.length);
     const message = Buffer32.fromBigInt(BigInt(number + 1));
-    const context = { slot, blockNumber: slot, dutyType: DutyType.ATTESTATION };
+    const context = contextOf(Math.floor(number / attesters.length));
     const started = performance.now();
-    await target.signer.signWithProtection(attester.address, message, context, hash => Promise.resolve(attester.signMessage(hash)));
+    await signer.signWithProtection(attester.address, message, context, hash => Promise.resolve(attester.signMessage(hash)));
     spent.push(Math.round((performance.now() - started) * 1000));
   }
-};
+}
 
-console.log('ready');
-for await (const line of createInterface({ input: process.stdin })) {
-  const { database, callers, millis } = JSON.parse(line);
+async function load({ database, callers, millis }) {
   const spent_us = [];
   const started = performance.now();
   await Promise.all(Array.from({ length: callers }, () => call(signers[database], started + millis, spent_us)));
-  console.log(JSON.stringify({ spent_us, elapsed_us: Math.round((performance.now() - started) * 1000) }));
+  return { spent_us, elapsed_us: Math.round((performance.now() - started) * 1000) };
+}
+
+for (const databaseUrl of urls) await add({ databaseUrl });
+console.log('ready');
+for await (const line of createInterface({ input: process.stdin })) {
+  const order = JSON.parse(line);
+  const answer = order.chain ? useChain(order.chain) : await (order.settings ? add(order.settings) : load(order));
+  console.log(JSON.stringify(answer));
 }
 process.exit(0);

@@ -7,6 +7,7 @@ mod failover;
 mod footprint;
 mod fsync;
 mod history;
+mod official_nodes;
 mod round_trips;
 mod slot;
 mod start;
@@ -42,6 +43,8 @@ pub(crate) enum Question {
     History,
     /// A token's public calls and each opcode, beside the official simulator.
     Avm,
+    /// The official signer with three replicas as its database, beside PostgreSQL.
+    OfficialNodes,
 }
 
 impl Question {
@@ -58,6 +61,7 @@ impl Question {
             Self::State => state::answer(setting),
             Self::History => history::answer(setting),
             Self::Avm => avm::answer(setting),
+            Self::OfficialNodes => official_nodes::answer(setting),
         }
     }
 }

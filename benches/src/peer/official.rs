@@ -7,6 +7,7 @@ use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
+use serde_json::{Value, json};
 
 use super::Server;
 use crate::order::{Load, Timed};
@@ -16,6 +17,8 @@ use crate::order::{Load, Timed};
 pub(crate) enum Database {
     Alone,
     WithStandby,
+    /// One of [`Official::add`], by its place.
+    Added(usize),
 }
 
 /// The process with one signer for each database.
@@ -56,13 +59,26 @@ impl Official {
         Ok(line)
     }
 
+    /// Makes all duties from now on blocks of the present slot of a chain, as a cluster demands.
+    pub(crate) fn use_chain(&mut self, chain: &Value) -> Result<()> {
+        writeln!(self.orders, "{}", json!({ "chain": chain }))?;
+        self.line().map(drop)
+    }
+
+    /// Makes one more signer, with these of the official settings.
+    pub(crate) fn add(&mut self, settings: &Value) -> Result<Database> {
+        writeln!(self.orders, "{}", json!({ "settings": settings }))?;
+        Ok(Database::Added(self.line()?.trim().parse()?))
+    }
+
     /// `signWithProtection` by so many callers at a time, in one process, as the official node does it.
     pub(crate) fn load(&mut self, database: Database, load: Load) -> Result<Timed> {
         let at = match database {
             Database::Alone => 0,
             Database::WithStandby => 1,
+            Database::Added(at) => at,
         };
-        let order = serde_json::json!({ "database": at, "callers": load.callers, "millis": load.millis });
+        let order = json!({ "database": at, "callers": load.callers, "millis": load.millis });
         writeln!(self.orders, "{order}")?;
         let Spent { spent_us, elapsed_us } = serde_json::from_str(&self.line()?).context("the official signer's answer")?;
         Ok(Timed { total_us: spent_us.clone(), claim_us: spent_us, elapsed_us })
