@@ -26,6 +26,9 @@ struct Arguments {
     /// Those that every commit plays, and one of ten parts of the others, 0 to 9.
     #[arg(long, conflicts_with = "names")]
     sample: Option<Sample>,
+    /// Only those that need an idle machine (true), or only the others (false). Then it is no failure if none is left.
+    #[arg(long)]
+    idle: Option<bool>,
     /// Where worlds keep their files: a directory on a real disk.
     #[arg(long)]
     directory: PathBuf,
@@ -46,7 +49,13 @@ async fn main() -> Result<ExitCode> {
         Some(drawn) => name.is_always_played() || drawn.contains(name),
         None => arguments.names.is_empty() || arguments.names.contains(name),
     };
-    let names: Vec<Name> = in_order.filter(|name| wanted(name) && !arguments.without.contains(name)).collect();
+    let mut names: Vec<Name> = in_order.filter(|name| wanted(name) && !arguments.without.contains(name)).collect();
+    if let Some(idle) = arguments.idle {
+        names.retain(|name| name.needs_idle_machine() == idle);
+        if names.is_empty() {
+            return Ok(ExitCode::SUCCESS);
+        }
+    }
     let directory = arguments.directory.join(format!("{}", std::process::id()));
     let outcomes = play_all(&names, Request { form: arguments.form, seed }, &directory).await;
     Ok(if close(&outcomes) { ExitCode::SUCCESS } else { ExitCode::FAILURE })

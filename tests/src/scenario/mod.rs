@@ -1,5 +1,6 @@
 //! The scenarios, and the order in which they share worlds.
 
+mod adoption;
 mod bytecode;
 mod cold_restart;
 mod commands;
@@ -20,10 +21,15 @@ mod missed;
 mod moved;
 mod official_history;
 mod official_keys;
+mod official_move;
+mod official_nodes;
+mod official_signer;
 mod page;
 mod parent_lost;
 mod pause;
 mod pool;
+mod port_faults;
+mod ports;
 mod prune;
 mod random_kills;
 mod rates;
@@ -47,10 +53,12 @@ mod withheld;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
+use futures::future::LocalBoxFuture;
 use ollin_dev_l1::{Profile, Prover};
 
+use crate::drop_in::Site;
 use crate::failpoint::Point;
 use crate::judge;
 use crate::report::Outcome;
@@ -58,6 +66,8 @@ use crate::world::World;
 
 /// How long a world may take to have a leader and nobody behind it.
 const SETTLED: Duration = Duration::from_secs(60);
+
+type OnSite = fn(&Site, Request) -> LocalBoxFuture<'_, Result<Outcome>>;
 
 /// How much is done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -176,13 +186,26 @@ pub enum Name {
     Tips,
     /// A chain of an official node and wallet: followed, with kills on the way, and then continued.
     OfficialHistory,
+    /// What the ports for official nodes take and refuse.
+    Ports,
+    /// The official signer on PostgreSQL and on three replicas, hazard by hazard.
+    OfficialSigner,
+    /// The ports while replicas lag, die, lose their clock or their memory.
+    PortFaults,
+    /// A committee of official nodes, two of them an HA pair with their keys in our cluster.
+    OfficialNodes,
+    /// An official HA pair moves from PostgreSQL to our cluster and back, by the manual.
+    OfficialMove,
+    /// Attesters come to a cluster that only signs: imports, public chains, the next rollup, a silent L1.
+    Adoption,
 }
 
 impl Name {
     /// The development L1 that it needs. Neighbours with the same share one world.
     fn l1(self) -> (Profile, Prover) {
         match self {
-            Self::Committee | Self::Duties => (Profile::Committee, Prover::Off),
+            Self::Committee | Self::Duties | Self::OfficialNodes => (Profile::Committee, Prover::Off),
+            Self::Adoption => (Profile::Demo, Prover::Off),
             Self::Prune => (Profile::Prune, Prover::Off),
             Self::Tips => (Profile::Demo, Prover::On),
             Self::Slots
@@ -217,6 +240,10 @@ impl Name {
             | Self::Swap
             | Self::Bytecode
             | Self::OfficialHistory
+            | Self::Ports
+            | Self::OfficialSigner
+            | Self::PortFaults
+            | Self::OfficialMove
             | Self::Stores
             | Self::Members
             | Self::Upgrade
@@ -233,7 +260,8 @@ impl Name {
     }
 
     fn shares_world_with(self, next: Self) -> bool {
-        self.l1() == next.l1() && self.needs_cluster() == next.needs_cluster() && ![self, next].contains(&Self::Rolling)
+        let is_alone = |name: Self| name == Self::Rolling || name.on_site().is_some();
+        self.l1() == next.l1() && self.needs_cluster() == next.needs_cluster() && !is_alone(self) && !is_alone(next)
     }
 
     async fn world(self, place: &Path) -> Result<World> {
@@ -250,6 +278,25 @@ impl Name {
     /// What Ollin exists for is shown for every commit: a failover signs nothing twice and keeps the slot, and an official node agrees.
     pub const fn is_always_played(self) -> bool {
         matches!(self, Self::Failover | Self::Follower)
+    }
+
+    /// Whether whole official nodes must keep their timetable in it, which they cannot beside a compiler.
+    pub const fn needs_idle_machine(self) -> bool {
+        matches!(self, Self::OfficialNodes | Self::OfficialMove)
+    }
+
+    /// How it is played, if it makes its own clusters of replicas that only sign.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "`play` lists every name")]
+    fn on_site(self) -> Option<OnSite> {
+        Some(match self {
+            Self::Ports => |site, _| Box::pin(ports::play(site)),
+            Self::OfficialSigner => |site, _| Box::pin(official_signer::play(site)),
+            Self::PortFaults => |site, _| Box::pin(port_faults::play(site)),
+            Self::OfficialNodes => |site, request| Box::pin(official_nodes::play(site, request.form)),
+            Self::OfficialMove => |site, _| Box::pin(official_move::play(site)),
+            Self::Adoption => |site, _| Box::pin(adoption::play(site)),
+            _ => return None,
+        })
     }
 
     /// Its name on the command line.
@@ -302,6 +349,9 @@ impl Name {
             Self::Prune => prune::play(world).await,
             Self::Rolling => rolling::play(world).await,
             Self::Tips => tips::play(world).await,
+            Self::Ports | Self::OfficialSigner | Self::PortFaults | Self::OfficialNodes | Self::OfficialMove | Self::Adoption => {
+                bail!("{} makes its own clusters", self.word())
+            }
         }
     }
 }
@@ -312,6 +362,10 @@ pub async fn play_all(names: &[Name], request: Request, directory: &Path) -> Vec
     let mut outcomes = Vec::new();
     for group in names.chunk_by(|one, next| one.shares_world_with(*next)) {
         let place = directory.join(group[0].word());
+        if let Some(play) = group[0].on_site() {
+            outcomes.push(play_on_site(group[0], play, request, &place).await);
+            continue;
+        }
         let start = Instant::now();
         match group[0].world(&place).await {
             Ok(world) => outcomes.extend(play_group(group, world, request, place).await),
@@ -330,11 +384,7 @@ async fn play_group(names: &[Name], mut world: World, request: Request, place: P
         println!("\n{} (profile {})", name.word(), world.facts().profile.name());
         let start = Instant::now();
         let outcome = match play_one(*name, &mut world, request).await {
-            Ok(mut outcome) => {
-                outcome.figure("time", format!("{} s", start.elapsed().as_secs()));
-                print!("{outcome}");
-                outcome
-            }
+            Ok(outcome) => shown(outcome, start),
             Err(fault) => {
                 let outcome = failed(*name, &fault, start);
                 if let Err(fault) = world.recover().await {
@@ -348,14 +398,34 @@ async fn play_group(names: &[Name], mut world: World, request: Request, place: P
     if let Err(fault) = world.stop().await {
         println!("ending the world: {fault:#}");
     }
+    clear_up(&place, &outcomes);
+    outcomes
+}
+
+async fn play_on_site(name: Name, play: OnSite, request: Request, place: &Path) -> Outcome {
+    let ((profile, _), start) = (name.l1(), Instant::now());
+    println!("\n{} (profile {})", name.word(), profile.name());
+    let outcome = match async { play(&Site::start(profile, place).await?, request).await }.await {
+        Ok(mut outcome) => {
+            if request.form == Form::Full {
+                outcome.require_goals();
+            }
+            shown(outcome, start)
+        }
+        Err(fault) => failed(name, &fault, start),
+    };
+    clear_up(place, std::slice::from_ref(&outcome));
+    outcome
+}
+
+fn clear_up(place: &Path, outcomes: &[Outcome]) {
     if outcomes.iter().all(Outcome::passed) {
-        if let Err(fault) = std::fs::remove_dir_all(&place) {
+        if let Err(fault) = std::fs::remove_dir_all(place) {
             println!("removing {}: {fault}", place.display());
         }
     } else {
         println!("logs, outlet records and data directories are kept in {}", place.display());
     }
-    outcomes
 }
 
 /// Lets the world settle, plays the scenario, and has the oracles judge everything that ever left the replicas.
@@ -375,6 +445,10 @@ async fn play_one(name: Name, world: &mut World, request: Request) -> Result<Out
 fn failed(name: Name, fault: &anyhow::Error, start: Instant) -> Outcome {
     let mut outcome = Outcome::new(&name.word(), &[]);
     outcome.check(format!("{fault:#}"), false);
+    shown(outcome, start)
+}
+
+fn shown(mut outcome: Outcome, start: Instant) -> Outcome {
     outcome.figure("time", format!("{} s", start.elapsed().as_secs()));
     print!("{outcome}");
     outcome

@@ -1,0 +1,214 @@
+//! The manual's page on official nodes, block by block: a running HA pair moves from PostgreSQL to Ollin and back.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
+use ollin_protocol::official::Family;
+
+use crate::child::{Recipe, run};
+use crate::clock::now_ms;
+use crate::drop_in::page::Section;
+use crate::drop_in::wire::{Connection, SqlError};
+use crate::drop_in::{Access, CallError, Client, Cluster, Duty, Kind, PATIENCE, Setup, Site, statement, token};
+use crate::network::which;
+use crate::official::{Official, Peers, wrapper};
+use crate::postgres::Postgres;
+use crate::report::Outcome;
+use crate::wait::until;
+use crate::world::program;
+
+const PAIR: [&str; 2] = ["node-1", "node-2"];
+
+/// The two programs of the page. Its commands run on a replica's host, where the admin port needs no address.
+const PROGRAMS: &str = r#"
+ollin() { if [[ $* == *--api-key-file* ]]; then "$OLLIN" "$@" --admin-url "$ADMIN_URL"; else "$OLLIN" "$@"; fi; }
+aztec() { "$AZTEC" "$@"; }
+"#;
+
+struct Operator<'a> {
+    site: &'a Site,
+    cluster: Cluster,
+    /// The variables that the page asks the reader to set.
+    variables: BTreeMap<String, String>,
+    outcome: Outcome,
+}
+
+pub(super) async fn play(site: &Site) -> Result<Outcome> {
+    let cluster = Cluster::lay_out(site, "cluster", &site.facts().validators).await?;
+    let mut operator = Operator { site, cluster, variables: BTreeMap::new(), outcome: Outcome::new("official-move", &[]) };
+    let postgres = Postgres::start().await?;
+    let (old, new) = (postgres.create_database("old_duties").await?, postgres.create_database("new_duties").await?);
+    Connection::open(&old).await?.query(&statement::schema(Family::V4), &[]).await?;
+    operator.set_up_replicas().await.context("setting up the replicas")?;
+    let pair = operator.pair_on(&old).await.context("before the move")?;
+    let (pair, access) = operator.go_there(pair, &old).await.context("the way there")?;
+    operator.go_back(pair, access, &new).await.context("the way back")?;
+    Ok(operator.outcome)
+}
+
+impl Operator<'_> {
+    async fn set_up_replicas(&mut self) -> Result<()> {
+        let (section, directory) = (Section::read("Set up the replicas")?, self.cluster.directory.clone());
+        self.set("OLLIN", program("ollin")?.display());
+        self.set("AZTEC", wrapper()?.display());
+        std::fs::copy(directory.join("admin-key"), directory.join("admin.key"))?;
+        for id in 1..=3 {
+            self.set(&format!("REPLICA{id}"), format!("127.0.0.1:{}", self.cluster.replica(id).ports().cluster));
+            let (files, access) =
+                (format!("{}/certificates/replica-{id}", directory.display()), self.cluster.access(PAIR[0], &[id]));
+            let replica = self.cluster.replica_mut(id);
+            replica.set("OLLIN_CLUSTER_DIRECTORY", &files);
+            let own = [
+                ("/var/lib/cluster", files),
+                ("0.0.0.0", Cluster::host(id).to_string()),
+                ("5432", access.database_port.to_string()),
+                ("9000", access.signer_port.context("no signer port")?.to_string()),
+            ];
+            section.settings(&own)?.into_iter().for_each(|(name, value)| replica.set(&name, value));
+        }
+        let [files] = section.blocks("sh")?;
+        self.type_in(&files).await?;
+        self.cluster.start().await
+    }
+
+    async fn go_there(&mut self, pair: Vec<Official>, old: &Access) -> Result<(Vec<Official>, Access)> {
+        let (site, section) = (self.site, Section::read("Move from PostgreSQL")?);
+        self.set("ADMIN_URL", self.cluster.replica(2).admin().url().to_owned());
+        self.set("POSTGRES", old.url());
+        self.set("L1_CHAIN_ID", site.facts().chain_id);
+        let ([commands], begun_s) = (section.blocks("sh")?, now_ms() / 1000);
+        let said = self.type_in(&commands).await?;
+        let (bound_s, created_s) = (self.pause_end_s(&section)?, now_ms() / 1000);
+        let status = self.cluster.shows(2, "a floor", |status| status["floor"].is_u64()).await?;
+        let first = status["floor"].as_u64().unwrap_or(0) + 1;
+        let late = Client::new(old.clone(), Family::V4, site.rollup)?.sign(&self.block(first)).await;
+        self.outcome.check(
+            format!("after the import nobody signs by the old table: {:?}", SqlError::of(&late)),
+            SqlError::of(&late).is_some(),
+        );
+
+        self.stop(pair).await;
+        let access = [self.access(0, &said)?, self.access(1, &said)?];
+        let setup = |index: usize| Setup::on_ollin(&access[index], &site.facts().validators, &site.facts().publisher_keys[index]);
+        let pair = start_pair(site, setup).await?;
+        let back = site.clock.slot_now() + 1;
+        let (landed, last) = (site.checkpoint_from(first).await?.slot(), slot_in(old, "max").await?);
+        self.outcome.check(format!("the old table ends at slot {last}, Ollin begins at {first}"), last < first);
+        self.outcome
+            .check("Ollin's first slot begins within the pause that the page names", site.clock.slot_start(first) <= bound_s);
+        self.outcome
+            .goal(format!("the first slot after the pause and the nodes' start lands: {landed}"), landed <= first.max(back));
+        self.outcome.figure(
+            "the way there",
+            format!("commands {} s, {} slots without a checkpoint", created_s - begun_s, landed - last - 1),
+        );
+
+        self.variables.extend(setup(0)?.install(&site.directory.join("check"))?);
+        let [check] = Section::read("Set up the nodes")?.blocks("sh")?;
+        let said = self.type_in(&check).await?;
+        self.outcome.check("the check from a node says 'No migrations to apply'", said.contains("No migrations to apply"));
+        Ok((pair, access[0].clone()))
+    }
+
+    async fn go_back(&mut self, pair: Vec<Official>, access: Access, new: &Access) -> Result<()> {
+        let (site, section) = (self.site, Section::read("Go back to PostgreSQL")?);
+        self.stop(pair).await;
+        // A node that was only paused, with a grant for the latest slot.
+        let (mut paused, held) = (Client::new(access, Family::V4, site.rollup)?, self.block(site.clock.slot_now()));
+        ensure!(paused.insist(&held, &token()).await?["is_new"] == "t", "the paused node has no grant");
+        self.set("ADMIN_URL", self.cluster.replica(self.cluster.leader().await?).admin().url().to_owned());
+        self.set("ATTESTERS", held.attester.address);
+        self.set("NEW_POSTGRES", new.url());
+        let [release, prepare] = section.blocks("sh")?;
+        let said = self.type_in(&release).await?;
+        let time = said
+            .split_once("over at ")
+            .and_then(|(_, rest)| rest.split_inclusive('Z').next())
+            .with_context(|| format!("no time in: {said}"))?;
+        let over_s: u64 = self.type_in(&format!("date -u -d '{time}' +%s")).await?.trim().parse()?;
+        self.outcome.check(format!("the release names {time}, within the page's bound"), over_s <= self.pause_end_s(&section)?);
+        self.type_in(&prepare).await?;
+        until("the time that the release names", PATIENCE, || async { (now_ms() / 1000 >= over_s).then_some(()) }).await?;
+
+        let free = self.block(site.clock.slot_at(over_s).context("a time before genesis")?);
+        let (verdict, call) = (paused.sign(&free).await?, paused.signature(&free).await);
+        let is_refused = verdict.refusal().is_some() && CallError::of(&call).is_some();
+        self.outcome.check(format!("from that time on Ollin signs nothing: {verdict:?}"), is_refused);
+        let pair = self.pair_on(new).await?;
+        let first = slot_in(new, "min").await?;
+        let what =
+            format!("the new table begins at slot {first}; the paused node holds {}, Ollin ends before {}", held.slot, free.slot);
+        self.outcome.check(what, held.slot < free.slot && free.slot <= first);
+        self.stop(pair).await;
+        Ok(())
+    }
+
+    /// Starts the pair on PostgreSQL, and waits for its first checkpoint.
+    async fn pair_on(&self, database: &Access) -> Result<Vec<Official>> {
+        let facts = self.site.facts();
+        let pair = start_pair(self.site, |index| {
+            Ok(Setup::on_postgres(PAIR[index], database, &facts.validators, &facts.publisher_keys[index]))
+        })
+        .await?;
+        self.site.checkpoint_from(self.site.clock.slot_now()).await?;
+        Ok(pair)
+    }
+
+    async fn stop(&mut self, pair: Vec<Official>) {
+        let offences = try_join_all(pair.iter().map(Official::offences)).await.map(|lists| lists.concat());
+        self.outcome.check(
+            format!("both nodes run until they are stopped; offences: {offences:?}"),
+            offences.is_ok_and(|list| list.is_empty()),
+        );
+    }
+
+    /// A node's access from the files that the page has made and the URL that `create` has printed.
+    fn access(&self, index: usize, created: &str) -> Result<Access> {
+        let secrets = std::fs::read_to_string(self.cluster.directory.join("secrets"))?;
+        let secret = secrets.lines().find_map(|line| line.strip_prefix(PAIR[index])).context("no secret")?.trim().to_owned();
+        let url = created
+            .split_whitespace()
+            .find(|word| word.contains("postgresql://"))
+            .with_context(|| format!("no URL in: {created}"))?;
+        let database = url.split(['/', '?']).nth(3).context("a URL without a database")?.to_owned();
+        let authority = Some(self.cluster.directory.join("certificates/ca.pem"));
+        Ok(Access { secret, database, authority, ..self.cluster.access(PAIR[index], &Cluster::order([1, 2][index])) })
+    }
+
+    /// The second at which a section's pause is over, counted from now.
+    fn pause_end_s(&self, section: &Section) -> Result<u64> {
+        Ok(now_ms() / 1000 + section.pause_slots()? * self.site.clock.slot_duration + self.site.clock.ethereum_slot_duration)
+    }
+
+    /// A block with an index that the nodes never reach.
+    fn block(&self, slot: u64) -> Duty {
+        Duty::new(&self.site.facts().validators[0], slot, Kind::Block(9))
+    }
+
+    fn set(&mut self, name: &str, value: impl ToString) {
+        self.variables.insert(name.to_owned(), value.to_string());
+    }
+
+    async fn type_in(&self, block: &str) -> Result<String> {
+        let script = format!("cd \"$0\"{PROGRAMS}{block}");
+        let arguments = vec!["-euc".into(), script.into(), self.cluster.directory.clone().into()];
+        let log = self.cluster.directory.join(format!("page-{}.log", now_ms()));
+        let recipe =
+            Recipe { name: "the page".into(), program: which("bash")?, arguments, environment: self.variables.clone(), log };
+        let (status, said) = run(recipe, PATIENCE).await?;
+        ensure!(status.success(), "{block}{status}: {said}");
+        Ok(said)
+    }
+}
+
+async fn start_pair(site: &Site, setup: impl Fn(usize) -> Result<Setup>) -> Result<Vec<Official>> {
+    let start = async |index: usize| setup(index)?.start(site, PAIR[index], Peers::None).await;
+    try_join_all([start(0), start(1)]).await
+}
+
+/// The `min` or `max` of the slots in a table.
+async fn slot_in(database: &Access, end: &str) -> Result<u64> {
+    let rows = Connection::open(database).await?.query(&format!("SELECT {end}(slot) FROM validator_duties"), &[]).await?.rows;
+    Ok(rows.first().and_then(|row| row.get(end)).context("the table is empty")?.parse()?)
+}

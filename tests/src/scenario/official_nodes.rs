@@ -1,0 +1,178 @@
+//! A committee of four in three official nodes. Two nodes are an HA pair for two attesters whose keys are only in our cluster, so no
+//! checkpoint gets its three signatures without it.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
+use ollin_dev_l1::test_transaction;
+use ollin_protocol::official::Family;
+use ollin_protocol::tx::TxHash;
+use serde_json::{Value, json};
+
+use super::Form;
+use crate::drop_in::page::Section;
+use crate::drop_in::wire::Connection;
+use crate::drop_in::{Access, Cluster, PATIENCE, Setup, Site, statement};
+use crate::official::{Official, Peers};
+use crate::postgres::Postgres;
+use crate::report::Outcome;
+use crate::traffic;
+use crate::wait::until;
+use crate::wallet::Wallet;
+
+const PAIR: [&str; 2] = ["node-1", "node-2"];
+/// How many more slots the slower node of the pair gets to win a duty.
+const CHANCES: usize = 4;
+
+struct Committee<'a> {
+    site: &'a Site,
+    /// The node with keys of its own, then the pair.
+    nodes: Vec<Official>,
+    sent: Vec<TxHash>,
+    outcome: Outcome,
+}
+
+pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
+    let (facts, slots) = (site.facts(), form.pick(3, 20));
+    let (own, shared) = facts.validators.split_at(2);
+    let mut cluster = Cluster::lay_out(site, "cluster", shared).await?;
+    cluster.start().await?;
+    if form == Form::Push {
+        cluster.create(Family::V4, shared).await?;
+    }
+    let first = Setup::alone(own, &facts.publisher_keys[2]).start(site, "node-0", Peers::First).await?;
+    let outcome = Outcome::new("official-nodes", &["", "slots", "landed"]);
+    let mut committee = Committee { site, nodes: vec![first], sent: Vec::new(), outcome };
+    let on_postgres = if form == Form::Full { Some(committee.on_postgres(&mut cluster, slots).await?) } else { None };
+
+    let order = Cluster::order(cluster.serving().await?);
+    let access = [0, 1].map(|index| cluster.access(PAIR[index], &Cluster::order(order[index])));
+    committee.start_pair(|index| Setup::on_ollin(&access[index], shared, &facts.publisher_keys[index])).await?;
+    let landed = committee.watch("on Ollin", slots).await?;
+    if let Some(on_postgres) = on_postgres {
+        committee.outcome.check(format!("{landed} of {slots} slots land, {on_postgres} on PostgreSQL"), landed >= on_postgres);
+        committee.use_wallet().await?;
+    }
+    let leader = cluster.leader().await?;
+    let kill = async {
+        // The next entry after a slot has begun is a claim: the leader dies while the pair signs.
+        site.reach(site.clock.slot_now() + 1).await?;
+        let before = cluster.status(leader).await["log"]["last"].as_u64();
+        cluster.shows(leader, "a claim", |status| status["log"]["last"].as_u64() > before).await?;
+        cluster.replica_mut(leader).kill()
+    };
+    tokio::try_join!(kill, committee.watch("our leader is killed", 3))?;
+    committee.both_sign(&access[0]).await?;
+    if form == Form::Full {
+        cluster.start().await?;
+        committee.no_offences().await;
+        committee.nodes.pop();
+        committee.watch("one node of the pair is killed", 4).await?;
+        for id in Cluster::order(cluster.serving().await?) {
+            let what = format!("replica {id} is exchanged");
+            tokio::try_join!(cluster.restart(id), committee.watch(&what, 2))?;
+        }
+    }
+    committee.transactions_landed().await?;
+    committee.no_offences().await;
+    let status = cluster.shows(cluster.leader().await?, "its status", Value::is_object).await?;
+    committee.outcome.check("the cluster takes no signature on L1 for a foreign one", status["frozen"].is_null());
+    Ok(committee.outcome)
+}
+
+impl Committee<'_> {
+    /// The pair on PostgreSQL with its keys, and then its table's move into the cluster; returns how many slots landed.
+    async fn on_postgres(&mut self, cluster: &mut Cluster, slots: u64) -> Result<usize> {
+        let (facts, postgres) = (self.site.facts(), Postgres::start().await?);
+        let database = postgres.create_database("duties").await?;
+        Connection::open(&database).await?.query(&statement::schema(Family::V4), &[]).await?;
+        self.start_pair(|index| {
+            Ok(Setup::on_postgres(PAIR[index], &database, &facts.validators[2..], &facts.publisher_keys[index]))
+        })
+        .await?;
+        let landed = self.watch("on PostgreSQL", slots).await?;
+        self.no_offences().await;
+        let import =
+            ["duties", "import", "--from-postgres", &database.url(), "--l1-chain-id", &facts.chain_id.to_string(), "--drop-in"];
+        for words in [&["cluster", "upgrade"][..], &import, &["cluster", "create"]] {
+            cluster.ollin(1, words).await?.done()?;
+        }
+        self.nodes.truncate(1);
+        self.sent.clear();
+        Ok(landed)
+    }
+
+    /// Starts the pair, and waits for a checkpoint that it has signed.
+    async fn start_pair(&mut self, setup: impl Fn(usize) -> Result<Setup>) -> Result<()> {
+        let record: String = self.nodes[0].rpc().call("node_getEncodedEnr", json!([])).await?;
+        let start = async |index: usize| setup(index)?.start(self.site, PAIR[index], Peers::Through(&record)).await;
+        let pair = try_join_all([start(0), start(1)]).await?;
+        self.nodes.extend(pair);
+        self.site.checkpoint_from(self.site.clock.slot_now()).await.map(drop)
+    }
+
+    /// Sends a transaction for each of the next slots, and counts those slots that land. The last or a later one must land.
+    async fn watch(&mut self, what: &str, slots: u64) -> Result<usize> {
+        let first = self.site.clock.slot_now() + 1;
+        for slot in first..first + slots {
+            let tx = test_transaction(self.site.facts().rollup_version, rand::random());
+            self.sent.push(traffic::send(&self.nodes[self.sent.len() % self.nodes.len()].rpc(), &tx).await?);
+            self.site.reach(slot).await?;
+        }
+        let last = self.site.checkpoint_from(first + slots - 1).await.context(what.to_owned())?;
+        let landed = self.site.landed().await?.range(first..first + slots).count();
+        self.outcome.table.row([what.to_owned(), slots.to_string(), landed.to_string()]);
+        self.outcome
+            .check(format!("{what}: slot {} lands with {} signatures", last.slot(), last.signatures), last.signatures >= 3);
+        Ok(landed)
+    }
+
+    async fn use_wallet(&mut self) -> Result<()> {
+        let wallet = Wallet::start(&self.nodes[0], &[&self.nodes[1].rpc()], &self.site.directory.join("wallet")).await?;
+        let deployed = wallet.order("deployAccounts").await?;
+        self.outcome.check("the official wallet deploys three accounts", deployed.len() == 3);
+        self.sent.extend(deployed);
+        Ok(())
+    }
+
+    /// By the last query of the manual. Which node wins a duty is a race.
+    async fn both_sign(&mut self, access: &Access) -> Result<()> {
+        let [queries] = Section::read("Look at the duties")?.blocks("sql")?;
+        let query = queries.trim().split_inclusive(';').next_back().context("no query")?;
+        let mut signers = BTreeSet::new();
+        for _ in 0..CHANCES {
+            let rows = Connection::open(access).await?.query(query, &[]).await?.rows;
+            signers.extend(rows.iter().filter(|row| row["signed_count"] != "0").filter_map(|row| row.get("node_id").cloned()));
+            if PAIR.iter().all(|node| signers.contains(*node)) {
+                break;
+            }
+            self.site.reach(self.site.clock.slot_now() + 1).await?;
+        }
+        self.outcome.goal(format!("both nodes sign: {signers:?}"), PAIR.iter().all(|node| signers.contains(*node)));
+        ensure!(!signers.is_empty(), "the cluster has recorded no signature");
+        Ok(())
+    }
+
+    async fn transactions_landed(&mut self) -> Result<()> {
+        let node = self.nodes[0].rpc();
+        let count = || async {
+            let receipts =
+                try_join_all(self.sent.iter().map(|hash| node.call::<Value>("node_getTxReceipt", json!([hash])))).await.ok()?;
+            Some(receipts.iter().filter(|receipt| receipt["status"] == "checkpointed").count()).filter(|count| *count > 0)
+        };
+        let count = until("a transaction on L1", PATIENCE, count).await?;
+        self.outcome.figure("transactions on L1 at the end", format!("{count} of {}", self.sent.len()));
+        Ok(())
+    }
+
+    async fn no_offences(&mut self) {
+        for (index, node) in self.nodes.iter().enumerate() {
+            let offences = node.offences().await;
+            self.outcome.check(
+                format!("node-{index} runs, and lists the offences {offences:?}"),
+                offences.is_ok_and(|list| list.is_empty()),
+            );
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! What is played against both databases.
+
+use self::Payload::{Attestation, Block, OtherBlock, Stale};
+use self::Step::{Begin, CleanUp, Fault, Finish, Harm, Migrate, Race, Sign, Start, Unsent, WholeSlot};
+use self::Variant::{DefaultIdleTimeout, KeysOnNode, NoHa, NoRetention, OtherRollup, SharedId, TwoAttesters};
+use super::server::Harm::{Backup, Crash, FailOver, Freeze, Restart, Restore, Revive, Split, WakeAlone};
+
+/// The node that asks our leader first.
+const A: usize = 0;
+/// The node that asks a follower first.
+const B: usize = 1;
+
+/// A node that no step has started begins with the manual's settings.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Step {
+    /// A node starts, or starts again.
+    Start(usize, &'static [Variant]),
+    Sign(usize, Payload),
+    /// A node signs and dies with the signature.
+    Unsent(usize, Payload),
+    /// A node inserts, and stalls before it calls its signer.
+    Begin(usize, Payload),
+    Finish(usize),
+    /// One of `faults` in `classes.mjs` strikes the node's next signing.
+    Fault(usize, &'static str),
+    /// The node deletes its own stuck duties, however young.
+    CleanUp(usize),
+    /// Ten nodes at once for one duty, with so many payloads.
+    Race(usize),
+    /// One node signs all of a proposer's duties at once.
+    WholeSlot,
+    Migrate(&'static str),
+    Harm(super::server::Harm),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Payload {
+    Attestation,
+    Block,
+    OtherBlock,
+    /// An attestation for a slot that was over long before the cluster was created.
+    Stale,
+}
+
+/// How a node departs from the manual.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Variant {
+    KeysOnNode,
+    NoHa,
+    SharedId,
+    OtherRollup,
+    NoRetention,
+    DefaultIdleTimeout,
+    TwoAttesters,
+}
+
+/// Name, steps, PostgreSQL's answers, and Ollin's where they are meant to differ.
+pub(super) const SIDE_BY_SIDE: &[(&str, &[Step], &str, Option<&str>)] = &[
+    ("sign, and again", &[Sign(A, Block), Sign(A, Block), Sign(B, Block)], "signs, 2 x already signed", None),
+    ("other data", &[Sign(B, Block), Sign(A, OtherBlock)], "signs, other data", None),
+    ("ten nodes, one hash", &[Race(1)], "9 x already signed, signs", None),
+    ("ten nodes, ten hashes", &[Race(10)], "9 x other data, signs", None),
+    ("all six kinds at once", &[WholeSlot], "7 x signs", None),
+    ("signer fails, same data", &[Fault(A, "signerFails"), Sign(A, Block), Sign(B, Block)], "error, signs", None),
+    ("slow signer", &[Start(B, &[]), Begin(A, Block), Begin(B, Block), Finish(A), Finish(B)], "signs, already signed", None),
+    ("clean-ups", &[Sign(A, Block), CleanUp(A), Start(B, &[]), Sign(B, OtherBlock)], "signs, other data", None),
+    ("migrations up", &[Migrate("up")], "0 applied", None),
+    // A root stays bound, signed or not.
+    (
+        "signer fails, other data",
+        &[Fault(A, "signerFails"), Sign(A, Block), Sign(B, OtherBlock)],
+        "error, signs",
+        Some("error, other data"),
+    ),
+    // The log has a floor.
+    ("a slot long over", &[Sign(A, Stale)], "signs", Some("refused")),
+    // The holder is known by its token.
+    ("lost answer", &[Fault(A, "answerLost"), Sign(A, Block)], "gives up", Some("signs")),
+    // A silent holder is replaced, for the same root.
+    ("dead holder", &[Begin(A, Block), Sign(B, Block)], "gives up", Some("signs")),
+    // An update counts by its signature.
+    ("wrong token", &[Fault(A, "wrongToken"), Sign(A, Block), Sign(B, Block)], "signs, gives up", Some("signs, already signed")),
+    // Nothing can be deleted.
+    ("another rollup", &[Start(A, &[OtherRollup])], "", Some("does not start")),
+    ("migrations down and up", &[Migrate("down"), Migrate("up")], "2 x 1 applied", Some("error, 0 applied")),
+];
+
+const KEYS_A: Step = Start(A, &[KeysOnNode]);
+const KEYS_B: Step = Start(B, &[KeysOnNode]);
+
+/// The rows of the manual's table, which has the expected results.
+pub(super) const DIFFERENT_BLOCKS: &[(&str, &[Step])] = &[
+    (
+        "failover while a node signs (PostgreSQL: to a standby that lags)",
+        &[KEYS_A, KEYS_B, Harm(Backup), Begin(A, Block), Harm(FailOver), Finish(A), Sign(B, OtherBlock)],
+    ),
+    (
+        "failover after a node has signed (likewise)",
+        &[KEYS_A, KEYS_B, Harm(Backup), Sign(A, Block), Harm(FailOver), Sign(B, OtherBlock)],
+    ),
+    (
+        "a slow signer, and the node's own clean-up",
+        &[KEYS_A, KEYS_B, Begin(A, Block), CleanUp(A), Sign(B, OtherBlock), Finish(A)],
+    ),
+    (
+        "two nodes with one id",
+        &[KEYS_A, Start(B, &[KeysOnNode, SharedId]), Begin(A, Block), CleanUp(B), Sign(B, OtherBlock), Finish(A)],
+    ),
+    ("a node of another rollup starts", &[KEYS_A, KEYS_B, Sign(A, Block), Start(A, &[OtherRollup]), Sign(B, OtherBlock)]),
+    ("old duties are cleaned too early", &[KEYS_A, Sign(A, Block), Start(B, &[KeysOnNode, NoRetention]), Sign(B, OtherBlock)]),
+    ("`migrate-ha-db down`, then `up`", &[KEYS_A, KEYS_B, Sign(A, Block), Migrate("down"), Migrate("up"), Sign(B, OtherBlock)]),
+    ("a node with HA off", &[KEYS_A, Start(B, &[KeysOnNode, NoHa]), Sign(A, Block), Sign(B, OtherBlock)]),
+    ("a node with HA off, and the signer port in use", &[Start(B, &[NoHa]), Sign(A, Block), Sign(B, OtherBlock)]),
+    ("two primaries, or a deposed leader", &[KEYS_A, Harm(Split), KEYS_B, Sign(B, Block), Harm(WakeAlone), Sign(A, OtherBlock)]),
+    // The last one, since it closes the next slots.
+    (
+        "all servers are restored from a backup",
+        &[KEYS_A, KEYS_B, Harm(Backup), Sign(A, Block), Harm(Restore), Sign(B, OtherBlock)],
+    ),
+];
+
+/// Likewise.
+pub(super) const AT_STAKE: &[(&str, &[Step])] = &[
+    ("a node dies before it signs an attestation", &[Begin(A, Attestation), Sign(B, Attestation)]),
+    ("the same node restarts and tries again", &[Begin(A, Attestation), Start(A, &[]), Sign(A, Attestation)]),
+    ("the answer to an insert is lost", &[Fault(B, "answerLost"), Sign(B, Attestation)]),
+    (
+        "the server dies between insert and update",
+        &[Begin(A, Attestation), Harm(Crash), Finish(A), Harm(Revive), Sign(B, Attestation)],
+    ),
+    (
+        "the server dies while one of two attesters has signed",
+        &[Start(A, &[TwoAttesters]), Begin(A, Attestation), Harm(Crash), Finish(A)],
+    ),
+    ("the server freezes", &[Start(B, &[]), Harm(Freeze), Sign(B, Attestation)]),
+    ("the server dies and comes back between duties", &[Start(A, &[]), Harm(Crash), Harm(Revive), Sign(A, Attestation)]),
+    (
+        "the same without `VALIDATOR_HA_POOL_IDLE_TIMEOUT_MS`",
+        &[Start(A, &[DefaultIdleTimeout]), Harm(Crash), Harm(Revive), Sign(A, Attestation)],
+    ),
+    ("an orderly restart without that setting", &[Start(A, &[DefaultIdleTimeout]), Harm(Restart), Sign(A, Attestation)]),
+    ("a node dies after the update, before it sends", &[Unsent(A, Attestation), Sign(B, Attestation)]),
+    ("a node claims a block and stalls; the other has another block", &[Begin(A, Block), Sign(B, OtherBlock)]),
+    ("a node's signer fails; the other has another block", &[Fault(A, "signerFails"), Sign(A, Block), Sign(B, OtherBlock)]),
+];

@@ -1,0 +1,121 @@
+//! The cases of 5 and 6, by the project's own client against the replicas alone. Every duty is asked for a slot ahead.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use futures::future::try_join_all;
+use ollin_protocol::official::Family;
+
+use crate::drop_in::{Client, Cluster, Duty, Kind, Site, Verdict, attester, statement, token};
+use crate::report::Outcome;
+
+/// How long a holder may be silent before another node may sign the same root.
+const TAKE_OVER: Duration = Duration::from_secs(2);
+
+pub(super) async fn play(site: &Site, outcome: &mut Outcome) -> Result<()> {
+    let keys: Vec<_> = (0..8).map(attester).collect();
+    let mut cluster = Cluster::lay_out(site, "5", &keys).await?;
+    cluster.start().await?;
+    let floor = cluster.create(Family::V5, &keys).await?;
+    let node = |index: u64| {
+        Client::new(cluster.access(&format!("node-{}", index % 3 + 1), &Cluster::order(index % 3 + 1)), Family::V5, site.rollup)
+    };
+    let mut nodes = (0..10).map(node).collect::<Result<Vec<_>>>()?;
+    for node in &mut nodes {
+        node.start().await?;
+    }
+    site.reach(floor).await?;
+    let block = |number: usize| Duty::new(&keys[number], site.clock.slot_now() + 1, Kind::Block(0));
+    races(&mut nodes, [block(0), block(1)], outcome).await?;
+    let [one, other] = nodes.get_disjoint_mut([0, 1])?;
+    given_back(one, other, &block(2), outcome).await?;
+    silent_holder(one, other, &block(3), outcome).await?;
+    forged_update(one, &block(4), outcome).await?;
+    overlap(site, &mut nodes, &block(5), outcome).await
+}
+
+async fn races(nodes: &mut [Client], [same, first]: [Duty; 2], outcome: &mut Outcome) -> Result<()> {
+    let started = Instant::now();
+    let verdicts = try_join_all(nodes.iter_mut().map(|node| node.sign(&same))).await?;
+    let told =
+        verdicts.iter().filter(|verdict| matches!(verdict, Verdict::AlreadySigned(node) if node.starts_with("node-"))).count();
+    let holds = verdicts.contains(&Verdict::Signed) && (told == 9 || started.elapsed() > TAKE_OVER);
+    outcome.check(format!("5/6: of ten nodes with one hash one signs, and {told} are told so"), holds);
+
+    let rivals: Vec<Duty> = std::iter::successors(Some(first), |duty| Some(duty.rival())).take(10).collect();
+    let mut verdicts = try_join_all(nodes.iter_mut().zip(&rivals).map(|(node, duty)| node.sign(duty))).await?;
+    verdicts.retain(|verdict| *verdict != Verdict::OtherData);
+    outcome
+        .check(format!("5/6: of ten nodes with ten hashes all find other data but {verdicts:?}"), verdicts == [Verdict::Signed]);
+    Ok(())
+}
+
+async fn given_back(one: &mut Client, other: &mut Client, duty: &Duty, outcome: &mut Outcome) -> Result<()> {
+    let own = token();
+    let rows = [one.insist(duty, &own).await?, one.insist(duty, &own).await?];
+    outcome.check(
+        "5/6: an insert whose answer was lost is new again",
+        rows.iter().all(|row| row["is_new"] == "t" && row["lock_token"] == own),
+    );
+    let tags = [one.delete(duty, &token()).await?, one.delete(duty, &own).await?];
+    outcome.check(format!("5/6: only the holder's token gives a duty back: {tags:?}"), tags == ["DELETE 0", "DELETE 1"]);
+    let verdicts = [other.sign(&duty.rival()).await?, other.sign(duty).await?];
+    outcome.check(
+        format!("5/6: after a signer's failure the root stays: {verdicts:?}"),
+        verdicts == [Verdict::OtherData, Verdict::Signed],
+    );
+    for clean_up in [statement::DELETE_OLD, statement::DELETE_OLD_SIGNED] {
+        let tag = one.query(clean_up, &["0".into()]).await?.tag;
+        outcome
+            .check("5/6: a clean-up deletes nothing", tag == "DELETE 0" && one.sign(&duty.rival()).await? == Verdict::OtherData);
+    }
+    Ok(())
+}
+
+async fn silent_holder(one: &mut Client, other: &mut Client, duty: &Duty, outcome: &mut Outcome) -> Result<()> {
+    let (started, own) = (Instant::now(), token());
+    one.insist(duty, &own).await?;
+    let (verdict, waited) = (other.sign(duty).await?, started.elapsed());
+    outcome.check(
+        format!("5/6: a silent holder is replaced after {waited:.1?}: {verdict:?}"),
+        verdict == Verdict::Signed && waited > TAKE_OVER / 2,
+    );
+    outcome.check(
+        "5/6: the slow node may still use its signature of the same root",
+        one.finish(duty, &own).await? == Verdict::Signed,
+    );
+    Ok(())
+}
+
+async fn forged_update(node: &mut Client, duty: &Duty, outcome: &mut Outcome) -> Result<()> {
+    let own = token();
+    node.insist(duty, &own).await?;
+    for (what, signed, token, expected) in [
+        ("a signature of another root", duty.rival(), &own, "UPDATE 0"),
+        ("another key's signature", Duty { attester: attester(99), ..duty.clone() }, &own, "UPDATE 0"),
+        ("the right signature and a wrong token", duty.clone(), &token(), "UPDATE 1"),
+    ] {
+        let tag = node.update(duty, &node.own_signature(&signed)?, token).await?;
+        outcome.check(format!("5/6: an update with {what}: {tag}"), tag == expected);
+    }
+    Ok(())
+}
+
+/// A proposer of two slots in a row: while it collects the attestations of the first, it builds the second.
+async fn overlap(site: &Site, nodes: &mut [Client], first: &Duty, outcome: &mut Outcome) -> Result<()> {
+    let (building, publishing) = Kind::OF_A_SLOT.split_at(5);
+    let duties = |slot, kinds: &[Kind]| kinds.iter().map(|kind| Duty::new(&first.attester, slot, *kind)).collect::<Vec<_>>();
+    let rounds = [
+        ("a slot ahead", first.slot - 1, duties(first.slot, building)),
+        ("of two slots", first.slot, [duties(first.slot + 1, building), duties(first.slot, publishing)].concat()),
+    ];
+    for (what, during, duties) in rounds {
+        site.reach(during).await?;
+        let verdicts = try_join_all(nodes.iter_mut().zip(&duties).map(|(node, duty)| node.sign(duty))).await?;
+        outcome.check(
+            format!("5/6: duties {what}, at once: {verdicts:?}"),
+            verdicts.iter().all(|verdict| *verdict == Verdict::Signed),
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,228 @@
+//! The ports while replicas lag, die, lose their clock or their memory.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use ollin_protocol::official::Family;
+use serde_json::Value;
+use tokio::net::TcpStream;
+
+use crate::clock::now_ms;
+use crate::dial::{Dial, Monotonic};
+use crate::drop_in::wire::{Row, SqlError};
+use crate::drop_in::{Client, Cluster, Duty, Kind, PATIENCE, Site, Verdict, attester, token};
+use crate::l1_proxy::{L1Proxy, Mode};
+use crate::proxy::Proxy;
+use crate::report::Outcome;
+use crate::wait::until;
+use crate::{backup, port};
+
+/// The replica that has the faults, and the nodes' first address.
+const VICTIM: u64 = 3;
+/// All waits of one statement.
+const STATEMENT: Duration = Duration::from_secs(3);
+/// How late the clocks of the second cluster are.
+const LATE_S: u64 = 10;
+
+struct Stage<'a> {
+    site: &'a Site,
+    cluster: Cluster,
+    /// Carries what the other replicas send to the victim.
+    link: Proxy,
+    blocks: u16,
+    outcome: Outcome,
+}
+
+pub(super) async fn play(site: &Site) -> Result<Outcome> {
+    let mut cluster = Cluster::lay_out(site, "cluster", &[attester(0)]).await?;
+    let (victim, behind) = (cluster.replica_mut(VICTIM), format!("127.0.0.1:{}", port::free(1)?[0]));
+    victim.set("OLLIN_CLUSTER_LISTEN", &behind);
+    let (link, dial) = (Proxy::start_at(victim.ports().cluster, behind).await?, Dial::give(victim, Monotonic::Alone)?);
+    cluster.start().await?;
+    cluster.create(Family::V5, &[attester(0)]).await?;
+    let mut stage = Stage { site, cluster, link, blocks: 0, outcome: Outcome::new("port-faults", &[]) };
+    late_clocks(site, &mut stage.outcome).await.context("late clocks")?;
+    stage.lagging().await.context("a lagging replica")?;
+    stage.leader_killed().await.context("a leader change")?;
+    stage.early_and_leader_killed().await.context("the horizon and a leader change")?;
+
+    let node = stage.connected().await?;
+    stage.link.cut();
+    stage.passed_over(node, "hears no leader").await?;
+    stage.link.mend();
+
+    let node = stage.connected().await?;
+    dial.turn(600)?;
+    stage.passed_over(node, "does not know the present").await?;
+    dial.turn(0)?;
+
+    stage.recovering_then_halted().await?;
+    Ok(stage.outcome)
+}
+
+impl Stage<'_> {
+    async fn lagging(&mut self) -> Result<()> {
+        let leader = self.calm().await?;
+        let (mut at_leader, mut behind) = (self.node(&[leader])?, self.node(&[VICTIM])?);
+        tokio::try_join!(at_leader.start(), behind.start())?;
+        let (duty, token, started) = (self.next_block(), token(), Instant::now());
+        self.link.cut();
+        at_leader.insist(&duty, &token).await?;
+        let lag = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            self.link.mend();
+        };
+        let (verdict, ()) = tokio::join!(behind.finish(&duty, &token), lag);
+        let what = format!("call and update at a replica that lags by a second: {verdict:?}");
+        self.in_time(what, matches!(verdict, Ok(Verdict::Signed)), started);
+        Ok(())
+    }
+
+    /// One insert, never repeated, on a connection from before the kill.
+    async fn leader_killed(&mut self) -> Result<()> {
+        let (mut node, leader) = (self.connected().await?, self.calm().await?);
+        let started = Instant::now();
+        self.cluster.replica_mut(leader).kill()?;
+        let row = node.insert(&self.next_block(), &token()).await;
+        self.in_time(format!("a leader's death is a wait inside the insert: {}", told(&row)), is_new(&row), started);
+        Ok(())
+    }
+
+    async fn early_and_leader_killed(&mut self) -> Result<()> {
+        let (mut node, leader) = (self.connected().await?, self.calm().await?);
+        let slot = before_the_horizon_moves(self.site, 1000).await?;
+        let (duty, token, started) = (Duty::new(&attester(0), slot, Kind::Checkpoint), token(), Instant::now());
+        let (row, killed) = tokio::join!(node.insert(&duty, &token), async { self.cluster.replica_mut(leader).kill() });
+        self.in_time(format!("an insert a second too early, and the leader dies: {}", told(&row)), is_new(&row), started);
+        killed
+    }
+
+    async fn recovering_then_halted(&mut self) -> Result<()> {
+        let [data, copy] = ["data/consensus", "backup"].map(|name| self.cluster.replica(VICTIM).directory().join(name));
+        let node = self.connected().await?;
+        self.cluster.power_off(VICTIM)?;
+        backup::copy(&data, &copy)?;
+        // Without the leader's entries it cannot end its recovery.
+        self.link.cut();
+        self.cluster.start().await?;
+        self.passed_over(node, "is recovering").await?;
+        self.link.mend();
+
+        let node = self.connected().await?;
+        self.cluster.power_off(VICTIM)?;
+        backup::restore(&copy, &data)?;
+        self.cluster.start().await?;
+        self.passed_over(node, "is halted").await
+    }
+
+    async fn passed_over(&mut self, mut node: Client, state: &str) -> Result<()> {
+        self.cluster
+            .shows(VICTIM, state, |status| status["official_nodes"]["closed_because"].to_string().contains(state))
+            .await?;
+        let access = self.cluster.access("node-1", &[VICTIM]);
+        for port in [access.database_port].into_iter().chain(access.signer_port) {
+            until("a closed port", PATIENCE, || async { TcpStream::connect((access.hosts[0], port)).await.err() }).await?;
+        }
+        self.past_closing().await?;
+        let duty = self.next_block();
+        // A call on an open connection to the signer fails once. The node then gives the duty back, and it is asked for again.
+        let verdict = match node.sign(&duty).await {
+            Err(_) => node.sign(&duty).await,
+            verdict => verdict,
+        };
+        let what = format!("the replica at the first address {state}, and closes its ports: by the next one {verdict:?}");
+        self.outcome.check(what, matches!(verdict, Ok(Verdict::Signed)));
+        Ok(())
+    }
+
+    /// A node with open connections to both ports of the victim.
+    async fn connected(&mut self) -> Result<Client> {
+        self.calm().await?;
+        let mut node = self.node(&Cluster::order(VICTIM))?;
+        let verdict = node.sign(&self.next_block()).await?;
+        anyhow::ensure!(verdict == Verdict::Signed, "a calm cluster: {verdict:?}");
+        Ok(node)
+    }
+
+    /// Waits until all serve and the victim follows; returns the leader.
+    async fn calm(&mut self) -> Result<u64> {
+        self.cluster.start().await?;
+        self.cluster.serving().await?;
+        self.past_closing().await?;
+        let look = || async {
+            let leader = self.cluster.leader().await.ok()?;
+            if leader == VICTIM {
+                self.cluster.ollin(VICTIM, &["cluster", "transfer"]).await.ok()?;
+            }
+            (leader != VICTIM).then_some(leader)
+        };
+        Ok(until("another leader than the victim", PATIENCE, look).await?)
+    }
+
+    async fn past_closing(&self) -> Result<()> {
+        let status = self.cluster.shows(self.cluster.leader().await?, "a floor", |status| status["floor"].is_u64()).await?;
+        self.site.reach(status["floor"].as_u64().max(status["closed"].as_u64()).unwrap_or(0)).await
+    }
+
+    /// The ports promise nothing once a stalled machine has used up a statement's time.
+    fn in_time(&mut self, what: String, holds: bool, started: Instant) {
+        let waited = started.elapsed();
+        self.outcome.goal(format!("{what}, after {waited:.1?}"), holds && waited < STATEMENT);
+        self.outcome.check(what, holds || waited >= STATEMENT.mul_f32(0.6));
+    }
+
+    fn node(&self, replicas: &[u64]) -> Result<Client> {
+        Client::new(self.cluster.access("node-1", replicas), Family::V5, self.site.rollup)
+    }
+
+    fn next_block(&mut self) -> Duty {
+        self.blocks += 1;
+        Duty::new(&attester(0), self.site.clock.slot_now() + 1, Kind::Block(self.blocks))
+    }
+}
+
+/// A cluster whose clocks are late. So is its view of L1, as between two blocks of mainnet: a newer head would correct it.
+async fn late_clocks(site: &Site, outcome: &mut Outcome) -> Result<()> {
+    let (mut cluster, l1) = (Cluster::lay_out(site, "late", &[]).await?, L1Proxy::start(site.facts().rpc_url.as_str()).await?);
+    l1.set(Mode::Lag(LATE_S));
+    for replica in &mut cluster.replicas {
+        Dial::give(replica, Monotonic::Alone)?.turn(-LATE_S.cast_signed())?;
+        replica.set("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", l1.port()));
+    }
+    // The blocks before the chain's start are an hour old.
+    site.reach(site.clock.slot_now() + 1).await?;
+    cluster.start().await?;
+    cluster.create(Family::V5, &[attester(0)]).await?;
+    let leader = cluster.leader().await?;
+    let mut node = Client::new(cluster.access("node-1", &[leader]), Family::V5, site.rollup)?;
+    node.start().await?;
+    let slot = before_the_horizon_moves(site, 0).await?;
+    let row = node.insert(&Duty::new(&attester(0), slot, Kind::Block(0)), &token()).await;
+    outcome.check(
+        format!("a leader that is {LATE_S} s late: {}", told(&row)),
+        SqlError::of(&row).is_some_and(|error| error.code == "55000"),
+    );
+    let warning =
+        |status: &Value| status["warnings"].as_array()?.iter().find(|warning| warning["code"] == "asked_early").cloned();
+    let status = cluster.shows(leader, "a warning", |status| warning(status).is_some()).await?;
+    let early_ms = status["official_nodes"]["asked_early_ms"].as_u64().context("the status does not say how early")?;
+    let off_ms = early_ms.abs_diff(LATE_S * 1000);
+    outcome.check(format!("it warns: {}", warning(&status).unwrap_or_default()["message"]), off_ms < 5000);
+    outcome.goal(format!("it names the {LATE_S} s: {early_ms} ms"), off_ms <= 1000);
+    Ok(())
+}
+
+/// Waits until `lead_ms` before the next moment at which nodes of 5 and 6 begin a slot; returns that slot.
+async fn before_the_horizon_moves(site: &Site, lead_ms: u64) -> Result<u64> {
+    let moment = |slot: u64| site.clock.build_start_ms(slot - 1) - lead_ms;
+    let slot = (site.clock.slot_now()..).find(|slot| moment(*slot) > now_ms()).context("no later slot")?;
+    Ok(until("the horizon's move", PATIENCE, || async { (now_ms() >= moment(slot)).then_some(slot) }).await?)
+}
+
+fn is_new(row: &Result<Row>) -> bool {
+    row.as_ref().is_ok_and(|row| row["is_new"] == "t")
+}
+
+fn told(row: &Result<Row>) -> String {
+    row.as_ref().map_or_else(|fault| format!("{fault:#}"), |row| format!("{} by {}", row["status"], row["node_id"]))
+}

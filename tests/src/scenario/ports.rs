@@ -1,0 +1,75 @@
+//! What the two ports take and what they refuse, for both families, by the project's own client and by `psql`.
+
+mod calls;
+mod connections;
+mod probe;
+mod statements;
+
+use anyhow::Result;
+use ollin_protocol::official::Family;
+
+use self::probe::Probe;
+use crate::child::run;
+use crate::drop_in::page::Section;
+use crate::drop_in::wire::Connection;
+use crate::drop_in::{Access, Cluster, Duty, Kind, PATIENCE, Site, attester};
+use crate::report::Outcome;
+
+const PROTECTION: [&str; 3] = ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_CERTIFICATE", "OLLIN_PORTS_KEY"];
+
+pub(super) async fn play(site: &Site) -> Result<Outcome> {
+    let mut outcome = Outcome::new("ports", &[]);
+    let keys = [attester(0), attester(1), attester(2)];
+    let (mut earlier, mut later) = (Cluster::lay_out(site, "4", &keys).await?, Cluster::lay_out(site, "5", &keys).await?);
+    unprotected_start(&earlier, &mut outcome).await?;
+    PROTECTION.into_iter().for_each(|name| later.replica_mut(connections::UNGUARDED).unset(name));
+    tokio::try_join!(earlier.start(), later.start())?;
+    before_creation(&earlier, &mut outcome).await?;
+    // Attester 2 has a key and is not bound; attester 3 is bound without a key.
+    let bound = [attester(0), attester(1), attester(3)];
+    let floors = tokio::try_join!(earlier.create(Family::V4, &bound), later.create(Family::V5, &bound))?;
+
+    let mut probe = Probe::new(site, &later, Family::V5, &mut outcome)?;
+    // A node that is ready in time asks for the floor itself first.
+    site.reach(floors.1 - 1).await?;
+    statements::leaves(&mut probe, "a slot at the floor", &Duty::new(&bound[0], floors.1, Kind::Attestation), "floor").await?;
+    connections::play(&mut probe).await?;
+    let stray = Access { database: earlier.access("node-1", &[1]).database, ..later.access("node-1", &[1]) };
+    probe.refused("a node that strays to another cluster with the same secret", &Connection::open(&stray).await, &["3D000"]);
+    for (cluster, family, floor) in [(&later, Family::V5, floors.1), (&earlier, Family::V4, floors.0)] {
+        let mut probe = Probe::new(site, cluster, family, &mut outcome)?;
+        site.reach(floor + 1 - probe.slots_ahead()).await?;
+        statements::play(&mut probe).await?;
+        calls::play(&mut probe).await?;
+        statements::by_psql(&mut probe).await?;
+    }
+    for row in Section::read("Errors")?.rows() {
+        let error = row[0].split('`').nth(1).unwrap_or(&row[0]);
+        let was_seen = outcome.checks.iter().any(|check| check.passed && check.what.contains(error));
+        outcome.check(format!("the manual's error '{error}' was seen"), was_seen);
+    }
+    Ok(outcome)
+}
+
+async fn unprotected_start(cluster: &Cluster, outcome: &mut Outcome) -> Result<()> {
+    let mut recipe = cluster.replica(1).recipe("unprotected.log");
+    recipe.environment.retain(|name, _| !PROTECTION.contains(&name.as_str()));
+    recipe.environment.insert("OLLIN_PORTS_LISTEN_ADDRESS".into(), "0.0.0.0".into());
+    let (status, said) = run(recipe, PATIENCE).await?;
+    let said = said.lines().last().unwrap_or_default();
+    let names_all = PROTECTION.iter().all(|name| said.contains(name));
+    outcome.check(format!("no start beyond loopback without certificate and secrets: {said}"), !status.success() && names_all);
+    Ok(())
+}
+
+async fn before_creation(cluster: &Cluster, outcome: &mut Outcome) -> Result<()> {
+    let said = cluster.ollin(1, &["cluster", "create", "--drop-in", &attester(0).address.to_string()]).await?;
+    outcome.check(
+        format!("rules of version 1: {}", said.text.trim()),
+        said.code == Some(3) && said.text.contains("ollin cluster upgrade"),
+    );
+    let fault =
+        Connection::open(&cluster.access("node-1", &[1, 2, 3])).await.err().map(|fault| fault.to_string()).unwrap_or_default();
+    outcome.check(format!("a node that starts before `create`: {fault}"), fault.contains("Connection refused"));
+    Ok(())
+}

@@ -1,0 +1,149 @@
+//! Calls at the signer port.
+
+use alloy::primitives::{Address, B256, eip191_hash_message};
+use anyhow::{Context, Result};
+use ollin_protocol::official::Family;
+use serde_json::{Value, json};
+
+use super::probe::Probe;
+use crate::drop_in::{CallError, Kind, Verdict, attester, digest, signer_of, statement, token};
+
+pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
+    accounts(probe).await?;
+    duties(probe).await?;
+    without_a_claim(probe).await?;
+    forged_typed_data(probe).await?;
+    malformed(probe).await
+}
+
+async fn accounts(probe: &mut Probe<'_>) -> Result<()> {
+    let call = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_accounts", "params": []});
+    let answer: Value = probe.node.post(call.to_string()).await?.json().await?;
+    let [one, other] = [0, 1].map(|number| format!("{:#x}", attester(number).address));
+    let is_right = [json!([one, other]), json!([other, one])].contains(&answer["result"]);
+    probe.check(format!("eth_accounts: the bound attesters with a key here: {answer}"), is_right && answer["id"] == 1);
+    Ok(())
+}
+
+async fn duties(probe: &mut Probe<'_>) -> Result<()> {
+    for kind in Kind::OF_A_SLOT {
+        let duty = probe.duty(0, kind);
+        denied(probe, &format!("{kind:?} before its insert"), &probe.node.signature(&duty).await);
+        let verdict = probe.node.sign(&duty).await?;
+        let is_repeated = probe.node.signature(&duty).await? == probe.node.own_signature(&duty)?;
+        probe.check(
+            format!("{kind:?} after it: {verdict:?}, and the same bytes again"),
+            verdict == Verdict::Signed && is_repeated,
+        );
+        denied(probe, &format!("another {kind:?} of a node without HA"), &probe.node.signature(&duty.rival()).await);
+    }
+    let keyless = probe.duty(3, Kind::Attestation);
+    probe.node.insist(&keyless, &token()).await?;
+    denied(probe, "an attester whose key is elsewhere", &probe.node.signature(&keyless).await);
+    Ok(())
+}
+
+/// 5 and 6 sign two things that are no duties. In 4.x neither can be told from one.
+async fn without_a_claim(probe: &mut Probe<'_>) -> Result<()> {
+    let block = probe.duty(0, Kind::Block(0)).rival();
+    let (address, hash) = (block.attester.address, block.hash(probe.node.family, &probe.site.rollup));
+    let transactions = probe.site.rollup.typed_hash("SignedTxs", B256::repeat_byte(7));
+    for (what, method, asked, root) in [
+        ("a bare hash", "eth_sign", hash.to_string(), eip191_hash_message(hash)),
+        ("SignedTxs", "eth_signTypedData", transactions.to_string(), digest(&transactions)),
+    ] {
+        let answer = probe.node.call(method, json!([address, asked])).await;
+        if probe.node.family == Family::V4 {
+            denied(probe, what, &answer);
+        } else {
+            let signer = answer?.as_str().and_then(|signature| signer_of(signature, root));
+            probe.check(
+                format!("{what} is signed, and is no duty's root"),
+                signer == Some(address) && root != probe.node.root(&block),
+            );
+        }
+        let unbound = probe.node.call(method, json!([attester(2).address, asked])).await;
+        denied(probe, &format!("{what} for a key that is not bound"), &unbound);
+    }
+    Ok(())
+}
+
+/// Each digest is claimed first, as a node can claim any hash: only the judgement of the typed data is left to refuse it.
+async fn forged_typed_data(probe: &mut Probe<'_>) -> Result<()> {
+    let (family, rollup, elsewhere) = (probe.node.family, probe.site.rollup, json!(Address::repeat_byte(0x22)));
+    let [vote, signal, attestation] =
+        [Kind::SlashingVote, Kind::GovernanceVote, Kind::Attestation].map(|kind| probe.duty(1, kind));
+    let changed = |typed: Option<Value>, part: &str, field: &str, value: &Value| {
+        typed.context("no typed data").map(|mut typed| {
+            typed[part][field] = value.clone();
+            typed
+        })
+    };
+    let block = rollup.typed_hash("BlockProposal", B256::repeat_byte(9));
+    let message = json!({"attester": vote.attester.address, "deadline": "1"});
+    let exit = rollup.typed(("Aztec Rollup", rollup.address), "AttesterExit(address attester,uint256 deadline)", message);
+    for (what, typed, duty) in [
+        ("AttesterExit", exit, &probe.duty(1, Kind::Block(1))),
+        (
+            "a block of another chain",
+            changed(Some(block.clone()), "domain", "chainId", &json!(1))?,
+            &probe.duty(1, Kind::Block(2)),
+        ),
+        (
+            "a block of another rollup",
+            changed(Some(block.clone()), "domain", "verifyingContract", &elsewhere)?,
+            &probe.duty(1, Kind::Block(3)),
+        ),
+        ("a block that is claimed as an attestation", block, &attestation),
+        (
+            "a vote of another slot",
+            changed(vote.typed_data(family, &rollup), "message", "slot", &json!((vote.slot - 1).to_string()))?,
+            &vote,
+        ),
+        (
+            "a signal of another instance",
+            changed(signal.typed_data(family, &rollup), "message", "instance", &elsewhere)?,
+            &signal,
+        ),
+    ] {
+        let columns = probe.node.columns(duty, &token()).into_iter();
+        let parameters: Vec<_> =
+            columns.map(|(name, value)| if name == "message_hash" { digest(&typed).to_string() } else { value }).collect();
+        let rows = probe.node.query(statement::insert(family), &parameters).await?.rows;
+        probe.check(format!("{what}: its digest is bound"), rows.iter().any(|row| row["is_new"] == "t"));
+        denied(probe, what, &probe.node.call("eth_signTypedData", json!([duty.attester.address, typed.to_string()])).await);
+    }
+    Ok(())
+}
+
+async fn malformed(probe: &mut Probe<'_>) -> Result<()> {
+    let address = attester(0).address;
+    for (what, method, parameters) in [
+        ("a transaction", "eth_signTransaction", json!([{"from": address, "to": address, "value": "0x1"}])),
+        ("no parameters", "eth_sign", json!([])),
+        ("a short hash", "eth_sign", json!([address, "0x12"])),
+        ("an unknown attester", "eth_sign", json!([attester(9).address, B256::ZERO])),
+        ("typed data that is none", "eth_signTypedData", json!([address, "{}"])),
+    ] {
+        denied(probe, what, &probe.node.call(method, parameters).await);
+    }
+    let answer = probe.node.call("personal_sign", json!([])).await;
+    probe.refused("another method", &answer, &["-32601"]);
+    let large = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_accounts", "params": []}).to_string() + &" ".repeat(64 << 10);
+    for (what, body) in [("not JSON", "hello"), ("no method", r#"{"jsonrpc":"2.0","id":1}"#), ("a body over 64 KiB", &large)] {
+        let response = probe.node.post(body.to_owned()).await?;
+        let (status, answer) = (response.status(), response.json::<Value>().await?);
+        probe.check(
+            format!("{what}: {}", answer["error"]),
+            status == 200 && answer["error"]["message"].is_string() && answer["result"].is_null(),
+        );
+    }
+    Ok(())
+}
+
+/// Checks that `answer` is a JSON-RPC error with HTTP 200.
+fn denied<T: std::fmt::Debug>(probe: &mut Probe<'_>, what: &str, answer: &Result<T>) {
+    let refusal = CallError::of(answer);
+    probe
+        .check(format!("{what}: {:.200}", refusal.map_or_else(|| format!("{answer:?}"), ToString::to_string)), refusal.is_some());
+}

@@ -1,0 +1,142 @@
+//! Statements and parameters at the database port.
+
+use alloy::primitives::Address;
+use anyhow::Result;
+use ollin_protocol::official::Family;
+
+use super::probe::{ASKED, Probe};
+use crate::child::{Recipe, run};
+use crate::drop_in::page::Section;
+use crate::drop_in::wire::{Connection, Format, request};
+use crate::drop_in::{Client, Duty, HOST_NAME, Kind, PATIENCE, Verdict, statement, token};
+use crate::postgres::{self, Postgres};
+
+pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
+    probe.node.start().await?;
+    refusals(probe).await?;
+    unknown(probe).await?;
+    malformed(probe).await?;
+    rows_as_postgres(probe).await
+}
+
+/// The manual's queries, after duties of every kind were signed.
+pub(super) async fn by_psql(probe: &mut Probe<'_>) -> Result<()> {
+    let [queries] = Section::read("Look at the duties")?.blocks("sql")?;
+    let expected = ["1\n", "f\n", "|node-1|signed|2", "CHECKPOINT_PROPOSAL|node-1|1|1\n", "ollin duties list"];
+    let queries: Vec<&str> = queries.trim().split_inclusive(';').chain(["\\dt"]).map(str::trim).collect();
+    probe.check("every query of the manual has an expected answer", queries.len() == expected.len());
+    for (index, (query, expected)) in queries.into_iter().zip(expected).enumerate() {
+        let address = probe.access.hosts[0].to_string();
+        let url = format!("{}&hostaddr={address}", probe.access.url().replace(&address, HOST_NAME));
+        let arguments = ["-XAtc", query, &url].map(Into::into).into();
+        let log = probe.cluster.directory.join(format!("psql-{index}.log"));
+        let recipe = Recipe { name: "psql".into(), program: postgres::program("psql")?, arguments, environment: [].into(), log };
+        let (status, said) = run(recipe, PATIENCE).await?;
+        let holds = said.contains(expected) && status.success() == query.starts_with("SELECT");
+        probe.check(format!("psql {query:.30}: {:.200}", said.replace('\n', " ")), holds);
+    }
+    Ok(())
+}
+
+async fn refusals(probe: &mut Probe<'_>) -> Result<()> {
+    let bundle = probe.duty(1, Kind::Bundle);
+    let first = probe.node.sign(&bundle).await?;
+    probe.check(format!("a slot above the floor: {first:?}"), first == Verdict::Signed);
+    leaves(probe, "a slot long over", &Duty::new(&bundle.attester, 3, Kind::Attestation), "is over").await?;
+    leaves(probe, "an attester that is not bound", &probe.duty(2, Kind::Attestation), "bound").await?;
+    let remedy = |status: &serde_json::Value| status["official_nodes"]["refusals"].to_string().contains("ollin attester add");
+    probe.check("the status tells of it, with the remedy", probe.cluster.shows(ASKED, "the refusal", remedy).await.is_ok());
+    let early = Duty { slot: bundle.slot + 50, ..bundle.rival() };
+    let answer = probe.node.insert(&early, &token()).await;
+    probe.refused("a slot beyond the horizon", &answer, &["55000", &early.slot.to_string()]);
+    probe.site.reach(bundle.slot + 1 - probe.slots_ahead()).await?;
+    leaves(probe, "a bundle with the same hash in the next slot", &Duty { slot: bundle.slot + 1, ..bundle }, "hash").await
+}
+
+/// A refusal for good is a row, so that the node leaves this duty alone.
+pub(super) async fn leaves(probe: &mut Probe<'_>, what: &str, duty: &Duty, word: &str) -> Result<()> {
+    let verdict = probe.node.sign(duty).await?;
+    probe.check(format!("{what}: {verdict:?}"), verdict.refusal().is_some_and(|reason| reason.contains(word)));
+    Ok(())
+}
+
+async fn unknown(probe: &mut Probe<'_>) -> Result<()> {
+    let (family, mut connection) = (probe.node.family, Connection::open(&probe.access).await?);
+    let (other, migrations) = if family == Family::V4 { (Family::V5, 1) } else { (Family::V4, 2) };
+    let schema_3 = statement::insert(Family::V5)
+        .replacen("started_at )", "started_at, expires_at )", 1)
+        .replace("TIMESTAMP)", "TIMESTAMP, $11)");
+    for (what, text, count) in [
+        ("a statement of nobody", "DELETE FROM validator_duties", 0),
+        ("the other family's insert", statement::insert(other), 10),
+        ("the insert of a schema 3", &schema_3, 11),
+    ] {
+        let answer = connection.query(text, &vec!["0".to_owned(); count]).await;
+        probe.refused(what, &answer, &["0A000", &format!("{text:.79}"), "ollin duties list"]);
+    }
+    probe.refused("a migration's transaction", &connection.query("BEGIN;", &[]).await, &["25006"]);
+    let answer = connection.query(statement::DELETE_OTHER_ROLLUPS, &[Address::repeat_byte(0x22).to_string()]).await;
+    probe.refused("the start of another rollup's node", &answer, &["42501"]);
+    let rows = connection.query(statement::MIGRATIONS, &[]).await?.rows;
+    let names = &["1_initial-schema", "2_add-checkpoint-number"][..migrations];
+    probe.check("the connection stays, and all migrations are applied", rows.iter().map(|row| &row["name"]).eq(names));
+    Ok(())
+}
+
+async fn malformed(probe: &mut Probe<'_>) -> Result<()> {
+    let (insert, mut connection) = (statement::insert(probe.node.family), Connection::open(&probe.access).await?);
+    let duty = probe.duty(1, Kind::Block(0));
+    let columns = probe.node.columns(&duty, &token());
+    let with = |column: &str, value: &str| -> Vec<String> {
+        columns.iter().map(|(name, good)| if *name == column { value } else { good }.to_owned()).collect()
+    };
+    for (column, value) in [
+        ("rollup_address", "0x12"),
+        ("validator_address", "nobody"),
+        ("slot", "-1"),
+        ("slot", "9223372036854775808"),
+        ("block_index_within_checkpoint", "-1"),
+        ("duty_type", "TXS"),
+        ("message_hash", "0x1234"),
+        ("node_id", ""),
+        ("node_id", &"n".repeat(256)),
+        ("lock_token", ""),
+        ("lock_token", &"a".repeat(65)),
+    ] {
+        probe.refused(
+            &format!("{column} '{value:.20}'"),
+            &connection.query(insert, &with(column, value)).await,
+            &["22023", column],
+        );
+    }
+    let answer = connection.query(insert, &with("duty_type", "ATTESTATION")).await;
+    probe.refused("an attestation with an index", &answer, &["22023", "block_index_within_checkpoint"]);
+    let answer = connection.query(insert, &with("rollup_address", &Address::repeat_byte(0x22).to_string())).await;
+    probe.refused("an insert for another rollup", &answer, &["42501"]);
+    let good = with("node_id", "node-1");
+    probe.refused("a parameter too few", &connection.query(insert, &good[1..]).await, &["22023"]);
+    connection.send(&request(insert, &good, Format::Binary)).await?;
+    probe.refused("binary parameters", &connection.answer().await, &["22023"]);
+    let verdict = probe.node.sign(&duty.rival()).await?;
+    probe.check(format!("none of them has claimed the duty: {verdict:?}"), verdict == Verdict::Signed);
+    Ok(())
+}
+
+/// The types of the columns decide what JavaScript makes of a row.
+async fn rows_as_postgres(probe: &mut Probe<'_>) -> Result<()> {
+    let (family, postgres) = (probe.node.family, Postgres::start().await?);
+    let access = postgres.create_database("duties").await?;
+    let mut peer = Client::new(access, family, probe.site.rollup)?;
+    peer.query(&statement::schema(family), &[]).await?;
+    let columns = probe.node.columns(&probe.duty(3, Kind::Block(4)), &token());
+    let parameters: Vec<String> = columns.into_iter().map(|(_, value)| value).collect();
+    let mut answers = Vec::new();
+    for client in [&mut peer, &mut probe.node] {
+        let mut answer = client.query(statement::insert(family), &parameters).await?;
+        answer.rows.iter_mut().filter_map(|row| row.get_mut("started_at")).for_each(String::clear);
+        answers.push(format!("{answer:?}"));
+    }
+    answers.dedup();
+    probe.check(format!("a new row has PostgreSQL's columns, types and values {:?}", &answers[1..]), answers.len() == 1);
+    Ok(())
+}
