@@ -88,7 +88,7 @@ pub enum Command {
         /// The signature.
         signature: Signature,
     },
-    /// Which official nodes the cluster signs for, once and for good. This command and the next two need version 2 of the rules.
+    /// Which official nodes the cluster signs for, once and for good. This command and the next three need version 2 of the rules.
     Family(Family),
     /// An official node's claim together with its holder, so that one entry decides a race.
     Hold(Hold),
@@ -98,6 +98,15 @@ pub enum Command {
         duty: Duty,
         /// Its token; another one changes nothing.
         token: Token,
+    },
+    /// A node has shown its signature: as `RecordSignature`, and the duty is done. What a signer has made may never have reached a node.
+    Update {
+        /// What was signed.
+        duty: Duty,
+        /// The root that it is bound to; another one changes nothing.
+        root: SigningRoot,
+        /// The signature.
+        signature: Signature,
     },
 }
 

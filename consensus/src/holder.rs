@@ -30,6 +30,15 @@ pub struct Holder {
     pub since_ms: u64,
 }
 
+/// How far the last holder of a duty has come. A position is part of the snapshot's format: append, never reorder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Progress {
+    Signing,
+    GivenBack,
+    /// It, or a holder before it, has shown a signature.
+    Signed,
+}
+
 /// A claim of an official node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold {

@@ -22,6 +22,13 @@ pub(crate) enum Relayed {
         duty: Duty,
         token: Token,
     },
+    /// Of a node's update.
+    Update {
+        duty: Duty,
+        root: SigningRoot,
+        signature: Signature,
+    },
+    /// Of the operator's remote signer (safety rule R18).
     Signature {
         duty: Duty,
         root: SigningRoot,
@@ -44,7 +51,7 @@ pub(crate) type Errand = (Relayed, oneshot::Sender<Receipt>);
 impl Relayed {
     /// Whether a signature in it is the attester's: what is recorded is never replaced.
     pub(crate) fn is_verified(&self) -> bool {
-        let Self::Signature { duty, root, signature } = self else { return true };
+        let (Self::Update { duty, root, signature } | Self::Signature { duty, root, signature }) = self else { return true };
         recover(root, signature).is_ok_and(|signer| signer == duty.attester)
     }
 

@@ -7,7 +7,7 @@ use std::sync::Weak;
 use std::time::Instant;
 
 use alloy_primitives::Address;
-use ollin_guard::{Duty, Usage};
+use ollin_guard::Duty;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::signature::{Signature, SignatureError, recover};
@@ -49,9 +49,15 @@ pub struct UnrecordedSignature {
     duty: Duty,
     root: SigningRoot,
     signature: Signature,
-    /// Of an official node, any replica records it; of our own engines, only the one that still leads.
-    usage: Usage,
+    source: Source,
     writer: Weak<Writer>,
+}
+
+enum Source {
+    /// Recorded only by a replica that still leads.
+    OwnEngines,
+    SignerPort,
+    DatabasePort,
 }
 
 impl UnrecordedSignature {
@@ -62,13 +68,13 @@ impl UnrecordedSignature {
     /// [`SignerError`]: it is not the signature of the duty's attester over the granted root.
     pub fn verified(grant: &Grant, signature: Signature) -> Result<Self, SignerError> {
         let (duty, root) = (*grant.duty(), *grant.root());
-        let usage = if matches!(**grant.payload(), DutyPayload::Opaque(_)) { Usage::DropIn } else { Usage::Native };
-        Self { duty, root, signature, usage, writer: grant.writer() }.checked(Fault::OtherSignerRecorded)
+        let source = if matches!(**grant.payload(), DutyPayload::Opaque(_)) { Source::SignerPort } else { Source::OwnEngines };
+        Self { duty, root, signature, source, writer: grant.writer() }.checked(Fault::OtherSignerRecorded)
     }
 
     /// The same for a signature that an official node shows.
     pub(crate) fn shown(duty: Duty, root: SigningRoot, signature: Signature, writer: Weak<Writer>) -> Result<Self, SignerError> {
-        Self { duty, root, signature, usage: Usage::DropIn, writer }.checked(Fault::UpdateUnchecked)
+        Self { duty, root, signature, source: Source::DatabasePort, writer }.checked(Fault::UpdateUnchecked)
     }
 
     fn checked(self, unless: Fault) -> Result<Self, SignerError> {
@@ -82,11 +88,12 @@ impl UnrecordedSignature {
     /// # Errors
     /// [`CommandError`]. After [`LogError::Unknown`] it may still be recorded: nothing leaves; claim the duty again.
     pub async fn record(self, deadline: Instant) -> Result<Signature, CommandError> {
-        let (started, Self { duty, root, signature, usage, writer }) = (runtime::now(), self);
+        let (started, Self { duty, root, signature, source, writer }) = (runtime::now(), self);
         let writer = writer.upgrade().ok_or_else(|| LogError::Halted { reason: "the log is closed".to_owned() })?;
-        let outcome = match usage {
-            Usage::Native => writer.submit(submission::signature(duty, root, signature), deadline).await,
-            Usage::DropIn => writer.relay(&Relayed::Signature { duty, root, signature }, deadline).await.map(drop),
+        let outcome = match source {
+            Source::OwnEngines => writer.submit(submission::signature(duty, root, signature), deadline).await,
+            Source::DatabasePort => writer.relay(&Relayed::Update { duty, root, signature }, deadline).await.map(drop),
+            Source::SignerPort => writer.relay(&Relayed::Signature { duty, root, signature }, deadline).await.map(drop),
         };
         if planted(Fault::SignatureUnrecorded) {
             return Ok(signature);

@@ -256,7 +256,11 @@ impl State {
             Command::Family(family) => Reply::Family(self.declare(*family)),
             Command::Hold(hold) => Reply::Held(self.hold(hold, index)),
             Command::GiveBack { duty, token } => {
-                self.give_back(duty, token);
+                self.holders.give_back(duty, token);
+                Reply::Guard(GuardReply::Done)
+            }
+            Command::Update { duty, root, signature } => {
+                self.update(duty, root, signature);
                 Reply::Guard(GuardReply::Done)
             }
             Command::Recover { retired, replica, token } => {

@@ -82,6 +82,10 @@ pub(crate) fn give_back(duty: Duty, token: Token) -> Submission<()> {
     Submission { command: Command::GiveBack { duty, token }, read: |reply| of_guard(reply).map(drop) }
 }
 
+pub(crate) fn update(duty: Duty, root: SigningRoot, signature: Signature) -> Submission<()> {
+    Submission { command: Command::Update { duty, root, signature }, read: |reply| of_guard(reply).map(drop) }
+}
+
 fn of_guard(reply: Reply) -> Option<GuardReply> {
     if let Reply::Guard(reply) = reply { Some(reply) } else { None }
 }

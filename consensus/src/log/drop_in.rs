@@ -12,17 +12,16 @@ use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::{CreateError, SigningLog, create};
 use crate::grant::Grant;
-use crate::holder::{DropInRefusal, Hold, HoldRefusal, Holder, Token};
+use crate::holder::{DropInRefusal, Hold, HoldRefusal, Holder, Progress, Token};
 use crate::outcome::{CommandError, LogError};
 use crate::recovery::Memory;
 use crate::relayed::Relayed;
 use crate::signature::UnrecordedSignature;
 use crate::state::State;
+use crate::view::MemberView;
 use crate::waiver::{NoDuty, Waiver};
 use crate::{runtime, submission};
 
-/// A leader sends heartbeats far more often.
-const LEADER_HEARD: Duration = Duration::from_secs(1);
 /// Pause before a claim is repeated that met a demand for a closing.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -46,7 +45,7 @@ pub struct DutyRecord {
     pub holder: Option<Holder>,
     /// That node could not sign, and holds it no more.
     pub given_back: bool,
-    /// The first signature that was recorded.
+    /// The first signature that was recorded, once a node has shown one.
     pub signature: Option<Signature>,
 }
 
@@ -119,13 +118,24 @@ impl DropIn {
         if inner.state.read().guard().phase() == Phase::Open { Ok(()) } else { Err(Unready::Sealed) }
     }
 
-    /// How long ago this replica was last led, if that was a moment ago: it acts itself, or hears a leader and can store its entries.
+    /// When a claim made here was last known to get through: the leader answers this replica, which applies its entries and gets its
+    /// heartbeats. A way may be closed in one direction, so both are looked at.
+    pub async fn probe(&self, deadline: Instant) -> Option<Instant> {
+        // Without a family the leader may be of a release that relays nothing; nodes then connect only to be told what lacks.
+        if self.family().is_some() {
+            self.catch_up(deadline).await.ok()?;
+        }
+        runtime::now().checked_sub(self.led()?)
+    }
+
+    /// How long ago this replica was last led, if that was a moment ago: it acts itself, or takes a leader's entries and can store them.
     pub fn led(&self) -> Option<Duration> {
         let inner = &self.log.inner;
         if inner.role.borrow().active_term().is_some() {
             return Some(Duration::ZERO);
         }
-        inner.leadership.leaderless().filter(|silent| *silent < LEADER_HEARD && !*inner.writer.stalled.borrow())
+        let silent = inner.shared.contacts.last_append(inner.writer.leader()?)?;
+        (silent < MemberView::SILENT && !*inner.writer.stalled.borrow()).then_some(silent)
     }
 
     /// Claims a duty through the leader, whoever that is or becomes until `deadline`. The grant is made as for our own engines, from this
@@ -155,7 +165,7 @@ impl DropIn {
         Err(LogError::unknown(started))
     }
 
-    /// Ends a holding, if that token holds and no signature is recorded. The root stays.
+    /// Ends a holding, if that token holds and no node has shown a signature. The root stays.
     ///
     /// # Errors
     /// [`HoldError`]; to ask again is safe.
@@ -182,6 +192,14 @@ impl DropIn {
         let state = self.log.inner.state.read();
         let stands = state.guard().bound(duty).is_some() && state.guard().refusal(duty, Usage::DropIn, root).is_none();
         is_ready && stands && !self.log.closing_is_demanded(&state)
+    }
+
+    /// Whether no signature of a duty may leave, whatever its root: another one may have been signed, in a gap of memory or elsewhere.
+    pub fn is_withdrawn(&self, duty: &Duty) -> bool {
+        let state = self.log.inner.state.read();
+        let refusal = state.guard().refusal(duty, Usage::DropIn, &SigningRoot::new(B256::ZERO));
+        self.log.closing_is_demanded(&state)
+            || matches!(refusal, Some(Refusal::Closed { .. } | Refusal::Frozen { .. } | Refusal::Thawed { .. }))
     }
 
     /// Takes a signature that an official node shows, if it is the attester's under the bound root and [may leave](Self::may_leave).
@@ -226,8 +244,8 @@ impl DutyRecord {
             root: state.guard().bound(duty)?.root,
             hash: holding.map(|holding| holding.hash),
             holder: holding.map(|holding| holding.holder.clone()),
-            given_back: holding.is_some_and(|holding| holding.given_back),
-            signature: state.signatures().of(duty).copied(),
+            given_back: state.holders().is(duty, Progress::GivenBack),
+            signature: state.signatures().of(duty).copied().filter(|_| state.holders().is(duty, Progress::Signed)),
         })
     }
 

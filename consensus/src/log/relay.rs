@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use openraft::ReadPolicy;
 use tokio::sync::mpsc;
 
 use super::{HoldError, SigningLog};
@@ -54,7 +55,12 @@ impl SigningLog {
         let family = self.inner.state.read().require_family().map_err(HoldRefusal::from)?;
         let writer = &self.inner.writer;
         match relayed {
-            Relayed::Position => Ok(()),
+            Relayed::Position => {
+                // A leader that wakes from a pause would name a position that its successor has passed.
+                let confirmed = runtime::timeout_at(deadline, self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
+                if matches!(confirmed, Ok(Ok(_))) { Ok(()) } else { Err(writer.not_leader()) }
+            }
+            Relayed::Update { duty, root, signature } => writer.submit(submission::update(duty, root, signature), deadline).await,
             Relayed::Hold(hold) => {
                 self.admit_hold(&hold, family.slots_ahead())?;
                 Ok(writer.submit(submission::hold(hold), deadline).await??)

@@ -3,11 +3,12 @@
 use ollin_guard::{Claim, Duty, GuardCommand, GuardReply, Usage, Verdict};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
-use ollin_protocol::units::Slot;
+use ollin_protocol::signature::Signature;
+use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::State;
 use super::holder_register::HolderRegister;
-use crate::holder::{DropInRefusal, Hold, HoldRefusal, Token};
+use crate::holder::{DropInRefusal, Hold, HoldRefusal, Progress};
 use crate::rules::RulesVersion;
 
 /// How much further floors and closings reach where official nodes sign: as far as any of them builds ahead (safety rule R7).
@@ -56,13 +57,13 @@ impl State {
         if holder.is_none() && self.holders.of(duty).is_none() {
             return Err(HoldRefusal::Unclaimed);
         }
-        if !(planted(Fault::ReleasedRootForgotten) && self.holders.of(duty).is_some_and(|holding| holding.given_back)) {
+        if !(planted(Fault::ReleasedRootForgotten) && self.holders.is(duty, Progress::GivenBack)) {
             self.bind(hold, index)?;
         }
         let holds = self.holders.token(duty);
         let Some(holder) = holder.as_ref().filter(|holder| Some(&holder.token) != holds) else { return Ok(()) };
         let is_free = holds.is_none() || holds == replaces.as_ref() || planted(Fault::TakeOverUnnamed) && replaces.is_some();
-        if !is_free || self.signatures.of(duty).is_some() {
+        if !is_free || self.holders.is(duty, Progress::Signed) {
             return Err(HoldRefusal::Held);
         }
         self.holders.seat(*duty, *hash, holder.clone());
@@ -93,9 +94,10 @@ impl State {
         }
     }
 
-    pub(super) fn give_back(&mut self, duty: &Duty, token: &Token) {
-        if self.signatures.of(duty).is_none() {
-            self.holders.give_back(duty, token);
+    pub(super) fn update(&mut self, duty: &Duty, root: &SigningRoot, signature: &Signature) {
+        if self.guard.bound(duty).is_some_and(|bound| bound.root == *root) {
+            self.signatures.record(&self.guard, duty, root, signature);
+            self.holders.finish(duty);
         }
     }
 }

@@ -8,7 +8,7 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-use crate::holder::{Holder, Token};
+use crate::holder::{Holder, Progress, Token};
 
 /// Each holding stays as long as its duty is bound.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,12 +25,16 @@ pub(crate) struct HolderRegister {
 pub(crate) struct Holding {
     pub(crate) hash: B256,
     pub(crate) holder: Holder,
-    pub(crate) given_back: bool,
+    progress: Progress,
 }
 
 impl HolderRegister {
     pub(crate) fn of(&self, duty: &Duty) -> Option<&Holding> {
         self.holdings.get(duty)
+    }
+
+    pub(crate) fn is(&self, duty: &Duty, progress: Progress) -> bool {
+        self.of(duty).is_some_and(|holding| holding.progress == progress)
     }
 
     pub(crate) fn duties(&self) -> impl DoubleEndedIterator<Item = &Duty> {
@@ -39,7 +43,7 @@ impl HolderRegister {
 
     /// The token of whoever holds the duty now.
     pub(crate) fn token(&self, duty: &Duty) -> Option<&Token> {
-        self.of(duty).filter(|holding| !holding.given_back).map(|holding| &holding.holder.token)
+        self.of(duty).filter(|holding| holding.progress != Progress::GivenBack).map(|holding| &holding.holder.token)
     }
 
     pub(crate) fn duty_of(&self, attester: Address, hash: B256) -> Option<Duty> {
@@ -48,12 +52,20 @@ impl HolderRegister {
 
     pub(super) fn seat(&mut self, duty: Duty, hash: B256, holder: Holder) {
         self.by_hash.insert((duty.attester, hash), duty);
-        self.holdings.insert(duty, Holding { hash, holder, given_back: false });
+        self.holdings.insert(duty, Holding { hash, holder, progress: Progress::Signing });
     }
 
     pub(super) fn give_back(&mut self, duty: &Duty, token: &Token) {
-        if let Some(holding) = self.holdings.get_mut(duty).filter(|holding| holding.holder.token == *token) {
-            holding.given_back = true;
+        if let Some(holding) = self.holdings.get_mut(duty).filter(|holding| holding.holder.token == *token)
+            && holding.progress == Progress::Signing
+        {
+            holding.progress = Progress::GivenBack;
+        }
+    }
+
+    pub(super) fn finish(&mut self, duty: &Duty) {
+        if let Some(holding) = self.holdings.get_mut(duty) {
+            holding.progress = Progress::Signed;
         }
     }
 

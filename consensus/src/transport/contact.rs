@@ -18,6 +18,7 @@ pub(crate) struct Contacts(Arc<Mutex<BTreeMap<RaftId, Contact>>>);
 #[derive(Default)]
 struct Contact {
     answered: Option<Instant>,
+    appended: Option<Instant>,
     round_trips: Samples,
     /// With the boot nonce of the process that runs it: the next one may be another release.
     program: Option<(u64, Program)>,
@@ -26,6 +27,15 @@ struct Contact {
 impl Contacts {
     pub(super) fn note_answer(&self, member: RaftId) {
         self.0.lock().entry(member).or_default().answered = Some(runtime::now());
+    }
+
+    pub(super) fn note_append(&self, member: RaftId) {
+        self.0.lock().entry(member).or_default().appended = Some(runtime::now());
+    }
+
+    /// How long ago its entries or heartbeats were last taken here.
+    pub(crate) fn last_append(&self, member: RaftId) -> Option<Duration> {
+        self.0.lock().get(&member)?.appended.map(runtime::elapsed)
     }
 
     pub(super) fn note_round_trip(&self, member: RaftId, took: Duration) {

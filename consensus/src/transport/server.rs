@@ -349,7 +349,10 @@ impl Server {
         };
         let answer = answer.map_err(|error| request_refused(&error))?;
         match answer {
-            AppendEntriesResponse::Success => Ok(Response::Append(Appended::Success)),
+            AppendEntriesResponse::Success => {
+                self.inner.shared.contacts.note_append(from.raft_id);
+                Ok(Response::Append(Appended::Success))
+            }
             AppendEntriesResponse::Conflict => {
                 let last = self.inner.shared.chain.read().last_position();
                 self.inner.turns.refuse(last.map(|last| (last.term, last.index)));

@@ -56,7 +56,7 @@ impl Client<'_> {
             let outcome = match session.step(message, self.desk.log.require_family(), &mut wire.outbox) {
                 Ok(Next::Read) => continue,
                 Ok(Next::End) => return Ok(()),
-                Ok(Next::Execute(_)) if self.is_revoked() => Err(SqlError::Login),
+                Ok(Next::Execute(_)) if self.is_revoked() => return Err(SqlError::Login.into()),
                 Ok(Next::Execute(portal)) => execute::execute(self.desk, &portal).await,
                 Err(error) => Err(error),
             };

@@ -6,6 +6,7 @@ mod recorder;
 mod refusal;
 mod sign;
 
+use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,8 @@ use ollin_keystore::Keystore;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::signature::Signature;
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::activity::Activity;
@@ -29,6 +31,7 @@ pub(crate) use sign::{Message, NotSigned};
 const PATIENCE: Duration = Duration::from_secs(3);
 /// After so long without a leader, nodes are better off at another replica.
 const LEADERLESS: Duration = Duration::from_secs(3);
+const PROBE_PAUSE: Duration = Duration::from_millis(200);
 /// Clocks differ by less without anybody being at fault, and the insert waits it out.
 const EARLY_TOLD: Duration = Duration::from_secs(1);
 
@@ -55,6 +58,8 @@ pub(crate) struct Desk {
     pub(crate) parts: Parts,
     pub(crate) log: DropIn,
     pub(crate) activity: Activity,
+    /// Told on every tick in which a signer's call would fail here.
+    pub(crate) cannot_sign: Notify,
     stop: CancellationToken,
     chain: OnceLock<Chain>,
     led: Mutex<Option<Instant>>,
@@ -62,6 +67,8 @@ pub(crate) struct Desk {
     grants: Recent<Duty, Grant>,
     /// Inserts that were sent away once while this replica drains.
     sent_away: Recent<Token, ()>,
+    /// Since when a node has been waiting here for each holder.
+    holders_seen: Recent<Token, ()>,
     unrecorded: mpsc::Sender<UnrecordedSignature>,
 }
 
@@ -88,11 +95,20 @@ pub(crate) enum Unavailable {
 impl Desk {
     pub(crate) fn new(parts: Parts, activity: Activity, stop: CancellationToken) -> (Self, Recorder) {
         let (log, (unrecorded, recorder)) = (parts.log.drop_in(), Recorder::new());
-        let (grants, sent_away) = (Recent::new(PATIENCE), Recent::new(PATIENCE));
-        (
-            Self { parts, log, activity, stop, chain: OnceLock::new(), led: Mutex::default(), grants, sent_away, unrecorded },
-            recorder,
-        )
+        let desk = Self {
+            parts,
+            log,
+            activity,
+            cannot_sign: Notify::new(),
+            stop,
+            chain: OnceLock::new(),
+            led: Mutex::default(),
+            grants: Recent::new(PATIENCE),
+            sent_away: Recent::new(PATIENCE),
+            holders_seen: Recent::new(PATIENCE),
+            unrecorded,
+        };
+        (desk, recorder)
     }
 
     /// Whether this replica takes new work.
@@ -105,10 +121,17 @@ impl Desk {
     /// Whether it serves what follows a claim. A node repeats none of that, so it is served as long as the log is.
     pub(crate) fn can_finish(&self) -> Result<(), Unavailable> {
         self.log.ready()?;
-        let heard = self.log.led().and_then(|ago| Instant::now().checked_sub(ago));
-        let mut led = self.led.lock();
-        *led = heard.max(*led);
-        if led.is_some_and(|led| led.elapsed() < LEADERLESS) { Ok(()) } else { Err(Unavailable::NoLeader) }
+        if self.led.lock().is_some_and(|led| led.elapsed() < LEADERLESS) { Ok(()) } else { Err(Unavailable::NoLeader) }
+    }
+
+    /// Tries the way to the leader over and over, before a node needs it.
+    pub(crate) async fn keep_probing(&self) -> Infallible {
+        loop {
+            if let Some(led) = self.log.probe(Instant::now() + PATIENCE).await {
+                *self.led.lock() = Some(led);
+            }
+            sleep(PROBE_PAUSE).await;
+        }
     }
 
     /// An error makes a pool drop the connection, and the node try again. It has four tries and up to ten connections, so a replica that

@@ -7,7 +7,7 @@
 //! - a node is told to sign, and a key is touched for a duty, only with a [`ollin_consensus::Grant`];
 //! - no statement withdraws protection;
 //! - all waits of one request together end after three seconds;
-//! - no idle connection of a node is closed from here while the replica runs: that ends a node of 4.x;
+//! - no idle connection of the database port is closed from here while the replica runs: that ends a node of 4.x;
 //! - no secret appears in an error or a log line.
 //!
 //! Left to others: deciding claims (`ollin-consensus`), keys (`ollin-keystore`), the present.

@@ -62,13 +62,20 @@ impl Ports {
         let serving = async {
             // The recorder ends once the desk is gone.
             let desk = Arc::new(desk);
-            self.serve_until(&desk, |_| stop.is_cancelled()).await;
-            if timeout(DRAIN, self.serve_until(&desk, JoinSet::is_empty)).await.is_err() {
-                tracing::warn!(count = self.connections.len(), "connections of official nodes are still open, and are severed");
+            tokio::select! {
+                () = self.serve_and_drain(&desk, &stop) => {}
+                never = desk.keep_probing() => match never {},
             }
-            self.connections.shutdown().await;
         };
         tokio::join!(serving, recorder.run(), refreshing);
+    }
+
+    async fn serve_and_drain(&mut self, desk: &Arc<Desk>, stop: &CancellationToken) {
+        self.serve_until(desk, |_| stop.is_cancelled()).await;
+        if timeout(DRAIN, self.serve_until(desk, JoinSet::is_empty)).await.is_err() {
+            tracing::warn!(count = self.connections.len(), "connections of official nodes are still open, and are severed");
+        }
+        self.connections.shutdown().await;
     }
 
     async fn serve_until(&mut self, desk: &Arc<Desk>, is_done: impl Fn(&JoinSet<()>) -> bool) {
@@ -99,7 +106,16 @@ impl Ports {
     /// Opens or closes the sockets, as this replica is now.
     async fn follow(&mut self, desk: &Arc<Desk>) {
         desk.tell_early();
+        let signers_fail = desk.signers_fail();
+        if signers_fail || desk.can_finish().is_err() {
+            desk.cannot_sign.notify_waiters();
+        }
         let closed = match desk.availability() {
+            // Nodes that hold their keys still claim here; the keystore's fault has a warning of its own.
+            Ok(()) if signers_fail => {
+                self.signer.close();
+                self.database.open().await.err().map(|error| error.to_string())
+            }
             Ok(()) => self.database.open().await.and(self.signer.open().await).err().map(|error| error.to_string()),
             Err(unavailable) => {
                 // What the kernel has accepted would be reset, and a node does not repeat an update or a signer's call.

@@ -42,7 +42,7 @@ struct Connection {
     known: Notify,
 }
 
-/// Serves a connection until its client closes it.
+/// Serves a connection until its client closes it, or nothing can be signed here.
 pub(crate) async fn serve(arrival: Arrival, access: Arc<Access>, desk: Arc<Desk>) {
     let Arrival { stream, peer, mut guest } = arrival;
     let stream: Box<dyn Stream> = match &access.tls {
@@ -60,10 +60,15 @@ pub(crate) async fn serve(arrival: Arrival, access: Arc<Access>, desk: Arc<Desk>
         _ = serving.as_mut() => return,
         known = guest.during(connection.known.notified()) => if known.is_some() { guest.seat() } else { return },
     };
-    if place.is_none() {
-        // Its call is answered all the same: a node does not ask twice.
-        serving.as_mut().graceful_shutdown();
+    if place.is_some() {
+        tokio::select! {
+            _ = serving.as_mut() => return,
+            // A kept connection would carry the node's next call here, and a node does not ask twice.
+            () = connection.desk.cannot_sign.notified() => {}
+        }
     }
+    // A call that is under way is answered.
+    serving.as_mut().graceful_shutdown();
     if let Err(error) = serving.await {
         tracing::debug!(%peer, %error, "a connection of the signer port has broken");
     }

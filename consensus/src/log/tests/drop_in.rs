@@ -87,6 +87,8 @@ async fn one_of_a_race_at_all_replicas_wins_and_the_leaders_death_is_a_wait() {
 async fn a_follower_grants_from_its_own_state_whatever_the_leader_says() {
     let cluster = created().await;
     let follower = cluster.log(roles(&cluster).await[1].get());
+    ask(follower.clone(), hold(10, 1, "a")).await.unwrap();
+    until(|| follower.bound(&duty(10)).is_some()).await;
     execute(&mut follower.inner.state.write(), Command::Guard(GuardCommand::Close { slot: Slot::new(10) }));
     assert!(is_closed(&ask(follower, hold(10, 1, "a")).await), "granted on the leader's word");
     cluster.shutdown().await;
@@ -100,6 +102,7 @@ async fn another_replica_takes_the_attesters_signature_of_the_bound_root_and_no_
     let log = cluster.log(second.get()).drop_in();
     log.catch_up(deadline()).await.unwrap();
     assert!(log.accept(duty(10), signed(&root(2), 0)).is_none(), "it does not recover to the attester");
+    assert!(!log.is_withdrawn(&duty(10)));
     for nonce in [0, 1] {
         let recorded = log.accept(duty(10), signed(&root(1), nonce)).unwrap().record(deadline()).await;
         assert_eq!(recorded.unwrap(), signed(&root(1), 0));
@@ -147,10 +150,10 @@ async fn a_deposed_leaders_entry_that_outlives_a_signed_block_is_not_granted_to_
     // Nobody knows the present yet, so that the closing stays demanded.
     let demanded = log.hold(block_b.clone(), Instant::now() + SECOND / 2).await;
     assert!(matches!(demanded, Err(LogError::Unknown { .. })), "{demanded:?}");
-    assert!(log.accept(duty(1000), signed(&root(2), 0)).is_none());
+    assert!(log.accept(duty(1000), signed(&root(2), 0)).is_none() && log.is_withdrawn(&duty(1000)));
     cluster.leader().await;
     assert!(is_closed(&log.hold(block_b, deadline()).await));
-    assert!(log.accept(duty(1000), signed(&root(2), 0)).is_none());
+    assert!(log.accept(duty(1000), signed(&root(2), 0)).is_none() && log.is_withdrawn(&duty(1000)));
     drop(log);
     cluster.shutdown().await;
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Binding, DutyKind};
-use ollin_protocol::units::SigningRoot;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
@@ -53,7 +52,7 @@ fn open(family: Family) -> State {
 }
 
 fn record(slot: u64, hash: u8) -> Command {
-    Command::RecordSignature { duty: duty(slot), root: root(hash), signature: signed(&root(hash), 0) }
+    Command::Update { duty: duty(slot), root: root(hash), signature: signed(&root(hash), 0) }
 }
 
 #[test]
@@ -76,6 +75,15 @@ fn of_two_that_find_a_holder_silent_one_takes_over() {
     assert_eq!(state.hold(&replacing("c", "a"), 0), Err(HoldRefusal::Held), "a holds no more");
     execute(&mut state, record(9, 1));
     assert_eq!(state.hold(&replacing("c", "b"), 0), Err(HoldRefusal::Held), "it is signed");
+}
+
+#[test]
+fn a_signature_that_never_reached_a_node_leaves_the_duty_to_another() {
+    let mut state = open(Family::V5);
+    state.hold(&hold(9, 1, "a"), 0).unwrap();
+    execute(&mut state, Command::RecordSignature { duty: duty(9), root: root(1), signature: signed(&root(1), 0) });
+    execute(&mut state, Command::GiveBack { duty: duty(9), token: word("a") });
+    assert_eq!(state.hold(&hold(9, 1, "b"), 0), Ok(()));
 }
 
 #[test]

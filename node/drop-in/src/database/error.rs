@@ -1,7 +1,7 @@
 //! Errors as PostgreSQL's clients know them.
 
 use alloy_primitives::Address;
-use ollin_consensus::{DropInRefusal, HoldError};
+use ollin_consensus::{DropInRefusal, Duty, HoldError};
 use ollin_protocol::official::Family;
 use pgwire::messages::PgWireBackendMessage;
 use pgwire::messages::response::ErrorResponse;
@@ -22,6 +22,8 @@ pub(super) enum SqlError {
     OtherRollup { found: Address, bound: Address },
     #[error("no transaction is begun here: nothing in the signing log can be migrated or dropped")]
     ReadOnly,
+    #[error("the signature for {0} must not be used: its slot is closed, or its attester is frozen")]
+    Withdrawn(Duty),
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
     #[error(transparent)]
@@ -66,6 +68,7 @@ impl SqlError {
             Self::OtherRollup { .. } => ("42501", "other_rollup"),
             Self::ReadOnly => ("25006", "statement"),
             Self::Unavailable(_) | Self::DropIn(_) | Self::Log(_) => ("55000", "unavailable"),
+            Self::Withdrawn(_) => ("55000", "closed"),
             Self::Login => ("28P01", "login"),
             Self::NoTls => ("28000", "login"),
             Self::OtherDatabase { .. } => ("3D000", "other_database"),

@@ -28,6 +28,10 @@ pub(super) async fn execute(desk: &Desk, portal: &Portal) -> Result<Answer, SqlE
         Statement::Update => {
             let (signature, held) = (parameters.signature()?, parameters.held()?);
             let is_taken = held.rollup == desk.chain()?.rollup && desk.update(held.duty, signature).await?;
+            // A node of 4.x uses its signature after `UPDATE 0`, and throws it away after an error.
+            if !is_taken && family == Family::V4 && desk.log.is_withdrawn(&held.duty) {
+                return Err(SqlError::Withdrawn(held.duty));
+            }
             Answer::Done(if is_taken { "UPDATE 1" } else { "UPDATE 0" })
         }
         Statement::GiveBack => {

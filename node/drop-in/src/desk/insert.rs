@@ -14,9 +14,7 @@ use super::{Desk, PATIENCE};
 const EARLY: Duration = Duration::from_secs(2);
 const EARLY_PAUSE: Duration = Duration::from_millis(25);
 /// A holder that has recorded nothing for so long is taken over: a waiting node gives up after 3 s.
-const SILENT_MS: u64 = 2_000;
-/// A holder's time that lies further ahead is of a wrong clock, and would never be old enough.
-const AHEAD_MS: u64 = 500;
+const SILENT: Duration = Duration::from_secs(2);
 
 /// What a node wants to sign.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,12 +97,17 @@ impl Desk {
             // Its first answer was lost on the way.
             Some(holder) if holder.token == insert.token => None,
             _ if record.signature.is_some() => Some(Inserted::Signed(record)),
-            Some(holder) if !is_silent(holder.since_ms, self.now_ms()) => Some(Inserted::Held(record)),
+            Some(holder) if !self.is_silent(holder) => Some(Inserted::Held(record)),
             Some(_) | None => None,
         }
     }
-}
 
-fn is_silent(since_ms: u64, now_ms: u64) -> bool {
-    now_ms.saturating_sub(since_ms) > SILENT_MS || since_ms.saturating_sub(now_ms) > AHEAD_MS
+    /// The holder's time may be of a replica whose clock is ahead, so the wait that was seen here counts too.
+    fn is_silent(&self, holder: &Holder) -> bool {
+        let waited = self.holders_seen.age(&holder.token);
+        if waited.is_none() {
+            self.holders_seen.put(holder.token.clone(), ());
+        }
+        Duration::from_millis(self.now_ms().saturating_sub(holder.since_ms)).max(waited.unwrap_or_default()) > SILENT
+    }
 }

@@ -28,6 +28,11 @@ impl<K: Ord, V> Recent<K, V> {
         self.fresh(entries.insert(key, (value, Instant::now()))?)
     }
 
+    /// How long ago a key was put.
+    pub(super) fn age(&self, key: &K) -> Option<Duration> {
+        self.entries.lock().get(key).map(|(_, since)| since.elapsed())
+    }
+
     pub(super) fn take(&self, key: &K) -> Option<V> {
         self.fresh(self.entries.lock().remove(key)?)
     }

@@ -56,6 +56,14 @@ impl Desk {
         drop_in.map(|(address, _)| address).filter(|address| self.keystore(*address).is_ok()).collect()
     }
 
+    /// Whether keys are here and none of them can sign, as when this host does not reach the operator's remote signer.
+    pub(crate) fn signers_fail(&self) -> bool {
+        let Some(keystore) = &self.parts.keystore else { return false };
+        let mut ours =
+            keystore.attesters().map(|entry| entry.address).filter(|address| self.parts.log.is_drop_in(address)).peekable();
+        ours.peek().is_some() && ours.all(|address| keystore.signer_fault(&address).is_some())
+    }
+
     /// `typed_data` is the text that `message` was read from, for the operator's own remote signer.
     pub(crate) async fn sign(
         &self,
