@@ -155,10 +155,21 @@ async fn taken_over(arguments: &ImportArgs) -> Result<String, Refusal> {
     let rehearsed = rehearse(arguments, &table, chain_id, schema_version).await;
     rehearsed.map_err(|refusal| refusal.and("Nothing was changed in the database"))?;
     let TakenOver { table, writers } = postgres::take_over(url, table.rollup).await?;
+    if writers.is_empty() {
+        eprintln!("ollin: this table was locked before. If the nodes still sign, they use another database: do not go on");
+    }
     let writers = if writers.is_empty() { "nobody had any".to_owned() } else { writers.join(", ") };
     eprintln!("ollin: the right to write validator_duties is taken away ({writers}): the official signers sign nothing any more");
     let (file, unproven) =
         table.interchange(chain_id).map_err(|fault| not_official(fault).and("Their rights stay taken away"))?;
+    if arguments.drop_in {
+        let listed: Vec<_> = file.attesters().keys().map(ToString::to_string).collect();
+        eprintln!(
+            "ollin: the table names {}. Version 6 keeps rows for a day only: any other attester of the nodes signs nothing until \
+             `ollin attester add ADDRESS --drop-in --accept unheard`",
+            listed.join(", ")
+        );
+    }
     if unproven > 0 {
         eprintln!(
             "ollin: {unproven} rows prove no root by their signature: up to the stop line {} nothing new is signed",

@@ -16,9 +16,10 @@ use ollin_rpc::CommandRefused;
 pub const DEVELOPMENT_CHAIN: u64 = 31_337;
 /// Slots that are listened to at least: four epochs of mainnet.
 const LISTEN_SLOTS: u64 = 128;
-/// The refusals, and the words that accept them.
+/// The refusal where a key is heard on L1, and the word that accepts it.
 const AT_WORK: &str = "at_work";
-const UNHEARD: &str = "unheard";
+/// The refusal where nobody knows who has signed so far, and the word that accepts it.
+pub const UNHEARD: &str = "unheard";
 
 /// What is known of whoever signed with the keys before.
 #[derive(Clone, Debug)]

@@ -61,6 +61,7 @@ impl Sources {
             return Err(refused("rejected", released.unwrap_or(CommandRejection::AlreadyBound { attester }).to_string()));
         }
         let begun = self.begun_slot(Usage::DropIn).await?;
+        after.map_or(Ok(()), |stop_line| self.require_recent(stop_line, begun, accept))?;
         let before = after.map_or(Before::Unknown, Before::StopLine);
         Hearing { binding, before, accept, slots: None }.hold(self.chain()?.l1.as_ref(), begun).await?;
         let (drop_in, floor) = (self.log.drop_in(), begun.max(after.unwrap_or_default()));
@@ -86,7 +87,11 @@ impl Sources {
         let deadline = Instant::now() + COMMAND_TIMEOUT;
         self.log.release_attester(attester, last_slot, deadline).await.map_err(|error| of_command(&error))?;
         tracing::warn!(%attester, %last_slot, "attester released");
-        Ok(self.moved(attester, last_slot))
+        // Up to a floor, something may have been signed that the log does not hold.
+        let own_floor =
+            self.log.attesters().into_iter().find(|(address, _)| *address == attester).and_then(|(_, standing)| standing.floor);
+        let signed_until = last_slot.max(self.log.view().floor.max(own_floor).unwrap_or_default());
+        Ok(AttesterMoved { slot: last_slot, ..self.moved(attester, signed_until) })
     }
 
     /// Above whatever may have begun anywhere, and above the evidence (rule R10).
@@ -107,10 +112,5 @@ impl Sources {
 
     fn moved(&self, attester: Address, slot: Slot) -> AttesterMoved {
         AttesterMoved { attester, slot, over_at: self.chain.as_ref().map(|chain| chain.outline.schedule().slot_end(slot)) }
-    }
-
-    fn slots_of_a_day(&self) -> u64 {
-        let slot = self.chain.as_ref().map_or(1, |chain| chain.outline.schedule().slot_duration);
-        86_400_u64.checked_div(slot).unwrap_or(u64::MAX)
     }
 }

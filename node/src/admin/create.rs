@@ -56,6 +56,9 @@ impl Sources {
             (false, None) => None,
         };
         let floor = self.begun_slot(family.map_or(Usage::Native, |_| Usage::DropIn)).await?;
+        if let Some(stop_line) = family.and(view.floor) {
+            self.require_recent(stop_line, floor, &order.accept)?;
+        }
         let before = if view.phase == Phase::Imported {
             Before::Imported(self.log.duties().into_iter().collect())
         } else {
@@ -122,8 +125,14 @@ impl Sources {
         Ok(Import { file, accepted, binding, family })
     }
 
-    /// Official nodes sign nothing between import and creation, which needs L1, the clock and a quorum.
+    /// Official nodes sign nothing between import and creation, which needs L1, the clock and a quorum; and afterwards a port.
     async fn require_creatable(&self) -> Result<(), CommandRefused> {
+        if self.ports.as_ref().is_none_or(|ports| ports.database_port.is_none()) {
+            return Err(refused(
+                "rejected",
+                "this replica has no port for official nodes: set OLLIN_DATABASE_PORT first".to_owned(),
+            ));
+        }
         self.begun_slot(Usage::DropIn).await?;
         let deadline = Instant::now() + ANSWER_DEADLINE;
         while self.log.drop_in().led().is_none() {

@@ -1,8 +1,10 @@
 //! What the admin port's commands work on.
 
 use alloy_primitives::Address;
-use ollin_consensus::{Binding, SigningLog, Usage};
+use ollin_config::is_public_chain;
+use ollin_consensus::{Binding, Phase, SigningLog, Usage};
 use ollin_drop_in::PortsConfig;
+use ollin_evidence::listen::UNHEARD;
 use ollin_journal::missed::MissedFeed;
 use ollin_lead::Chain;
 use ollin_protocol::units::Slot;
@@ -43,6 +45,34 @@ impl Sources {
 
     /// The last slot that may have begun anywhere, also on the official nodes of an attester that is about to be bound as `usage` (rule R7).
     pub(super) async fn begun_slot(&self, usage: Usage) -> Result<Slot, CommandRefused> {
+        let chain = self.chain()?;
+        let present = chain.horizon.advance().map(|present| present.as_secs());
+        let by_present = present.and_then(|now| ollin_clock::begun_slot(&chain.outline.schedule(), now, now));
+        let begun = match (self.begun_by_l1().await, by_present) {
+            (Ok(by_l1), _) => by_l1.max(by_present.unwrap_or_default()),
+            // A cluster signs on while L1 is silent, and so must be able to let an attester go.
+            (Err(_), Some(by_present)) if self.log.view().phase == Phase::Open => by_present,
+            (Err(refused), _) => return Err(refused),
+        };
+        Ok(self.log.with_lead(begun, usage))
+    }
+
+    /// A table or file that ends long ago does not tell who signs today: the nodes may have moved to another database since.
+    pub(super) fn require_recent(&self, stop_line: Slot, begun: Slot, accept: &[String]) -> Result<(), CommandRefused> {
+        let yesterday = begun.saturating_sub(self.slots_of_a_day());
+        if is_public_chain(self.chain()?.outline.rollup().chain_id) {
+            require_since(yesterday, stop_line, accept)
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(super) fn slots_of_a_day(&self) -> u64 {
+        let slot = self.chain.as_ref().map_or(1, |chain| chain.outline.schedule().slot_duration);
+        86_400_u64.checked_div(slot).unwrap_or(u64::MAX)
+    }
+
+    async fn begun_by_l1(&self) -> Result<Slot, CommandRefused> {
         let l1 = &self.chain()?.outline;
         let head = l1.head().await.map_err(|error| refused("l1", format!("L1 cannot be read: {error}")))?.timestamp;
         let now = ollin_clock::now().as_secs();
@@ -53,6 +83,28 @@ impl Sources {
                 format!("the clock says {now} and the head of L1 {head}: more than a slot apart. {remedy}"),
             ));
         };
-        Ok(self.log.with_lead(begun, usage))
+        Ok(begun)
+    }
+}
+
+fn require_since(yesterday: Slot, stop_line: Slot, accept: &[String]) -> Result<(), CommandRefused> {
+    if stop_line >= yesterday || accept.iter().any(|word| word == UNHEARD) {
+        return Ok(());
+    }
+    let message = format!(
+        "what was imported ends at slot {stop_line}, more than a day ago: the nodes may sign by another database now. If none does, add \
+         --accept {UNHEARD}"
+    );
+    Err(refused(UNHEARD, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_history_that_ends_before_yesterday_needs_the_operators_word() {
+        let passes = |stop_line, word: &str| require_since(Slot::new(50), Slot::new(stop_line), &[word.to_owned()]).is_ok();
+        assert_eq!([passes(50, ""), passes(49, "at_work"), passes(49, UNHEARD)], [true, false, true]);
     }
 }

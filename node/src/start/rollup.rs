@@ -16,6 +16,8 @@ const L1_AGAIN: Duration = Duration::from_secs(5);
 const L1_ANSWERS: u32 = 2;
 /// So often it is said why it is still of no use.
 const L1_SAID_EVERY: Duration = Duration::from_secs(60);
+/// Chain id and seconds between blocks. With the development value, the horizon would refuse the first claims of every slot.
+const MAINNET: (u64, u64) = (1, 12);
 
 /// What a replica needs of L1.
 pub(super) struct Search {
@@ -116,6 +118,12 @@ impl Search {
             bail!(
                 "ETHEREUM_SLOT_DURATION is {l1_slot_s} s, and a slot of the rollup, {slot_s} s, is no multiple of that: expected the time \
                  between L1 blocks (1 on the development L1, 12 on Ethereum)"
+            );
+        }
+        if chain_id == MAINNET.0 && l1_slot_s != MAINNET.1 {
+            bail!(
+                "ETHEREUM_SLOT_DURATION is {l1_slot_s} s, and Ethereum's blocks come every {} s: remove the setting",
+                MAINNET.1
             );
         }
         let votes = if self.has_signer_port {

@@ -156,7 +156,6 @@ fn table(world: &World, leader: u64) -> Result<Vec<Case>> {
             (&["--replica", "99"], "unreachable"),
         ),
         case("cluster proceed-without", At::Replica, "is down", None, (&[&follower], "not_waiting")),
-        // That no member knows a newer version is an answer.
         case("cluster upgrade", At::Replica, "next one", Some((&[], "already")), (&[], "")),
         case(
             "cluster recover",
