@@ -114,7 +114,7 @@ const orders = {
     return results;
   },
 
-  // What the node's timer does once its rows are older than the configured ages.
+  // What the node's timer does once its rows are older than the configured age.
   async cleanUp() {
     await node.db.cleanupOwnStuckDuties(node.config.nodeId, 0);
   },

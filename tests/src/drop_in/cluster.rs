@@ -132,7 +132,9 @@ impl Cluster {
         self.ollin(1, &["cluster", "upgrade"]).await?.done()?;
         let words =
             ["cluster", "create", "--json", "--drop-in", &addresses, "--family", &family.to_string(), "--accept", "unheard"];
-        let created = self.ollin(1, &words).await?.done()?;
+        // A replica that has just started refuses with this code until L1 has answered.
+        let create = || async { self.ollin(1, &words).await.ok().filter(|said| said.json["error"]["code"] != "witness") };
+        let created = until("an answer to `cluster create`", PATIENCE, create).await?.done()?;
         self.serving().await?;
         created.json["floor"].as_u64().context("`cluster create` names no floor")
     }

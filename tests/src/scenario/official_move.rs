@@ -80,8 +80,8 @@ impl Operator<'_> {
         let ([commands], begun_s) = (section.blocks("sh")?, now_ms() / 1000);
         let said = self.type_in(&commands).await?;
         let (bound_s, created_s) = (self.pause_end_s(&section)?, now_ms() / 1000);
-        let status = self.cluster.shows(2, "a floor", |status| status["floor"].is_u64()).await?;
-        let first = status["floor"].as_u64().unwrap_or(0) + 1;
+        let status = self.cluster.shows(2, "the open log", |status| status["phase"] == "open").await?;
+        let first = status["floor"].as_u64().context("an open log without a floor")? + 1;
         let late = Client::new(old.clone(), Family::V4, site.rollup)?.sign(&self.block(first)).await;
         self.outcome.check(
             format!("after the import nobody signs by the old table: {:?}", SqlError::of(&late)),

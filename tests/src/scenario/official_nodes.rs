@@ -99,6 +99,8 @@ impl Committee<'_> {
             cluster.ollin(1, words).await?.done()?;
         }
         self.nodes.truncate(1);
+        // The pair comes back on other ports, where the first node would not find its old peer ids.
+        PAIR.iter().try_for_each(|name| std::fs::remove_dir_all(self.site.directory.join(name).join("data")))?;
         self.sent.clear();
         Ok(landed)
     }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail, ensure};
 use ollin_protocol::official::Family;
 use serde_json::Value;
 use tokio::net::TcpStream;
@@ -42,9 +42,9 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
     cluster.create(Family::V5, &[attester(0)]).await?;
     let mut stage = Stage { site, cluster, link, blocks: 0, outcome: Outcome::new("port-faults", &[]) };
     late_clocks(site, &mut stage.outcome).await.context("late clocks")?;
-    stage.lagging().await.context("a lagging replica")?;
-    stage.leader_killed().await.context("a leader change")?;
-    stage.early_and_leader_killed().await.context("the horizon and a leader change")?;
+    stage.in_time("call and update at a replica that lags by a second", Stage::lagging).await?;
+    stage.in_time("a leader's death is a wait inside the insert", Stage::leader_killed).await?;
+    stage.in_time("an insert a second too early, and the leader dies", Stage::early_and_leader_killed).await?;
 
     let node = stage.connected().await?;
     stage.link.cut();
@@ -56,12 +56,12 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
     stage.passed_over(node, "does not know the present").await?;
     dial.turn(0)?;
 
-    stage.recovering_then_halted().await?;
+    stage.emptied().await?;
     Ok(stage.outcome)
 }
 
 impl Stage<'_> {
-    async fn lagging(&mut self) -> Result<()> {
+    async fn lagging(&mut self) -> Result<Duration> {
         let leader = self.calm().await?;
         let (mut at_leader, mut behind) = (self.node(&[leader])?, self.node(&[VICTIM])?);
         tokio::try_join!(at_leader.start(), behind.start())?;
@@ -73,46 +73,51 @@ impl Stage<'_> {
             self.link.mend();
         };
         let (verdict, ()) = tokio::join!(behind.finish(&duty, &token), lag);
-        let what = format!("call and update at a replica that lags by a second: {verdict:?}");
-        self.in_time(what, matches!(verdict, Ok(Verdict::Signed)), started);
-        Ok(())
+        ensure!(verdict? == Verdict::Signed, "UPDATE 0");
+        Ok(started.elapsed())
     }
 
     /// One insert, never repeated, on a connection from before the kill.
-    async fn leader_killed(&mut self) -> Result<()> {
+    async fn leader_killed(&mut self) -> Result<Duration> {
         let (mut node, leader) = (self.connected().await?, self.calm().await?);
         let started = Instant::now();
         self.cluster.replica_mut(leader).kill()?;
         let row = node.insert(&self.next_block(), &token()).await;
-        self.in_time(format!("a leader's death is a wait inside the insert: {}", told(&row)), is_new(&row), started);
-        Ok(())
+        granted(&row?, started)
     }
 
-    async fn early_and_leader_killed(&mut self) -> Result<()> {
+    async fn early_and_leader_killed(&mut self) -> Result<Duration> {
         let (mut node, leader) = (self.connected().await?, self.calm().await?);
         let slot = before_the_horizon_moves(self.site, 1000).await?;
         let (duty, token, started) = (Duty::new(&attester(0), slot, Kind::Checkpoint), token(), Instant::now());
         let (row, killed) = tokio::join!(node.insert(&duty, &token), async { self.cluster.replica_mut(leader).kill() });
-        self.in_time(format!("an insert a second too early, and the leader dies: {}", told(&row)), is_new(&row), started);
-        killed
+        killed?;
+        granted(&row?, started)
     }
 
-    async fn recovering_then_halted(&mut self) -> Result<()> {
-        let [data, copy] = ["data/consensus", "backup"].map(|name| self.cluster.replica(VICTIM).directory().join(name));
-        let node = self.connected().await?;
+    /// The victim loses its disk. It recovers as long as it reaches nobody, and halts when the others tell it that it has voted.
+    async fn emptied(&mut self) -> Result<()> {
+        let (first, second) = (self.connected().await?, self.connected().await?);
         self.cluster.power_off(VICTIM)?;
-        backup::copy(&data, &copy)?;
-        // Without the leader's entries it cannot end its recovery.
         self.link.cut();
-        self.cluster.start().await?;
-        self.passed_over(node, "is recovering").await?;
-        self.link.mend();
-
-        let node = self.connected().await?;
-        self.cluster.power_off(VICTIM)?;
-        backup::restore(&copy, &data)?;
-        self.cluster.start().await?;
-        self.passed_over(node, "is halted").await
+        backup::empty(&self.cluster.replica(VICTIM).directory().join("data"))?;
+        let file = self.cluster.directory.join(format!("cluster/replica-{VICTIM}/cluster.json"));
+        let members = std::fs::read_to_string(&file)?;
+        let (mut astray, mut dead_links) = (members.clone(), Vec::new());
+        for other in &Cluster::order(VICTIM)[1..] {
+            let address = format!("127.0.0.1:{}", self.cluster.replica(*other).ports().cluster);
+            let link = Proxy::start(address.clone()).await?;
+            link.cut();
+            astray = astray.replace(&address, &link.address().to_string());
+            dead_links.push(link);
+        }
+        for (node, members, state) in [(first, astray, "is recovering"), (second, members, "is halted")] {
+            std::fs::write(&file, members)?;
+            self.cluster.start().await?;
+            self.passed_over(node, state).await?;
+            self.cluster.power_off(VICTIM)?;
+        }
+        Ok(())
     }
 
     async fn passed_over(&mut self, mut node: Client, state: &str) -> Result<()> {
@@ -124,12 +129,7 @@ impl Stage<'_> {
             until("a closed port", PATIENCE, || async { TcpStream::connect((access.hosts[0], port)).await.err() }).await?;
         }
         self.past_closing().await?;
-        let duty = self.next_block();
-        // A call on an open connection to the signer fails once. The node then gives the duty back, and it is asked for again.
-        let verdict = match node.sign(&duty).await {
-            Err(_) => node.sign(&duty).await,
-            verdict => verdict,
-        };
+        let verdict = node.sign(&self.next_block()).await;
         let what = format!("the replica at the first address {state}, and closes its ports: by the next one {verdict:?}");
         self.outcome.check(what, matches!(verdict, Ok(Verdict::Signed)));
         Ok(())
@@ -140,7 +140,7 @@ impl Stage<'_> {
         self.calm().await?;
         let mut node = self.node(&Cluster::order(VICTIM))?;
         let verdict = node.sign(&self.next_block()).await?;
-        anyhow::ensure!(verdict == Verdict::Signed, "a calm cluster: {verdict:?}");
+        ensure!(verdict == Verdict::Signed, "a calm cluster: {verdict:?}");
         Ok(node)
     }
 
@@ -164,11 +164,23 @@ impl Stage<'_> {
         self.site.reach(status["floor"].as_u64().max(status["closed"].as_u64()).unwrap_or(0)).await
     }
 
-    /// The ports promise nothing once a stalled machine has used up a statement's time.
-    fn in_time(&mut self, what: String, holds: bool, started: Instant) {
-        let waited = started.elapsed();
-        self.outcome.goal(format!("{what}, after {waited:.1?}"), holds && waited < STATEMENT);
-        self.outcome.check(what, holds || waited >= STATEMENT.mul_f32(0.6));
+    /// Plays a schedule that returns how long its node waited. A stalled machine can use up a statement's time, so it gets three tries.
+    async fn in_time(&mut self, what: &str, schedule: impl AsyncFn(&mut Self) -> Result<Duration>) -> Result<()> {
+        let mut faults = Vec::new();
+        while faults.len() < 3 {
+            match schedule(self).await {
+                Ok(waited) => {
+                    self.outcome.figure(what, format!("{waited:.1?}"));
+                    self.outcome.goal(
+                        format!("{what}: within 3 s, at the first try {faults:?}"),
+                        waited < STATEMENT && faults.is_empty(),
+                    );
+                    return Ok(());
+                }
+                Err(fault) => faults.push(format!("{fault:#}")),
+            }
+        }
+        bail!("{what}: {faults:?}")
     }
 
     fn node(&self, replicas: &[u64]) -> Result<Client> {
@@ -189,8 +201,8 @@ async fn late_clocks(site: &Site, outcome: &mut Outcome) -> Result<()> {
         Dial::give(replica, Monotonic::Alone)?.turn(-LATE_S.cast_signed())?;
         replica.set("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", l1.port()));
     }
-    // The blocks before the chain's start are an hour old.
-    site.reach(site.clock.slot_now() + 1).await?;
+    // The blocks before the chain's start are an hour old: a whole slot of new ones must lie behind the head.
+    site.reach(site.clock.slot_now() + 2).await?;
     cluster.start().await?;
     cluster.create(Family::V5, &[attester(0)]).await?;
     let leader = cluster.leader().await?;
@@ -199,7 +211,7 @@ async fn late_clocks(site: &Site, outcome: &mut Outcome) -> Result<()> {
     let slot = before_the_horizon_moves(site, 0).await?;
     let row = node.insert(&Duty::new(&attester(0), slot, Kind::Block(0)), &token()).await;
     outcome.check(
-        format!("a leader that is {LATE_S} s late: {}", told(&row)),
+        format!("a leader that is {LATE_S} s late: {:?}", SqlError::of(&row)),
         SqlError::of(&row).is_some_and(|error| error.code == "55000"),
     );
     let warning =
@@ -219,10 +231,7 @@ async fn before_the_horizon_moves(site: &Site, lead_ms: u64) -> Result<u64> {
     Ok(until("the horizon's move", PATIENCE, || async { (now_ms() >= moment(slot)).then_some(slot) }).await?)
 }
 
-fn is_new(row: &Result<Row>) -> bool {
-    row.as_ref().is_ok_and(|row| row["is_new"] == "t")
-}
-
-fn told(row: &Result<Row>) -> String {
-    row.as_ref().map_or_else(|fault| format!("{fault:#}"), |row| format!("{} by {}", row["status"], row["node_id"]))
+fn granted(row: &Row, asked: Instant) -> Result<Duration> {
+    ensure!(row["is_new"] == "t", "the row is not new: {row:?}");
+    Ok(asked.elapsed())
 }

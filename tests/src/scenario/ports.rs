@@ -12,7 +12,7 @@ use self::probe::Probe;
 use crate::child::run;
 use crate::drop_in::page::Section;
 use crate::drop_in::wire::Connection;
-use crate::drop_in::{Access, Cluster, Duty, Kind, PATIENCE, Site, attester};
+use crate::drop_in::{Access, Cluster, Duty, Kind, PATIENCE, Site, attester, statement, token};
 use crate::report::Outcome;
 
 const PROTECTION: [&str; 3] = ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_CERTIFICATE", "OLLIN_PORTS_KEY"];
@@ -43,6 +43,10 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
         calls::play(&mut probe).await?;
         statements::by_psql(&mut probe).await?;
     }
+    for (cluster, family) in [(earlier, Family::V4), (later, Family::V5)] {
+        closed_while_signing(site, cluster, family, &mut outcome).await?;
+    }
+    first_rules(site, &mut outcome).await?;
     for row in Section::read("Errors")?.rows() {
         let error = row[0].split('`').nth(1).unwrap_or(&row[0]);
         let was_seen = outcome.checks.iter().any(|check| check.passed && check.what.contains(error));
@@ -71,5 +75,40 @@ async fn before_creation(cluster: &Cluster, outcome: &mut Outcome) -> Result<()>
     let fault =
         Connection::open(&cluster.access("node-1", &[1, 2, 3])).await.err().map(|fault| fault.to_string()).unwrap_or_default();
     outcome.check(format!("a node that starts before `create`: {fault}"), fault.contains("Connection refused"));
+    Ok(())
+}
+
+/// A power cut of all replicas closes the slot between a node's insert and its update. 4.x ignores `UPDATE 0`, so it gets an error.
+async fn closed_while_signing(site: &Site, mut cluster: Cluster, family: Family, outcome: &mut Outcome) -> Result<()> {
+    let mut probe = Probe::new(site, &cluster, family, outcome)?;
+    let (duty, token) = (probe.duty(0, Kind::Block(8)), token());
+    probe.node.insist(&duty, &token).await?;
+    (1..=3).try_for_each(|id| cluster.power_off(id))?;
+    cluster.start().await?;
+    cluster.serving().await?;
+    cluster.shows(probe::ASKED, "a closing", |status| status["closed"].as_u64() >= Some(duty.slot)).await?;
+    let mut probe = Probe::new(site, &cluster, family, outcome)?;
+    let answer = probe.node.update(&duty, &probe.node.own_signature(&duty)?, &token).await;
+    match family {
+        Family::V4 => probe.refused("an update in a closed slot", &answer, &["55000"]),
+        Family::V5 => probe.check(format!("an update in a closed slot: {answer:?}"), answer.is_ok_and(|tag| tag == "UPDATE 0")),
+    }
+    Ok(())
+}
+
+/// A cluster that builds for itself and was never upgraded, with a database port.
+async fn first_rules(site: &Site, outcome: &mut Outcome) -> Result<()> {
+    let mut cluster = Cluster::lay_out(site, "native", &site.facts().validators).await?;
+    for replica in &mut cluster.replicas {
+        replica.set_arguments(&["start", "--node", "--archiver", "--sequencer", "--network", "local"]);
+        replica.set("BLOB_FILE_STORE_URLS", site.facts().blob_url.as_str());
+        replica.set("TEST_ACCOUNTS", "true");
+    }
+    cluster.start().await?;
+    cluster.ollin(1, &["cluster", "create"]).await?.done()?;
+    cluster.serving().await?;
+    let mut probe = Probe::new(site, &cluster, Family::V4, outcome)?;
+    let answer = probe.node.query(statement::VERSION, &[]).await;
+    probe.refused("a statement under the rules of version 1", &answer, &["55000", "ollin cluster upgrade"]);
     Ok(())
 }

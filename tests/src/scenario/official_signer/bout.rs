@@ -149,11 +149,12 @@ impl Bout<'_, '_> {
         self.started[node] = true;
         match self.ring.nodes[node].order("start", json!([self.setup(node, variants)?, rollup])).await {
             Err(refusal) if is_stranger && refusal.to_string().contains("rollup") => {
-                self.played.answers.push("does not start".to_owned());
-                Ok(())
+                self.played.answers.push("does not start".into())
             }
-            started => started,
+            Ok(()) if is_stranger => self.played.answers.push("starts".into()),
+            started => return started,
         }
+        Ok(())
     }
 
     async fn race(&mut self, payloads: usize) -> Result<()> {

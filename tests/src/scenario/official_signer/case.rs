@@ -81,7 +81,7 @@ pub(super) const SIDE_BY_SIDE: &[(&str, &[Step], &str, Option<&str>)] = &[
     // An update counts by its signature.
     ("wrong token", &[Fault(A, "wrongToken"), Sign(A, Block), Sign(B, Block)], "signs, gives up", Some("signs, already signed")),
     // Nothing can be deleted.
-    ("another rollup", &[Start(A, &[OtherRollup])], "", Some("does not start")),
+    ("another rollup", &[Start(A, &[OtherRollup])], "starts", Some("does not start")),
     ("migrations down and up", &[Migrate("down"), Migrate("up")], "2 x 1 applied", Some("error, 0 applied")),
 ];
 
