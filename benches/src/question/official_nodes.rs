@@ -18,7 +18,7 @@ const ALONE: &str = "PostgreSQL alone";
 const STANDBY: &str = "PostgreSQL, one synchronous standby";
 const LEADER: &str = "Ollin, at the leader";
 const FOLLOWER: &str = "Ollin, at a follower";
-const MANUAL: &str = "Ollin, at the leader, with TLS, password and the idle time-out of 4.x";
+const MANUAL: &str = "Ollin, at the leader, with TLS, password and the idle time-out of 1 ms";
 
 pub(super) fn answer(setting: &Setting) -> Result<Section> {
     // Another question may have installed it.
