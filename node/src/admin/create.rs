@@ -116,7 +116,10 @@ impl Sources {
         let view = self.sealed()?;
         if view.phase == Phase::Imported || view.binding.is_some_and(|bound| bound != binding) {
             let remedy = "`ollin cluster create` opens it, and `ollin attester add --after` takes further attesters";
-            return Err(refused("rejected", format!("the cluster is {} already: {remedy}", view.phase)));
+            return Err(refused(
+                "rejected",
+                format!("the import is out of order, for the cluster is {} already: {remedy}", view.phase),
+            ));
         }
         let family = drop_in.map(|order| self.family(&order)).transpose()?;
         if family.is_some() {
