@@ -1,19 +1,27 @@
 //! Free TCP ports on the loopback address.
 
 use std::net::{Ipv4Addr, TcpListener};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU16, Ordering};
 
-use anyhow::{Context, Result};
+use anyhow::{Result, ensure};
+
+/// Ports lie below those that the kernel gives to connections (from 32768), one of which could take a port before its server listens.
+const FIRST: u16 = 10_000;
+const SPAN: u16 = 1 << 14;
+
+/// Counts on, so that the port of a killed server is not given out again. Each harness begins elsewhere.
+static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| AtomicU16::new(rand::random()));
 
 /// `count` distinct ports that nothing listens on now.
 ///
 /// # Errors
 /// When the system has none to give.
 pub fn free(count: usize) -> Result<Vec<u16>> {
-    // All are held open until the last one is known, so that none is given out twice.
-    let held: Vec<TcpListener> = (0..count)
-        .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("no free TCP port on the loopback address"))
-        .collect::<Result<_>>()?;
-    held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
+    let candidates = (0..SPAN).map(|_| FIRST + NEXT.fetch_add(1, Ordering::Relaxed) % SPAN);
+    let ports: Vec<u16> = candidates.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()).take(count).collect();
+    ensure!(ports.len() == count, "no {count} free TCP ports on the loopback address from {FIRST} on");
+    Ok(ports)
 }
 
 #[cfg(test)]
