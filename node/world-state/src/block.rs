@@ -9,9 +9,8 @@ use ollin_protocol::units::BlockNumber;
 use crate::change::Changes;
 use crate::edit::Edit;
 use crate::error::SealError;
-use crate::fork::Fork;
 use crate::tree::{BlockState, Tree};
-use crate::view::View;
+use crate::view::{Layer, View};
 
 /// A block after its last transaction: the state for its header is known. Its hash, which closes it, depends on that header.
 #[derive(Debug)]
@@ -25,8 +24,7 @@ pub struct Sealed {
 #[derive(Debug)]
 pub struct Closed {
     parent: View,
-    state: BlockState,
-    changes: Changes,
+    layer: Arc<Layer>,
 }
 
 impl Sealed {
@@ -51,7 +49,7 @@ impl Sealed {
         let (state, archive) = edit.finish()?;
         drop(reader);
         changes.extend(archive);
-        Ok(Arc::new(Closed { parent, state, changes }))
+        Ok(Arc::new(Closed { parent, layer: Arc::new(Layer { state, changes }) }))
     }
 }
 
@@ -62,25 +60,20 @@ impl Closed {
     }
 
     /// The trees after the block.
-    pub const fn state(&self) -> &BlockState {
-        &self.state
+    pub fn state(&self) -> &BlockState {
+        &self.layer.state
     }
 
     /// The state after the block.
-    pub fn view(self: &Arc<Self>) -> View {
-        self.parent.with(Arc::clone(self))
-    }
-
-    /// Begins the next block.
-    pub fn fork(self: &Arc<Self>) -> Fork {
-        self.view().fork()
+    pub fn view(&self) -> View {
+        self.parent.with(Arc::clone(&self.layer))
     }
 
     pub(crate) const fn parent(&self) -> &View {
         &self.parent
     }
 
-    pub(crate) const fn changes(&self) -> &Changes {
-        &self.changes
+    pub(crate) fn changes(&self) -> &Changes {
+        &self.layer.changes
     }
 }

@@ -4,7 +4,7 @@ use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tree::{MESSAGES_PER_CHECKPOINT, TooManyLeaves};
 
-use crate::block::Sealed;
+use crate::block::{Closed, Sealed};
 use crate::edit::Edit;
 use crate::error::{ApplyError, ReadError, SealError};
 use crate::leaf::LeafAt;
@@ -22,11 +22,21 @@ pub struct Fork {
     pending: Pending,
 }
 
-impl Fork {
-    pub(crate) fn new(parent: View) -> Self {
-        Self { parent, pending: Pending::default() }
+impl View {
+    /// Begins the block that follows.
+    pub fn fork(&self) -> Fork {
+        Fork { parent: self.clone(), pending: Pending::default() }
     }
+}
 
+impl Closed {
+    /// Begins the next block.
+    pub fn fork(&self) -> Fork {
+        self.view().fork()
+    }
+}
+
+impl Fork {
     /// The state that the block follows: its archive is the header's `last_archive`.
     pub const fn parent(&self) -> &View {
         &self.parent

@@ -4,10 +4,12 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::units::BlockNumber;
 use rocksdb::{DBPinnableSlice, ReadOptions};
 
-use crate::error::ReadError;
+use crate::error::{OpenError, ReadError};
 use crate::leaf::{Leaf, LeafAt};
 use crate::row::{Row, without_checksum};
-use crate::store::{BEFORE, BLOCKS, PRESENT, Store, before_key, keys_key, read_state, state_key};
+use crate::store::{
+    BEFORE, BLOCKS, FORMAT, FORMAT_KEY, GENESIS_KEY, PRESENT, Store, before_key, keys_key, read_state, state_key,
+};
 use crate::tree::{BlockState, Tree};
 
 /// Reads that all see the same writes. Short-lived: RocksDB keeps what it shows.
@@ -17,22 +19,28 @@ pub(crate) struct Moment<'a> {
 }
 
 impl<'a> Moment<'a> {
-    pub(crate) const fn new(store: &'a Store, snapshot: rocksdb::Snapshot<'a>) -> Self {
-        Self { store, snapshot }
+    /// The database as it is now, whatever is written afterwards.
+    pub(crate) fn of(store: &'a Store) -> Self {
+        Self { store, snapshot: store.snapshot() }
+    }
+
+    /// Whether the state is there. Another format or another genesis than the one with this archive root is an error.
+    pub(crate) fn is_begun(&self, expected: Fr) -> Result<bool, OpenError> {
+        let Some(format) = self.stored(BLOCKS, FORMAT_KEY)? else { return Ok(false) };
+        if format[..] != [FORMAT] {
+            return Err(OpenError::Format { found: format.first().copied().unwrap_or_default(), expected: FORMAT });
+        }
+        let found = self.read(BLOCKS, GENESIS_KEY, |bytes| Fr::try_from_slice(bytes).ok())?.unwrap_or_default();
+        if found == expected { Ok(true) } else { Err(OpenError::Genesis { found, expected }) }
     }
 
     /// Stored bytes as they are, unchecked.
-    pub(crate) fn stored(&self, family: &str, key: &[u8]) -> Result<Option<DBPinnableSlice<'_>>, ReadError> {
+    fn stored(&self, family: &str, key: &[u8]) -> Result<Option<DBPinnableSlice<'_>>, ReadError> {
         Ok(self.snapshot.get_pinned_cf(self.store.family(family), key)?)
     }
 
     /// What is stored under a key, if anything.
-    pub(crate) fn read<T>(
-        &self,
-        family: &'static str,
-        key: &[u8],
-        read: impl FnOnce(&[u8]) -> Option<T>,
-    ) -> Result<Option<T>, ReadError> {
+    fn read<T>(&self, family: &'static str, key: &[u8], read: impl FnOnce(&[u8]) -> Option<T>) -> Result<Option<T>, ReadError> {
         self.stored(family, key)?.map(|stored| decode(family, key, &stored, read)).transpose()
     }
 

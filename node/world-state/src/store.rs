@@ -9,7 +9,6 @@ use rocksdb::{BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB
 
 use crate::change::Changes;
 use crate::error::OpenError;
-use crate::moment::Moment;
 use crate::row::with_checksum;
 use crate::tree::{BlockState, Tree};
 
@@ -23,10 +22,10 @@ pub(crate) const BEFORE: &str = "state-before";
 pub(crate) const BLOCKS: &str = "state-blocks";
 
 /// The version of everything that this crate writes.
-const FORMAT: u8 = 1;
+pub(crate) const FORMAT: u8 = 1;
 
-const FORMAT_KEY: &[u8] = b"format";
-const GENESIS_KEY: &[u8] = b"genesis";
+pub(crate) const FORMAT_KEY: &[u8] = b"format";
+pub(crate) const GENESIS_KEY: &[u8] = b"genesis";
 
 /// Memory for what was read, shared by the families: the upper levels of trees with 16 million leaves take a third of it.
 const CACHE_BYTES: usize = 32 << 20;
@@ -65,9 +64,8 @@ impl Store {
         self.db.cf_handle(name).expect("new() found the column families")
     }
 
-    /// The database as it is now, whatever is written afterwards.
-    pub(crate) fn now(&self) -> Moment<'_> {
-        Moment::new(self, self.db.snapshot())
+    pub(crate) fn snapshot(&self) -> rocksdb::Snapshot<'_> {
+        self.db.snapshot()
     }
 
     pub(crate) fn write(&self, batch: WriteBatch) -> Result<(), rocksdb::Error> {
@@ -82,17 +80,6 @@ impl Store {
         self.put(batch, BLOCKS, &state_key(BlockNumber::new(0)), write_state(state));
         self.put(batch, BLOCKS, GENESIS_KEY, state.archive.root.to_be_bytes().to_vec());
         batch.put_cf(self.family(BLOCKS), FORMAT_KEY, [FORMAT]);
-    }
-
-    /// Whether the state is there. Another format or another genesis than the one with this archive root is an error.
-    pub(crate) fn is_begun(&self, expected: Fr) -> Result<bool, OpenError> {
-        let now = self.now();
-        let Some(format) = now.stored(BLOCKS, FORMAT_KEY)? else { return Ok(false) };
-        if format[..] != [FORMAT] {
-            return Err(OpenError::Format { found: format.first().copied().unwrap_or_default(), expected: FORMAT });
-        }
-        let found = now.read(BLOCKS, GENESIS_KEY, |bytes| Fr::try_from_slice(bytes).ok())?.unwrap_or_default();
-        if found == expected { Ok(true) } else { Err(OpenError::Genesis { found, expected }) }
     }
 
     /// Writes a block that follows the tip.

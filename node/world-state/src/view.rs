@@ -5,9 +5,8 @@ use std::sync::Arc;
 use ollin_protocol::field::Fr;
 use ollin_protocol::units::BlockNumber;
 
-use crate::block::Closed;
+use crate::change::Changes;
 use crate::error::ReadError;
-use crate::fork::Fork;
 use crate::leaf::{Leaf, LeafAt};
 use crate::moment::Moment;
 use crate::page::{Node, PAGE_LEVELS, Page, PageAt};
@@ -23,7 +22,14 @@ pub struct View {
     base: BlockNumber,
     base_state: BlockState,
     /// Blocks on top of it that are not on disk, oldest first.
-    above: Vec<Arc<Closed>>,
+    above: Vec<Arc<Layer>>,
+}
+
+/// What one block has changed, and the trees after it.
+#[derive(Debug)]
+pub(crate) struct Layer {
+    pub(crate) state: BlockState,
+    pub(crate) changes: Changes,
 }
 
 impl View {
@@ -33,7 +39,7 @@ impl View {
     }
 
     /// The state after a block that follows this one.
-    pub(crate) fn with(&self, block: Arc<Closed>) -> Self {
+    pub(crate) fn with(&self, block: Arc<Layer>) -> Self {
         let mut view = self.clone();
         view.above.push(block);
         view
@@ -41,17 +47,12 @@ impl View {
 
     /// The block after which the state is this.
     pub fn block(&self) -> BlockNumber {
-        self.above.last().map_or(self.base, |block| block.number())
+        self.base.saturating_add(self.above.len() as u64)
     }
 
     /// Roots and sizes of the trees.
     pub fn state(&self) -> &BlockState {
-        self.above.last().map_or(&self.base_state, |block| block.state())
-    }
-
-    /// Begins the block that follows.
-    pub fn fork(&self) -> Fork {
-        Fork::new(self.clone())
+        self.above.last().map_or(&self.base_state, |block| &block.state)
     }
 
     /// The value of a public data slot: zero if it was never written.
@@ -102,7 +103,7 @@ impl View {
 
     /// Reads that all see the database at one moment.
     pub(crate) fn read(&self) -> Result<Reader<'_>, ReadError> {
-        let moment = self.store.now();
+        let moment = Moment::of(&self.store);
         if moment.state(self.base)? != Some(self.base_state) {
             return Err(ReadError::Moved { block: self.base });
         }
@@ -121,7 +122,7 @@ pub(crate) struct Reader<'a> {
 
 impl Reader<'_> {
     pub(crate) fn page(&self, at: &PageAt) -> Result<Option<Arc<Page>>, ReadError> {
-        match self.view.above.iter().rev().find_map(|block| block.changes().pages.get(at)) {
+        match self.view.above.iter().rev().find_map(|block| block.changes.pages.get(at)) {
             Some(change) => Ok(Some(Arc::clone(&change.after))),
             None if self.is_tip => Ok(self.moment.present(at)?.map(Arc::new)),
             None => Ok(self.moment.after(at, self.view.base)?.map(Arc::new)),
@@ -134,7 +135,7 @@ impl Reader<'_> {
     }
 
     pub(crate) fn leaf(&self, at: &LeafAt) -> Result<Option<Leaf>, ReadError> {
-        match self.view.above.iter().rev().find_map(|block| block.changes().leaves.get(at)) {
+        match self.view.above.iter().rev().find_map(|block| block.changes.leaves.get(at)) {
             Some(change) => Ok(Some(change.after)),
             None if self.is_tip => self.moment.present(at),
             None => self.moment.after(at, self.view.base),
@@ -150,7 +151,7 @@ impl Reader<'_> {
         }
         for block in &self.view.above {
             let range = LeafAt { tree, key: at.key }..=LeafAt { tree, key };
-            if let Some((later, change)) = block.changes().leaves.range(range).next_back() {
+            if let Some((later, change)) = block.changes.leaves.range(range).next_back() {
                 (at, leaf) = (*later, change.after);
             }
         }

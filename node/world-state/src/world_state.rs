@@ -33,7 +33,7 @@ impl WorldState {
     /// [`OpenError`]: a state of another format or genesis, column families that are missing, damage.
     pub fn open(db: Arc<DB>, genesis: &Genesis) -> Result<Self, OpenError> {
         let store = Store::new(db)?;
-        if !store.is_begun(genesis.archive().root)? {
+        if !Moment::of(&store).is_begun(genesis.archive().root)? {
             begin(&store, genesis)?;
         }
         Ok(Self { store })
@@ -44,7 +44,7 @@ impl WorldState {
     /// # Errors
     /// [`ReadError`].
     pub fn tip(&self) -> Result<View, ReadError> {
-        let now = self.store.now();
+        let now = Moment::of(&self.store);
         let (_, newest) = now.kept()?;
         self.view(&now, newest)
     }
@@ -54,7 +54,7 @@ impl WorldState {
     /// # Errors
     /// [`ReadError::Outside`] for a block that was pruned or is not there yet.
     pub fn at(&self, block: BlockNumber) -> Result<View, ReadError> {
-        let now = self.store.now();
+        let now = Moment::of(&self.store);
         let (oldest, newest) = now.kept()?;
         if (oldest..=newest).contains(&block) {
             self.view(&now, block)
@@ -68,7 +68,7 @@ impl WorldState {
     /// # Errors
     /// [`ReadError`].
     pub fn oldest(&self) -> Result<BlockNumber, ReadError> {
-        Ok(self.store.now().kept()?.0)
+        Ok(Moment::of(&self.store).kept()?.0)
     }
 
     /// Begins the block that follows the tip.
@@ -103,7 +103,7 @@ impl WorldState {
     /// # Errors
     /// [`ReadError::Outside`] for a block that was pruned or is not there; the batch must then be dropped.
     pub fn unwind(&self, to: BlockNumber, batch: &mut WriteBatch) -> Result<(), ReadError> {
-        let now = self.store.now();
+        let now = Moment::of(&self.store);
         let (oldest, newest) = now.kept()?;
         if !(oldest..=newest).contains(&to) {
             return Err(ReadError::Outside { block: to, oldest, newest });
@@ -128,7 +128,7 @@ impl WorldState {
     /// # Errors
     /// [`ReadError`]; the batch must then be dropped.
     pub fn prune(&self, oldest: BlockNumber, batch: &mut WriteBatch) -> Result<(), ReadError> {
-        let now = self.store.now();
+        let now = Moment::of(&self.store);
         let (first, newest) = now.kept()?;
         for block in numbers(first, oldest.min(newest)) {
             for_each_key(&now, block, |key| {
