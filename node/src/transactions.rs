@@ -34,7 +34,7 @@ impl Transactions {
         let (archiver, schedule, sequencer) = (archiver.clone(), l1.schedule(), &config.sequencer);
         let pool = Pool::open(&config.data_directory.join("pool"), l1.clone(), archiver.clone(), config.pool.clone())
             .context("the pool")?;
-        let (mempool, exchange) = Mempool::new(pool, log);
+        let (mempool, exchange) = Exchange::connect(pool, log);
         let least = if sequencer.build_checkpoint_if_empty { 0 } else { sequencer.min_txs_per_block };
         let policy = BlockPolicy {
             min_transactions: usize::try_from(least).unwrap_or(usize::MAX).min(sequencer.max_txs),

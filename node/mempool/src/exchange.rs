@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
+use ollin_consensus::SigningLog;
 use ollin_link::Question;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::ReplicaId;
@@ -30,12 +31,19 @@ const REASON_CHARS: usize = 200;
 
 /// The background work of a [`Mempool`].
 pub struct Exchange {
-    pub(crate) mempool: Mempool,
-    pub(crate) questions: mpsc::Receiver<Question>,
-    pub(crate) failures: mpsc::Receiver<Vec<(TxHash, String)>>,
+    mempool: Mempool,
+    questions: mpsc::Receiver<Question>,
+    failures: mpsc::Receiver<Vec<(TxHash, String)>>,
 }
 
 impl Exchange {
+    /// Connects a pool to those of the other replicas. Nothing moves between them unless the exchange runs.
+    pub fn connect(pool: Pool, log: &SigningLog) -> (Mempool, Self) {
+        let ((link, questions), (failed, failures)) = (log.link(POOL), mpsc::channel(4));
+        let mempool = Mempool::new(pool, link, log.role(), failed);
+        (mempool.clone(), Self { mempool, questions, failures })
+    }
+
     /// Works until `shutdown`.
     pub async fn run(self, shutdown: CancellationToken) {
         let Self { mempool, questions, failures } = self;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use alloy_primitives::B256;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt, stream};
-use ollin_consensus::{Link, Role, SigningLog};
+use ollin_consensus::{Link, Role};
 use ollin_execution::{MAX_TRANSACTIONS, Reasons};
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
@@ -18,7 +18,6 @@ use tokio::sync::{Mutex, Semaphore, mpsc, watch};
 use tokio::time::timeout;
 
 use crate::error::{PoolError, Refusal};
-use crate::exchange::Exchange;
 use crate::message::{BODIES_AT_ONCE, Bodies, POOL, Request};
 use crate::pool::Pool;
 
@@ -43,18 +42,8 @@ pub struct Mempool {
 }
 
 impl Mempool {
-    /// Connects a pool to those of the other replicas. Nothing moves between them unless the [`Exchange`] runs.
-    pub fn new(pool: Pool, log: &SigningLog) -> (Self, Exchange) {
-        let ((link, questions), (failed, failures)) = (log.link(POOL), mpsc::channel(4));
-        let mempool = Self {
-            pool: Arc::new(pool),
-            link,
-            role: log.role(),
-            failed,
-            fees: Arc::default(),
-            wallets: Arc::new(Semaphore::new(1)),
-        };
-        (mempool.clone(), Exchange { mempool, questions, failures })
+    pub(crate) fn new(pool: Pool, link: Link, role: watch::Receiver<Role>, failed: mpsc::Sender<Vec<(TxHash, String)>>) -> Self {
+        Self { pool: Arc::new(pool), link, role, failed, fees: Arc::default(), wallets: Arc::new(Semaphore::new(1)) }
     }
 
     /// This replica's own.

@@ -15,7 +15,7 @@ use ollin_consensus::{Binding, ConsensusConfig, SigningLog, certificates};
 use ollin_dev_l1::{Account, DevL1};
 use ollin_keystore::{Keystore, OutletRecord};
 use ollin_l1::L1;
-use ollin_mempool::{Mempool, Pool, PoolConfig};
+use ollin_mempool::{Exchange, Pool, PoolConfig};
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::schedule::Timetable;
 use ollin_protocol::units::{ReplicaId, Slot};
@@ -111,7 +111,7 @@ impl Replica {
             SequencerConfig { timetable: Timetable { initialize_deadline, ..timetable }, claim_timeout: Duration::from_secs(2) };
         let pool = Pool::open(&directory.path().join("pool"), l1.clone(), view.clone(), PoolConfig::default()).unwrap();
         let policy = BlockPolicy { min_transactions: usize::from(!manner.build_if_empty), max_transactions: 1, time: whole };
-        let executor = Executor::new(view.clone(), Mempool::new(pool, &log).0, policy);
+        let executor = Executor::new(view.clone(), Exchange::connect(pool, &log).0, policy);
         let engine = Sequencer::new(
             log.clone(),
             Arc::clone(&keystore),
