@@ -2,7 +2,7 @@
 
 use crate::call::{Outcome, Params, result};
 use crate::envelope::Api;
-use crate::server::AdminViews;
+use crate::port::AdminViews;
 
 /// Methods of the admin port. Those that change a running node (`setConfig`, `rollbackTo`, ...) are `Method not found`: a
 /// setting that one replica had and the others not would make them build different checkpoints.

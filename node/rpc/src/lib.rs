@@ -27,6 +27,7 @@ mod limit;
 mod listener;
 mod node_api;
 mod order;
+mod port;
 mod server;
 pub mod view;
 
@@ -38,4 +39,5 @@ pub use chain_api::ChainApi;
 pub use duties::{DropInOrder, DutiesAnswer, DutiesRequest};
 pub use limit::Limits;
 pub use order::{LeadershipOrder, OrderDone};
-pub use server::{AdminViews, NodeDescription, Views, serve_admin, serve_public};
+pub use port::{AdminViews, NodeDescription, Views};
+pub use server::{serve_admin, serve_public};

@@ -3,7 +3,7 @@
 use crate::call::{CallError, Outcome, Params, optional, result};
 use crate::chain_api::ChainMethod;
 use crate::envelope::Api;
-use crate::server::{NodeDescription, Views};
+use crate::port::{NodeDescription, Views};
 
 /// Methods of the public port.
 ///

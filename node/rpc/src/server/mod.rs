@@ -15,21 +15,19 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use serde_json::json;
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::SizeAbove;
 
 use crate::admin::AdminCommand;
 use crate::admin_api::AdminApi;
-use crate::admin_key::AdminKey;
 use crate::budget::{Budget, Share};
-use crate::chain_api::ChainApi;
 use crate::envelope::{self, Answer, Api, Reply};
 use crate::limit::Limits;
 use crate::listener::BoundedListener;
 use crate::node_api::NodeApi;
-use crate::view::{AdminConfig, ClusterStatus, L2Tips, NodeInfo, VersionHeaders};
+use crate::port::{AdminViews, Views};
 use request::{BodyRefusal, Route, read_within};
 
 /// The page that shows the cluster live. It holds everything it needs and reads `/cluster/status` of the port that served it.
@@ -38,52 +36,6 @@ const CLUSTER_PAGE: &str = include_str!("../cluster_page.html");
 const COMPRESS_ABOVE_BYTES: u16 = 1024;
 /// Bytes of a question about duties: an interchange file, quoted.
 const MAX_DUTIES_BYTES: usize = 96 << 20;
-
-/// What the public port shows.
-#[derive(Clone)]
-pub struct Views {
-    /// Tips of the L2 chain.
-    pub l2_tips: watch::Receiver<L2Tips>,
-    /// The cluster.
-    pub cluster: watch::Receiver<ClusterStatus>,
-    /// The node, fixed at start; none on a witness that reads nothing of L1. Without it there are no `node_*` methods.
-    pub node: Option<NodeDescription>,
-    /// Blocks, state and pool; there where `node` is.
-    pub chain: Option<ChainApi>,
-    /// Whether the node is ready, for `node_isReady`.
-    pub ready: watch::Receiver<bool>,
-    /// Renders the metrics in Prometheus' text format.
-    pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
-    /// Bounds.
-    pub limits: Limits,
-}
-
-/// What a node is, and what it says of that in the headers of every answer.
-#[derive(Clone)]
-pub struct NodeDescription {
-    /// For `node_getNodeInfo`.
-    pub info: Arc<NodeInfo>,
-    /// Headers.
-    pub version: VersionHeaders,
-}
-
-impl Views {
-    fn headers(&self) -> HeaderMap {
-        self.node.as_ref().map(|node| node.version.to_headers()).unwrap_or_default()
-    }
-}
-
-/// What the admin port shows and where its commands go.
-pub struct AdminViews {
-    /// The public views.
-    pub views: Views,
-    /// For `nodeAdmin_getConfig`.
-    pub config: AdminConfig,
-    /// Who may ask.
-    pub key: AdminKey,
-    /// Where commands go; bounded.
-    pub commands: mpsc::Sender<AdminCommand>,
-}
 
 /// Serves the public port until `shutdown`; open requests then get [`Limits::drain_timeout`].
 ///
