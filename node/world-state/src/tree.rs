@@ -24,7 +24,7 @@ pub enum Tree {
 
 impl Tree {
     /// All of them, by official number.
-    pub(crate) const ALL: [Self; 5] = [Self::Nullifier, Self::NoteHash, Self::PublicData, Self::L1ToL2Message, Self::Archive];
+    pub const ALL: [Self; 5] = [Self::Nullifier, Self::NoteHash, Self::PublicData, Self::L1ToL2Message, Self::Archive];
 
     /// Levels above the leaves.
     pub const fn height(self) -> u8 {

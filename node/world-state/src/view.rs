@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ollin_protocol::field::Fr;
+use ollin_protocol::tree::IndexedLeaf;
 use ollin_protocol::units::BlockNumber;
 
 use crate::change::Changes;
@@ -70,6 +71,19 @@ impl View {
     /// [`ReadError`].
     pub fn find(&self, tree: Tree, value: Fr) -> Result<Option<u32>, ReadError> {
         Ok(self.read()?.leaf(&LeafAt { tree, key: value })?.map(|leaf| leaf.index))
+    }
+
+    /// Place and contents of the leaf with the greatest key up to `key`: it proves that `key` is in the tree, or that it is not.
+    /// `None` in an append-only tree, whose leaves have no order.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub fn low_leaf(&self, tree: Tree, key: Fr) -> Result<Option<(u32, IndexedLeaf)>, ReadError> {
+        if !matches!(tree, Tree::Nullifier | Tree::PublicData) {
+            return Ok(None);
+        }
+        let (at, leaf) = self.read()?.low_leaf(tree, key)?;
+        Ok(leaf.indexed(&at).map(|contents| (leaf.index, contents)))
     }
 
     /// The node at a leaf's place: in append-only trees the value itself. Zero where there is none.
