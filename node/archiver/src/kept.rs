@@ -1,11 +1,12 @@
-//! How much history the store keeps. What lies far below the finalized tip is pruned, so that the store stays as large as it is.
+//! How much history the store keeps. Checkpoints, messages and states far below the finalized tip are pruned.
 //!
-//! Nothing here reads it again: the state at a tip takes the checkpoints of its epoch, a reorg those above the finalized tip, and the
-//! record of missed duties those of the slots since the replica last ran.
+//! Nothing here reads them again: the state at a tip takes the checkpoints of its epoch, a reorg those above the finalized tip, and the
+//! record of missed duties those of the slots since the replica last ran. Blocks and their effects stay: a wallet finds its notes
+//! there, however old they are.
 
 use ollin_protocol::units::CheckpointNumber;
 
-/// Checkpoints that stay below the finalized one: eight days of slots of 72 s, some 50 MB with a committee of 48, and their effects.
+/// Checkpoints that stay below the finalized one: eight days of slots of 72 s, some 50 MB with a committee of 48.
 const KEPT: u64 = 10_000;
 
 /// Checkpoints below the finalized one whose states stay. Source: npm @aztec/world-state 4.1.2, `WS_NUM_HISTORIC_CHECKPOINTS`.

@@ -53,7 +53,7 @@ impl StoredCheckpoint {
     }
 
     /// Numbers of all its blocks.
-    pub fn blocks(&self) -> impl Iterator<Item = BlockNumber> + use<> {
+    pub fn blocks(&self) -> impl DoubleEndedIterator<Item = BlockNumber> + use<> {
         (self.first_block.get()..=self.block().get()).map(BlockNumber::new)
     }
 

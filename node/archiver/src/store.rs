@@ -3,6 +3,7 @@
 mod block;
 mod contract;
 mod executed;
+mod index;
 
 use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
-use ollin_world_state::{CommitError, OpenError, ReadError, WorldState, column_families};
+use ollin_world_state::{CommitError, OpenError, ReadError, Tree, WorldState, column_families};
 use rocksdb::{
     ColumnFamilyDescriptor, DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME, IteratorMode, Options, ReadOptions, WriteBatch,
 };
@@ -20,6 +21,7 @@ use serde::de::DeserializeOwned;
 
 use crate::error::ArchiverError;
 use crate::inbox::{MESSAGES_PER_TREE, tree_start};
+use crate::place::Place;
 use crate::record::{InSlot, InvalidCheckpoint, StoreBinding, StoredCheckpoint, StoredMessage, SyncPoint};
 use crate::verification::VerifiedBlock;
 
@@ -28,6 +30,9 @@ const SCHEMA: u32 = 3;
 
 /// Checkpoints, or states of blocks, that are pruned at once: after a long absence the rest goes with the next passes.
 const PRUNED_AT_ONCE: u64 = 256;
+
+/// Messages that are looked through for one that no checkpoint has taken yet: those of 16 full checkpoints.
+const WAITING_MESSAGES: usize = 16 << 10;
 
 /// First byte of a key: which table.
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +49,13 @@ impl Table {
     const INSTANCE: Self = Self(b'a');
     const UPDATE: Self = Self(b'u');
     const EXECUTED: Self = Self(b'x');
+    const TOPIC: Self = Self(b't');
+    const ROOT: Self = Self(b'r');
+
+    /// Key of what a transaction has brought under a name.
+    fn row(self, name: Fr, place: Place) -> Vec<u8> {
+        place.behind(key(self, &name.to_be_bytes()))
+    }
 
     /// First key behind the table.
     fn end(self) -> Vec<u8> {
@@ -92,6 +104,11 @@ impl Store {
         let (recorded, applied) = (store.last_checkpoint()?.map(|last| last.block()).unwrap_or_default(), store.height()?);
         if recorded != applied {
             return Err(store.corrupt(format!("checkpoints up to block {recorded}, the state up to block {applied}")));
+        }
+        store.complete_index()?;
+        if applied > BlockNumber::new(0) && store.block(BlockNumber::new(1))?.is_none() {
+            let path = path.display();
+            tracing::warn!(%path, "an earlier release deleted old blocks: wallets miss their notes until this store is removed and read anew");
         }
         Ok(store)
     }
@@ -187,7 +204,7 @@ impl Store {
         while let Some(checkpoint) = self.last_checkpoint()?.filter(|newest| newest.number > last) {
             let mut batch = WriteBatch::default();
             self.state.unwind(checkpoint.first_block.saturating_sub(1), &mut batch).map_err(|error| self.unread(error))?;
-            for block in checkpoint.blocks() {
+            for block in checkpoint.blocks().rev() {
                 self.unwind_block(&mut batch, block)?;
             }
             batch.delete(key(Table::CHECKPOINT, &checkpoint.number.get().to_be_bytes()));
@@ -217,7 +234,7 @@ impl Store {
         Ok(self.get(&key(Table::META, KEPT_FROM_KEY), "first kept checkpoint")?.unwrap_or(CheckpointNumber::new(1)))
     }
 
-    /// Drops the checkpoints before `kept_from`, their blocks and their messages. The newest of those stays: the next message continues its hash.
+    /// Drops the checkpoints before `kept_from` and their messages. The newest of those stays: the next message continues its hash.
     pub(crate) fn prune(&self, kept_from: CheckpointNumber) -> Result<(), ArchiverError> {
         let from = self.kept_from()?;
         let kept_from = kept_from.min(from.saturating_add(PRUNED_AT_ONCE));
@@ -226,11 +243,6 @@ impl Store {
         }
         let at = |number: CheckpointNumber| key(Table::CHECKPOINT, &number.get().to_be_bytes());
         let mut batch = WriteBatch::default();
-        for number in (from.get()..kept_from.get()).map(CheckpointNumber::new) {
-            for block in self.checkpoint(number)?.iter().flat_map(StoredCheckpoint::blocks) {
-                self.prune_block(&mut batch, block)?;
-            }
-        }
         batch.delete_range(at(from), at(kept_from));
         if let Some(newest) = self.message_before(tree_start(kept_from).unwrap_or(0))? {
             batch.delete_range(key(Table::MESSAGE, &[]), key(Table::MESSAGE, &newest.index.to_be_bytes()));
@@ -278,6 +290,25 @@ impl Store {
                 Ok(self.decode::<StoredMessage>(&value, "message")?.leaf)
             })
             .collect()
+    }
+
+    /// The checkpoint that has taken a message, or must take it.
+    pub(crate) fn checkpoint_of_message(&self, leaf: Fr) -> Result<Option<CheckpointNumber>, ArchiverError> {
+        let checkpoint = |index: u64| CheckpointNumber::new(index / MESSAGES_PER_TREE + 1);
+        let tip = self.state.tip().map_err(|error| self.unread(error))?;
+        if let Some(index) = tip.find(Tree::L1ToL2Message, leaf).map_err(|error| self.unread(error))? {
+            return Ok(Some(checkpoint(index.into())));
+        }
+        let mut options = ReadOptions::default();
+        let taken = u64::from(tip.state().of(Tree::L1ToL2Message).next_available_leaf_index);
+        options.set_iterate_range(key(Table::MESSAGE, &taken.to_be_bytes())..Table::MESSAGE.end());
+        for entry in self.db.iterator_opt(IteratorMode::Start, options).take(WAITING_MESSAGES) {
+            let message: StoredMessage = self.decode(&entry.map_err(|source| self.failed(source))?.1, "message")?;
+            if message.leaf == leaf {
+                return Ok(Some(checkpoint(message.index)));
+            }
+        }
+        Ok(None)
     }
 
     pub(crate) fn invalid_checkpoints(&self) -> Result<Vec<InvalidCheckpoint>, ArchiverError> {

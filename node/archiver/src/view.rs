@@ -14,9 +14,11 @@ use ollin_world_state::{Contracts, ReadError, WorldState};
 use tokio::sync::{Notify, watch};
 
 use crate::error::ArchiverError;
+use crate::place::Place;
 use crate::record::{InSlot, InvalidCheckpoint, MinedTx, StoredBlock, StoredCheckpoint};
 use crate::store::Store;
 use crate::tip::{TipState, Tips};
+use crate::topic::Topic;
 
 /// The archiver after one look at L1. Everything in it belongs to one L1 block, except `l1_head`, which may be newer.
 #[derive(Clone, Debug, PartialEq)]
@@ -162,6 +164,35 @@ impl ArchiverHandle {
     /// [`ArchiverError`] if the store fails.
     pub fn transaction(&self, hash: TxHash) -> Result<Option<MinedTx>, ArchiverError> {
         self.store.transaction(hash)
+    }
+
+    /// The transaction at a place.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn transaction_at(&self, place: Place) -> Result<Option<MinedTx>, ArchiverError> {
+        self.store.transaction_at(place)
+    }
+
+    /// The transactions from a place on that have logs of a topic, in the chain's order, each with the number of those logs.
+    pub fn places_of(&self, topic: Topic, from: Place) -> impl Iterator<Item = Result<(Place, usize), ArchiverError>> {
+        self.store.places_of(topic, from)
+    }
+
+    /// The block after which the archive has this root.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn block_by_archive(&self, root: Fr) -> Result<Option<StoredBlock>, ArchiverError> {
+        self.store.block_by_archive(root)
+    }
+
+    /// The checkpoint that has taken a message from L1, or must take it.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn checkpoint_of_message(&self, leaf: Fr) -> Result<Option<CheckpointNumber>, ArchiverError> {
+        self.store.checkpoint_of_message(leaf)
     }
 
     /// A class that a transaction has published.

@@ -8,36 +8,14 @@ use rocksdb::{IteratorMode, PrefixRange, ReadOptions, WriteBatch};
 
 use super::{Store, Table, key};
 use crate::error::ArchiverError;
+use crate::place::Place;
 use crate::record::{MinedTx, StoredBlock};
 use crate::verification::VerifiedBlock;
-
-/// Where a transaction is in the chain. It ends the key of all that the transaction brought: what a hostile history brings twice has
-/// two rows, and unwinding the later one leaves the earlier.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
-    pub(super) block: BlockNumber,
-    pub(super) index: u16,
-}
 
 /// What was found under a name.
 pub(super) struct Found {
     place: Place,
     pub(super) value: Box<[u8]>,
-}
-
-impl Place {
-    pub(super) fn key(self, table: Table, name: Fr) -> Vec<u8> {
-        key(table, &[&name.to_be_bytes()[..], &self.block.get().to_be_bytes(), &self.index.to_be_bytes()].concat())
-    }
-
-    fn of_key(key: &[u8]) -> Option<Self> {
-        let (rest, index) = key.split_last_chunk()?;
-        Some(Self { block: BlockNumber::new(u64::from_be_bytes(*rest.last_chunk()?)), index: u16::from_be_bytes(*index) })
-    }
-
-    fn all_in(block: BlockNumber) -> impl Iterator<Item = Self> {
-        (0..=u16::MAX).map(move |index| Self { block, index })
-    }
 }
 
 impl Store {
@@ -47,11 +25,13 @@ impl Store {
 
     /// `None` if the block has left the chain since it was read.
     pub(crate) fn effects(&self, block: &StoredBlock) -> Result<Option<Vec<TxEffect>>, ArchiverError> {
-        let effect = |key| {
-            let value = self.db.get_pinned(key).map_err(|source| self.failed(source))?;
-            value.map(|value| self.decode_effect(&value)).transpose()
-        };
-        effect_keys(block).map(effect).collect()
+        effect_keys(block).map(|key| self.effect(&key)).collect()
+    }
+
+    pub(crate) fn transaction_at(&self, place: Place) -> Result<Option<MinedTx>, ArchiverError> {
+        let Some(block) = self.block(place.block)? else { return Ok(None) };
+        let Some(hash) = block.transactions.get(usize::from(place.index)) else { return Ok(None) };
+        Ok(self.effect(&Table::EFFECT.row(hash.get(), place))?.map(|effect| MinedTx { block, index: place.index, effect }))
     }
 
     pub(crate) fn block_of(&self, hash: TxHash) -> Result<Option<BlockNumber>, ArchiverError> {
@@ -71,29 +51,30 @@ impl Store {
         for (effect, place) in block.effects.iter().zip(Place::all_in(number)) {
             // As in a blob: the official bytes pad every log to its full width.
             let fields = effect.to_fields().map_err(|error| self.corrupt(format!("effect not written: {error}")))?;
-            batch.put(place.key(Table::EFFECT, effect.tx_hash), fields_to_bytes(&fields.to_fields()));
+            batch.put(Table::EFFECT.row(effect.tx_hash, place), fields_to_bytes(&fields.to_fields()));
             for (key, value) in super::contract::rows(effect, place) {
                 batch.put(key, value);
             }
         }
+        self.index(batch, &block.record, &block.effects)?;
         self.put(batch, block_key(number), &block.record)
     }
 
-    /// Deletes a block with all that it brought.
+    /// Deletes the last block with all that it brought.
     pub(super) fn unwind_block(&self, batch: &mut WriteBatch, number: BlockNumber) -> Result<(), ArchiverError> {
-        let missing = || self.corrupt(format!("block {number} is not whole"));
-        let effects = self.effects(&self.block(number)?.ok_or_else(missing)?)?.ok_or_else(missing)?;
+        let block: StoredBlock = self.require(&block_key(number), "block to unwind")?;
+        let effects = self.required_effects(&block)?;
         for (effect, place) in effects.iter().zip(Place::all_in(number)) {
             super::contract::rows(effect, place).for_each(|(key, _)| batch.delete(key));
         }
-        self.prune_block(batch, number)
+        effect_keys(&block).for_each(|key| batch.delete(key));
+        batch.delete(block_key(number));
+        self.unindex(batch, &block, &effects)
     }
 
-    /// Deletes a block and its effects. The contracts that it published stay.
-    pub(super) fn prune_block(&self, batch: &mut WriteBatch, number: BlockNumber) -> Result<(), ArchiverError> {
-        self.block(number)?.iter().flat_map(effect_keys).for_each(|key| batch.delete(key));
-        batch.delete(block_key(number));
-        Ok(())
+    /// For the store's only writer, under whom no block leaves the chain.
+    pub(super) fn required_effects(&self, block: &StoredBlock) -> Result<Vec<TxEffect>, ArchiverError> {
+        self.effects(block)?.ok_or_else(|| self.corrupt(format!("block {} is not whole", block.number())))
     }
 
     /// The earliest or the latest row of a name.
@@ -102,6 +83,11 @@ impl Store {
         options.set_iterate_range(PrefixRange(key(table, &name.to_be_bytes())));
         let row = self.db.iterator_opt(which, options).next().transpose().map_err(|source| self.failed(source))?;
         Ok(row.and_then(|(key, value)| Some(Found { place: Place::of_key(&key)?, value })))
+    }
+
+    fn effect(&self, key: &[u8]) -> Result<Option<TxEffect>, ArchiverError> {
+        let value = self.db.get_pinned(key).map_err(|source| self.failed(source))?;
+        value.map(|value| self.decode_effect(&value)).transpose()
     }
 
     fn decode_effect(&self, bytes: &[u8]) -> Result<TxEffect, ArchiverError> {
@@ -115,5 +101,5 @@ fn block_key(number: BlockNumber) -> Vec<u8> {
 }
 
 fn effect_keys(block: &StoredBlock) -> impl Iterator<Item = Vec<u8>> {
-    block.transactions.iter().zip(Place::all_in(block.number())).map(|(hash, place)| place.key(Table::EFFECT, hash.get()))
+    block.transactions.iter().zip(Place::all_in(block.number())).map(|(hash, place)| Table::EFFECT.row(hash.get(), place))
 }

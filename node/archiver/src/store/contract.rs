@@ -5,9 +5,9 @@ use ollin_protocol::field::{Fr, fields_from_bytes, fields_to_bytes};
 use ollin_protocol::tx::{CONTRACT_CLASS_REGISTRY, ContractClass, ContractInstance, ContractUpdate};
 use rocksdb::IteratorMode;
 
-use super::block::Place;
 use super::{Store, Table};
 use crate::error::ArchiverError;
+use crate::place::Place;
 
 impl Store {
     pub(crate) fn contract_class(&self, id: Fr) -> Result<Option<ContractClass>, ArchiverError> {
@@ -39,15 +39,15 @@ impl Store {
 pub(super) fn rows(effect: &TxEffect, place: Place) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let classes = effect.contract_class_logs.iter().filter_map(move |log| {
         let class = ContractClass::from_log(log.contract_address, &log.fields).ok()??;
-        Some((place.key(Table::CLASS, class.id), fields_to_bytes(&log.fields)))
+        Some((Table::CLASS.row(class.id, place), fields_to_bytes(&log.fields)))
     });
     let instances = effect.private_logs.iter().filter_map(move |log| {
         let instance = ContractInstance::from_log(log).ok()??;
         (instance.derive_address()? == instance.address)
-            .then(|| (place.key(Table::INSTANCE, instance.address), fields_to_bytes(log)))
+            .then(|| (Table::INSTANCE.row(instance.address, place), fields_to_bytes(log)))
     });
     let updates = effect.public_logs.iter().filter_map(ContractUpdate::from_log).map(move |update| {
-        (place.key(Table::UPDATE, update.address), postcard::to_stdvec(&update).expect("numbers can be written"))
+        (Table::UPDATE.row(update.address, place), postcard::to_stdvec(&update).expect("numbers can be written"))
     });
     classes.chain(instances).chain(updates)
 }

@@ -54,6 +54,8 @@ fn messages_are_found_by_checkpoint_and_unwound_by_place() {
     assert_eq!(leaves(2), [1024, 1025, 2047].map(Fr::from_u64));
     assert_eq!(leaves(3), [2048, 2049].map(Fr::from_u64));
     assert_eq!((leaves(0), leaves(1), leaves(4)), (vec![], vec![], vec![]));
+    let checkpoint_of = |leaf| store.checkpoint_of_message(Fr::from_u64(leaf)).unwrap().map(CheckpointNumber::get);
+    assert_eq!([2047, 2048, 2050].map(checkpoint_of), [Some(2), Some(3), None]);
     assert_eq!(store.message_before(2048).unwrap(), Some(message(2047)));
     assert_eq!(store.message_before(1024).unwrap(), None);
     store.unwind_messages(2047).unwrap();

@@ -21,15 +21,17 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::kept::tests::checkpoint;
+use crate::place::Place;
 use crate::record::{StoreBinding, StoredCheckpoint};
 use crate::store::Store;
 use crate::tip::TipState;
+use crate::topic::Topic;
 
 /// One chain of the vectors, and a store that follows it.
 struct Followed {
     chain: Value,
     store: Store,
-    _directory: TempDir,
+    directory: TempDir,
 }
 
 impl Followed {
@@ -39,9 +41,18 @@ impl Followed {
         let known = Fixture::open("state.json").at("genesis");
         let funded = list(&known).iter().find(|genesis| genesis["archive"] == chain["genesis"]["archive"]).unwrap();
         let genesis = Genesis::new(&genesis_settings(&frs(&funded["fundedAddresses"]))).unwrap();
+        Self::open(chain, tempfile::tempdir().unwrap(), &genesis)
+    }
+
+    fn open(chain: Value, directory: TempDir, genesis: &Genesis) -> Self {
         let binding = StoreBinding { chain_id: 1, rollup: Address::ZERO, rollup_version: 1, genesis_archive_root: Fr::ZERO };
-        let directory = tempfile::tempdir().unwrap();
-        Self { chain, store: Store::open(directory.path(), &binding, &genesis).unwrap(), _directory: directory }
+        Self { chain, store: Store::open(directory.path(), &binding, genesis).unwrap(), directory }
+    }
+
+    fn reopen(self) -> Self {
+        let genesis = self.store.genesis().clone();
+        drop(self.store);
+        Self::open(self.chain, self.directory, &genesis)
     }
 
     /// The next checkpoint, as L1 would have it.
@@ -102,7 +113,12 @@ impl Followed {
             let found = self.store.transaction(TxHash::new(effect.tx_hash)).unwrap();
             assert_eq!(found.map(|mined| (mined.index, mined.effect)), is_there.then(|| (index, effect.clone())));
             assert_eq!(self.store.block_of(TxHash::new(effect.tx_hash)).unwrap().is_some(), is_there);
+            let place = Place { block: block.record.number(), index };
+            for (topic, count) in Topic::count_in(effect) {
+                assert_eq!(self.store.places_of(topic, place).next().transpose().unwrap(), is_there.then_some((place, count)));
+            }
         }
+        assert_eq!(self.store.block_by_archive(block.record.archive.root).unwrap().is_some(), is_there);
         is_there
     }
 
@@ -137,13 +153,34 @@ fn official_chains_are_followed_unwound_and_followed_again() {
 }
 
 #[test]
-fn contracts_outlive_the_blocks_that_published_them() {
+fn what_a_release_without_the_index_has_stored_or_unwound_is_indexed_at_the_next_start() {
+    let [native, followed] = ["default-genesis"; 2].map(Followed::begin);
+    let (blocks, whole) = (native.follow().len(), native.store.index_rows());
+    followed.store.without_index(|| drop(followed.follow()));
+    assert_eq!(followed.store.index_rows(), []);
+    let followed = followed.reopen();
+    assert_eq!(followed.store.index_rows(), whole);
+
+    let unwind = |followed: &Followed| followed.store.unwind_checkpoints(CheckpointNumber::new(2)).unwrap();
+    unwind(&followed);
+    let shorter = followed.store.index_rows();
+    assert!(whole.len() > shorter.len() + blocks, "the unwound blocks have logs");
+    followed.store.without_index(|| drop(followed.follow()));
+    let followed = followed.reopen();
+    assert_eq!(followed.store.index_rows(), whole);
+    followed.store.without_index(|| unwind(&followed));
+    assert_eq!(followed.reopen().store.index_rows(), shorter);
+}
+
+#[test]
+fn blocks_logs_and_contracts_outlive_their_checkpoints() {
     let followed = Followed::begin("official-local-network");
     let (blocks, store) = (followed.follow(), &followed.store);
     let (published, last) = (followed.contracts(&blocks), store.last_checkpoint().unwrap().unwrap().number);
     assert!(!published.contains(&0), "{published:?}");
     store.prune_history(last).and_then(|()| store.prune(last)).unwrap();
-    assert!(blocks.iter().all(|block| followed.holds(block) == (block.record.checkpoint == last)));
+    assert!(blocks.iter().all(|block| followed.holds(block)));
+    assert_eq!(store.checkpoint(blocks[0].record.checkpoint).unwrap(), None);
     assert_eq!((followed.contracts(&blocks), store.history_from().unwrap()), (published, last));
 }
 

@@ -1,0 +1,115 @@
+//! Transactions by the topics of their logs, and blocks by the archive root after them.
+//!
+//! The index follows from the blocks. Releases without it read and write the same store, so it records how far it reaches, and is brought
+//! up to the tip when the store is opened.
+
+use ollin_protocol::blob::TxEffect;
+use ollin_protocol::field::Fr;
+use ollin_protocol::header::Snapshot;
+use ollin_protocol::units::BlockNumber;
+use rocksdb::{Direction, IteratorMode, PrefixRange, ReadOptions, WriteBatch};
+
+use super::{Store, Table, key};
+use crate::error::ArchiverError;
+use crate::place::Place;
+use crate::record::StoredBlock;
+use crate::topic::Topic;
+
+/// The archive after the last block that is indexed.
+const INDEXED_KEY: &[u8] = b"indexed";
+
+impl Store {
+    pub(crate) fn block_by_archive(&self, root: Fr) -> Result<Option<StoredBlock>, ArchiverError> {
+        let Some(number) = self.get(&root_key(root), "block of an archive root")? else { return Ok(None) };
+        Ok(self.block(number)?.filter(|block| block.archive.root == root))
+    }
+
+    pub(crate) fn places_of(&self, topic: Topic, from: Place) -> impl Iterator<Item = Result<(Place, usize), ArchiverError>> {
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(PrefixRange(topic_prefix(topic)));
+        self.db.iterator_opt(IteratorMode::From(&from.behind(topic_prefix(topic)), Direction::Forward), options).map(|row| {
+            let (key, count) = row.map_err(|source| self.failed(source))?;
+            let place = Place::of_key(&key).ok_or_else(|| self.corrupt("the key of a topic".to_owned()))?;
+            Ok((place, self.decode(&count, "count of logs")?))
+        })
+    }
+
+    /// Adds the block that follows the last indexed one.
+    pub(super) fn index(&self, batch: &mut WriteBatch, block: &StoredBlock, effects: &[TxEffect]) -> Result<(), ArchiverError> {
+        topic_rows(block, effects).try_for_each(|(key, count)| self.put(batch, key, &count))?;
+        self.put(batch, root_key(block.archive.root), &block.number())?;
+        self.put(batch, key(Table::META, INDEXED_KEY), &block.archive)
+    }
+
+    /// Takes the last indexed block out.
+    pub(super) fn unindex(&self, batch: &mut WriteBatch, block: &StoredBlock, effects: &[TxEffect]) -> Result<(), ArchiverError> {
+        topic_rows(block, effects).for_each(|(key, _)| batch.delete(key));
+        batch.delete(root_key(block.archive.root));
+        self.put(batch, key(Table::META, INDEXED_KEY), &block.header.last_archive)
+    }
+
+    /// Indexes what an earlier release has stored. Block by block, so that the next start goes on where a kill has ended it.
+    pub(super) fn complete_index(&self) -> Result<(), ArchiverError> {
+        let missing = self.resume_index()?.get().saturating_add(1)..=self.height()?.get();
+        if !missing.is_empty() {
+            tracing::info!(from = missing.start(), to = missing.end(), "the logs of stored blocks are being indexed");
+        }
+        for number in missing.map(BlockNumber::new) {
+            // Earlier releases deleted old blocks.
+            let Some(block) = self.block(number)? else { continue };
+            let mut batch = WriteBatch::default();
+            self.index(&mut batch, &block, &self.required_effects(&block)?)?;
+            self.write(batch)?;
+        }
+        Ok(())
+    }
+
+    /// The last block that is indexed. If that block has left the chain unnoticed, the index is emptied.
+    fn resume_index(&self) -> Result<BlockNumber, ArchiverError> {
+        let Some(archive) = self.get::<Snapshot>(&key(Table::META, INDEXED_KEY), "end of the index")? else {
+            return Ok(BlockNumber::new(0));
+        };
+        if let Some(block) = self.block_by_archive(archive.root)? {
+            return Ok(block.number());
+        }
+        let mut batch = WriteBatch::default();
+        for table in [Table::TOPIC, Table::ROOT] {
+            batch.delete_range(key(table, &[]), table.end());
+        }
+        batch.delete(key(Table::META, INDEXED_KEY));
+        self.write(batch).map(|()| BlockNumber::new(0))
+    }
+}
+
+fn root_key(root: Fr) -> Vec<u8> {
+    key(Table::ROOT, &root.to_be_bytes())
+}
+
+/// No topic's encoding begins with another's.
+fn topic_prefix(topic: Topic) -> Vec<u8> {
+    key(Table::TOPIC, &postcard::to_stdvec(&topic).expect("numbers can be written"))
+}
+
+fn topic_rows(block: &StoredBlock, effects: &[TxEffect]) -> impl Iterator<Item = (Vec<u8>, usize)> {
+    effects.iter().zip(Place::all_in(block.number())).flat_map(|(effect, place)| {
+        Topic::count_in(effect).into_iter().map(move |(topic, count)| (place.behind(topic_prefix(topic)), count))
+    })
+}
+
+#[cfg(test)]
+impl Store {
+    /// Every row of the index.
+    pub(crate) fn index_rows(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let rows = self.db.iterator(IteratorMode::Start).map(Result::unwrap).map(|(key, value)| (key.to_vec(), value.to_vec()));
+        rows.filter(|(row, _)| [Table::TOPIC.0, Table::ROOT.0].contains(&row[0]) || *row == key(Table::META, INDEXED_KEY))
+            .collect()
+    }
+
+    /// Makes a change as a release does that knows nothing of the index.
+    pub(crate) fn without_index(&self, change: impl FnOnce()) {
+        let before = self.index_rows();
+        change();
+        self.index_rows().into_iter().for_each(|(key, _)| self.db.delete(key).unwrap());
+        before.into_iter().for_each(|(key, value)| self.db.put(key, value).unwrap());
+    }
+}
