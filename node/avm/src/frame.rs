@@ -8,6 +8,7 @@ use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::Gas;
 use ollin_protocol::units::BlockNumber;
 
+use crate::debug_log::Print;
 use crate::field;
 use crate::gadget::{self, Radix};
 use crate::halt::Halt;
@@ -21,6 +22,12 @@ const STRIDE: usize = 256;
 
 /// Data gas for each field that goes into a blob.
 const FIELD_GAS: u32 = 32;
+
+/// Length of `INTERNALCALL`, which lies right before the place that it returns to.
+const INTERNAL_CALL_BYTES: u32 = 5;
+
+/// Open internal calls that are reported of a failure, the innermost ones. Gas pays for 600,000.
+const REPORTED_CALLS: usize = 256;
 
 /// What is the same for a call and all below it.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +44,8 @@ pub struct Globals {
     pub gas_fees: GasFees,
     /// Zero before the teardown.
     pub transaction_fee: Fr,
+    /// Room for debug logs, in cells. Zero in a block.
+    pub debug_cells: usize,
 }
 
 /// Who calls whom.
@@ -59,6 +68,8 @@ pub(crate) struct Frame {
     pub(crate) last_call: Returned,
     /// The place in the program to go on at.
     place: u32,
+    /// The place of the last instruction that was begun.
+    begun: u32,
     internal_calls: Vec<u32>,
 }
 
@@ -74,6 +85,7 @@ pub(crate) struct Returned {
 #[derive(Debug)]
 pub(crate) enum Exit {
     Stride,
+    Print(Print),
     Read(Read),
     Effect(Effect),
     Call([u32; 5]),
@@ -102,11 +114,19 @@ pub(crate) enum Effect {
 
 impl Frame {
     pub(crate) fn new(context: Context) -> Self {
-        Self { context, memory: Memory::default(), last_call: Returned::default(), place: 0, internal_calls: Vec::new() }
+        Self {
+            context,
+            memory: Memory::default(),
+            last_call: Returned::default(),
+            place: 0,
+            begun: 0,
+            internal_calls: Vec::new(),
+        }
     }
 
     pub(crate) fn run(&mut self, program: &Program, calldata: Slice<'_>, globals: &Globals) -> Result<Exit, Halt> {
         for _ in 0..STRIDE {
+            self.begun = self.place;
             let at = program.instructions[self.place as usize].as_ref().ok_or(Halt::Fetch)?;
             spend(&mut self.context.gas.l2_gas, at.gas, 1)?;
             self.place = at.next;
@@ -151,7 +171,8 @@ impl Frame {
                 Opcode::InternalCall => self.internal_calls.push(std::mem::replace(&mut self.place, at.immediate)),
                 Opcode::InternalReturn => self.place = self.internal_calls.pop().ok_or(Halt::InternalReturn)?,
                 // No block holds a debug log, but its addressing can fail.
-                Opcode::DebugLog => self.resolve::<4>(at).map(drop)?,
+                Opcode::DebugLog if globals.debug_cells == 0 => self.resolve::<4>(at).map(drop)?,
+                Opcode::DebugLog => return Ok(Exit::Print(Print { addresses: self.resolve(at)?, message_size: at.immediate })),
                 Opcode::Poseidon2 => self.gadget(at, gadget::poseidon2)?,
                 Opcode::Sha256Compression => self.gadget(at, gadget::sha256_compression)?,
                 Opcode::KeccakF1600 => self.gadget(at, gadget::keccak_f1600)?,
@@ -176,6 +197,13 @@ impl Frame {
             }
         }
         Ok(Exit::Stride)
+    }
+
+    /// Byte offsets of the open internal calls, and then of the last instruction.
+    pub(crate) fn offsets(&self, program: &Program) -> Vec<u32> {
+        let returns = self.internal_calls.iter().rev().take(REPORTED_CALLS).rev();
+        let calls = returns.map(|place| program.offsets[*place as usize].saturating_sub(INTERNAL_CALL_BYTES));
+        calls.chain([program.offsets[self.begun as usize]]).collect()
     }
 
     /// The context and the calldata of a nested call. Its gas is taken from this one's.

@@ -11,6 +11,7 @@
 
 mod assembler;
 mod curve;
+mod debug_log;
 mod field;
 mod frame;
 mod gadget;
@@ -19,15 +20,18 @@ mod host;
 mod machine;
 mod memory;
 mod opcode;
+mod outcome;
 mod poseidon2;
 mod program;
 mod value;
 
 pub use assembler::Assembler;
+pub use debug_log::DebugLog;
 pub use frame::{Context, Globals};
 pub use halt::{Halt, Limit};
 pub use host::{Host, Instance, Trap};
-pub use machine::{End, Outcome, call};
+pub use machine::call;
 pub use opcode::Opcode;
+pub use outcome::{Cause, End, Function, Outcome};
 pub use program::Program;
 pub use value::Tag;

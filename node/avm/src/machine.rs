@@ -8,36 +8,16 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tree::{MESSAGE_TREE_HEIGHT, NOTE_HASH_TREE_HEIGHT};
 use ollin_protocol::tx::{Gas, L2ToL1Message};
 
+use crate::debug_log::Printed;
 use crate::frame::{Context, Effect, Exit, Frame, Globals, Read, Returned};
 use crate::halt::Halt;
 use crate::host::{Host, Instance, Trap};
 use crate::memory::{Memory, Slice, Span};
+use crate::outcome::{Cause, End, Function, Outcome};
 use crate::program::Program;
 
-/// Fields of an outermost call's output that are reported. Nothing on the chain depends on them.
+/// Fields of a call's output that are reported. Nothing on the chain depends on them.
 const REPORTED_FIELDS: usize = 300;
-
-/// What a call came to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outcome {
-    /// How it ended.
-    pub end: End,
-    /// What it has not spent.
-    pub gas_left: Gas,
-    /// The first 300 fields of what it returned or reverted with.
-    pub output: Vec<Fr>,
-}
-
-/// How a call ended. Only one that returned leaves side effects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
-    /// By `RETURN`.
-    Returned,
-    /// By `REVERT`.
-    Reverted,
-    /// Exceptionally.
-    Halted(Halt),
-}
 
 /// A call that has not ended.
 struct Call<H: Host> {
@@ -46,6 +26,8 @@ struct Call<H: Host> {
     /// In the caller's memory, which stands still meanwhile.
     calldata: Span,
     before: H::Mark,
+    /// Of the last nested call that failed.
+    nested_cause: Option<Cause>,
 }
 
 /// How the stack changes.
@@ -61,9 +43,10 @@ enum Turn {
 pub fn call<H: Host>(host: &mut H, globals: &Globals, context: Context, calldata: &[Fr]) -> Result<Outcome, H::Error> {
     let (outermost, span) = in_memory(calldata);
     let (mut callers, mut running) = (Vec::<Call<H>>::new(), Call::enter(host, context, span)?);
+    let mut printed = Printed { logs: Vec::new(), room_cells: globals.debug_cells };
     loop {
         let caller = callers.last().map_or(&outermost, |caller| &caller.frame.memory);
-        let (end, output) = match running.run(host, caller, globals) {
+        let (end, output) = match running.run(host, caller, globals, &mut printed) {
             Ok(Turn::Enter(context, calldata)) => {
                 callers.push(std::mem::replace(&mut running, Call::enter(host, context, calldata)?));
                 continue;
@@ -72,16 +55,17 @@ pub fn call<H: Host>(host: &mut H, globals: &Globals, context: Context, calldata
             Err(Trap::Halt(halt)) => (End::Halted(halt), Span::default()),
             Err(Trap::Host(error)) => return Err(error),
         };
+        let cause = (end != End::Returned).then(|| running.cause(caller, end, output));
         let Frame { context, memory, .. } = running.frame;
         let gas_left = if matches!(end, End::Halted(_)) { Gas::default() } else { context.gas };
         if end != End::Returned {
             host.undo(running.before);
         }
         let Some(caller) = callers.pop() else {
-            let output = output.addresses().take(REPORTED_FIELDS).map(|address| memory.get(address).untagged()).collect();
-            return Ok(Outcome { end, gas_left, output });
+            return Ok(Outcome { end, gas_left, output: reported(&memory, output), cause, debug_logs: printed.logs });
         };
         running = caller;
+        running.nested_cause = cause.or(running.nested_cause);
         running.frame.context.gas.da_gas += gas_left.da_gas;
         running.frame.context.gas.l2_gas += gas_left.l2_gas;
         running.frame.last_call = Returned { is_success: end == End::Returned, memory, output };
@@ -95,15 +79,29 @@ impl<H: Host> Call<H> {
             Err(Trap::Halt(halt)) => Err(halt),
             Err(Trap::Host(error)) => return Err(error),
         };
-        Ok(Self { frame: Frame::new(context), program, calldata, before: host.mark() })
+        Ok(Self { frame: Frame::new(context), program, calldata, before: host.mark(), nested_cause: None })
     }
 
-    fn run(&mut self, host: &mut H, caller: &Memory, globals: &Globals) -> Result<Turn, Trap<H::Error>> {
+    /// Why this call has failed.
+    fn cause(&mut self, caller: &Memory, end: End, output: Span) -> Cause {
+        let mut cause = self.nested_cause.take().unwrap_or_else(|| Cause {
+            stack: Vec::new(),
+            end,
+            output: reported(&self.frame.memory, output),
+            offsets: self.program.as_ref().map_or_else(|_| vec![0], |program| self.frame.offsets(program)),
+        });
+        let selector = self.calldata.addresses().next().and_then(|first| caller.get(first).number.try_into().ok());
+        cause.stack.push(Function { contract: self.frame.context.address, selector });
+        cause
+    }
+
+    fn run(&mut self, host: &mut H, caller: &Memory, globals: &Globals, printed: &mut Printed) -> Result<Turn, Trap<H::Error>> {
         let (frame, program) = (&mut self.frame, self.program.as_ref().map_err(|halt| *halt)?);
         loop {
             host.proceed().map_err(Trap::Host)?;
             match frame.run(program, Slice { memory: caller, span: self.calldata }, globals)? {
                 Exit::Stride => {}
+                Exit::Print(print) => printed.add(frame.context.address, &frame.memory, &print),
                 Exit::Read(request) => read(host, &mut frame.memory, request)?,
                 Exit::Effect(_) if frame.context.is_static => return Err(Halt::Static.into()),
                 Exit::Effect(request) => emit(host, frame, request)?,
@@ -117,6 +115,10 @@ impl<H: Host> Call<H> {
             }
         }
     }
+}
+
+fn reported(memory: &Memory, output: Span) -> Vec<Fr> {
+    output.addresses().take(REPORTED_FIELDS).map(|address| memory.get(address).untagged()).collect()
 }
 
 fn in_memory(calldata: &[Fr]) -> (Memory, Span) {

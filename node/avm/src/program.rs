@@ -16,6 +16,8 @@ pub struct Program {
     pub(crate) instructions: Vec<Option<Instruction>>,
     /// The values of `SET`.
     pub(crate) constants: Vec<Value>,
+    /// Where each instruction begins in the bytecode.
+    pub(crate) offsets: Vec<u32>,
     bytecode_length: usize,
 }
 
@@ -50,6 +52,7 @@ impl Program {
             let instruction = program.read(bytecode, offset, &mut reached);
             program.instructions.push(instruction);
         }
+        program.offsets = reached.offsets.iter().map(|offset| u32::try_from(*offset).unwrap_or(u32::MAX)).collect();
         program.instructions.shrink_to_fit();
         program.constants.shrink_to_fit();
         program
@@ -62,7 +65,7 @@ impl Program {
 
     /// Bytes that it takes in memory.
     pub fn footprint(&self) -> usize {
-        size_of::<Self>() + size_of_val(&*self.instructions) + size_of_val(&*self.constants)
+        size_of::<Self>() + size_of_val(&*self.instructions) + size_of_val(&*self.constants) + size_of_val(&*self.offsets)
     }
 
     fn read(&mut self, bytecode: &[u8], offset: usize, reached: &mut Reached) -> Option<Instruction> {

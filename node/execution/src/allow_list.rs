@@ -40,22 +40,36 @@ pub struct AllowList {
 )]
 pub struct AllowListError(usize);
 
+/// One function that may run in setup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Allowed {
-    target: Target,
-    selector: u32,
-    calldata_fields: Option<usize>,
-    only_self: bool,
-    rejects_null: bool,
+pub struct Allowed {
+    /// Whose function it is.
+    pub target: Target,
+    /// The first field of its calldata.
+    pub selector: u32,
+    /// The length that its calldata must have; `None` for any.
+    pub calldata_fields: Option<usize>,
+    /// Whether only its own contract may call it.
+    pub only_self: bool,
+    /// Whether its caller must show itself.
+    pub rejects_null: bool,
 }
 
+/// The contracts that an entry is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Target {
+pub enum Target {
+    /// The one at this address.
     Instance(Fr),
+    /// All of this class.
     Class(Fr),
 }
 
 impl AllowList {
+    /// The protocol's entries, and then the operator's.
+    pub fn entries(&self) -> impl Iterator<Item = &Allowed> {
+        PROTOCOL.iter().chain(&self.added)
+    }
+
     /// What speaks against a call of the setup. The contract's `class` is asked for only if an entry could need it.
     pub(crate) fn judge(
         &self,
@@ -66,7 +80,7 @@ impl AllowList {
         let Some(selector) = calldata.first().and_then(|first| u32::try_from(first.to_u256()).ok()) else {
             return Ok(Some(Invalid::Unreadable));
         };
-        let find = |target| PROTOCOL.iter().chain(&self.added).find(|entry| (entry.target, entry.selector) == (target, selector));
+        let find = |target| self.entries().find(|entry| (entry.target, entry.selector) == (target, selector));
         let mut entry = find(Target::Instance(call.contract_address));
         if entry.is_none() && self.added.iter().any(|entry| matches!(entry.target, Target::Class(_))) {
             let Some(class) = class()? else { return Ok(Some(Invalid::SetupContract)) };

@@ -2,7 +2,7 @@
 //!
 //! Source: npm @aztec/simulator 4.1.2, `src/public/public_processor/public_processor.ts`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -14,10 +14,11 @@ use ollin_protocol::units::BlockNumber;
 use ollin_world_state::{Fork, ReadError, SealError};
 
 use crate::invalid::Reasons;
-use crate::left::Left;
+use crate::left::{Failure, Left};
 use crate::phase::{Executed, execute};
 use crate::private::{Private, blob_fields};
 use crate::published::Published;
+use crate::purpose::{Payment, Purpose};
 use crate::runtime::Runtime;
 use crate::state::{Conditions, State};
 use crate::validation::{MAX_GAS, validate};
@@ -70,7 +71,21 @@ impl Block {
     /// # Errors
     /// [`Left`].
     pub fn simulate(&self, tx: &Tx) -> Result<Executed, Left> {
-        execute(&self.state, tx, Private::of(tx)?, None)
+        execute(&self.state, tx, Private::of(tx)?, Purpose::Block(None))
+    }
+
+    /// The same for a wallet: with debug logs, and with a look at the nullifiers that no revert could take back.
+    ///
+    /// # Errors
+    /// [`Left`].
+    pub fn preview(&self, tx: &Tx, payment: Payment) -> Result<Executed, Left> {
+        let (private, mut seen) = (Private::of(tx)?, BTreeSet::new());
+        for &nullifier in &private.non_revertible.effect.nullifiers {
+            if !seen.insert(nullifier) || self.state.fork.has_nullifier(nullifier)? {
+                return Err(Failure::Duplicate(nullifier).into());
+            }
+        }
+        execute(&self.state, tx, private, Purpose::Preview(payment))
     }
 
     /// Adds a transaction as a proposer does: only if there is room for all the gas that it allows itself, and if its public calls end
@@ -83,7 +98,7 @@ impl Block {
         self.check_room(allowed, 0)?;
         let private = self.admit(tx)?;
         self.check_room(allowed, private.fields)?;
-        self.push(execute(&self.state, tx, private, deadline)?)
+        self.push(execute(&self.state, tx, private, Purpose::Block(deadline))?)
     }
 
     /// Adds a transaction as whoever repeats the block does: by the gas that it has used. Its form must have been checked.
@@ -91,7 +106,7 @@ impl Block {
     /// # Errors
     /// [`Left`].
     pub fn add(&mut self, tx: &Tx) -> Result<(), Left> {
-        self.push(execute(&self.state, tx, self.admit(tx)?, None)?)
+        self.push(execute(&self.state, tx, self.admit(tx)?, Purpose::Block(None))?)
     }
 
     /// Roughly how many permutations the block costs that a proposer's clock has not seen: nothing is hashed before it is sealed, and

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use self::database::Database;
 use self::made::{CONDITIONS, call, deploy_at, endless, transaction};
-use crate::{AllowList, Block, Failure, Left, Published, Runtime, deployment_nullifier};
+use crate::{AllowList, Block, Failure, Left, Payment, Published, Runtime, deployment_nullifier};
 
 const CONTRACT: Fr = Fr::from_u64(100);
 
@@ -32,10 +32,11 @@ fn runner() -> impl Fn(&[u8]) -> End {
         let (mut contracts, mut fork) = (Published::default(), database.state().fork().unwrap());
         deploy_at(&mut contracts, CONTRACT, CONTRACT, bytecode);
         fork.insert_nullifier(deployment_nullifier(CONTRACT)).unwrap();
-        let executed = match Block::new(fork, CONDITIONS, Runtime::new(contracts, AllowList::default())).simulate(&tx) {
-            Err(Left::Failed(Failure::Writes(_))) => return End::Returned,
-            other => other.unwrap(),
-        };
+        let executed =
+            match Block::new(fork, CONDITIONS, Runtime::new(contracts, AllowList::default())).preview(&tx, Payment::Enforced) {
+                Err(Left::Failed(Failure::Writes(_))) => return End::Returned,
+                other => other.unwrap(),
+            };
         let (end, fields) = (executed.calls[0].end, executed.effect.to_fields().unwrap().to_fields().len());
         assert!(end == End::Returned || fields == 6, "a revert leaves marker, hash, fee, nullifier and the fee's write");
         end
@@ -54,6 +55,7 @@ fn bombs() -> Vec<Vec<u8>> {
     let (far, recursion) = (start(1 << 31, 4_000), [most, most, own, most, 0]);
     vec![
         endless(&far, |code| code),
+        endless(&far, |code| code.with(Opcode::DebugLog, &[zero, 0, 0, step], 1_000).op(Opcode::DebugLog, &[zero, 0, 0, most])),
         endless(&far, |code| code.with(Opcode::InternalCall, &[], far.bytecode.len())),
         endless(&far, |code| code.mode(1 << 2).op(Opcode::Mov, &[own, pointer]).op(Opcode::Add, &[pointer, step, pointer])),
         endless(&far, |code| code.mode(1 << 4).op(Opcode::CalldataCopy, &[size, zero, pointer])),

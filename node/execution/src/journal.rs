@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
 
 use ollin_avm::{Halt, Host, Instance, Limit, Program, Trap};
 use ollin_protocol::blob::{PublicDataWrite, PublicLog, TxEffect};
@@ -15,6 +14,7 @@ use ollin_protocol::tx::{L2ToL1Message, MAX_L2_TO_L1_MESSAGES, MAX_NOTE_HASHES, 
 use crate::invalid::Invalid;
 use crate::left::{Failure, Left};
 use crate::private::{Half, message_hash};
+use crate::purpose::Purpose;
 use crate::state::State;
 use crate::{protocol_contract, silo};
 
@@ -29,7 +29,7 @@ const MAX_CLASSES: usize = 21;
 pub(crate) struct Journal<'a> {
     state: &'a State,
     tx: &'a Tx,
-    deadline: Option<Instant>,
+    pub(crate) purpose: Purpose,
     halves: Vec<&'a Half>,
     note_hashes: Vec<Fr>,
     nullifiers: Vec<Fr>,
@@ -41,6 +41,8 @@ pub(crate) struct Journal<'a> {
     log_fields: usize,
     /// By class id. No revert takes one back: a prover has to hash its code all the same.
     pub(crate) programs: BTreeMap<Fr, Arc<Program>>,
+    /// The last nullifier that was refused as a duplicate, as its sender gave it.
+    pub(crate) duplicate: Option<Fr>,
 }
 
 /// The lengths of a journal's lists.
@@ -58,11 +60,11 @@ pub(crate) struct Mark {
 
 impl<'a> Journal<'a> {
     /// Begins with what no revert takes back. Its nullifiers are looked up by the validators, and again when the fork takes them.
-    pub(crate) fn begin(state: &'a State, tx: &'a Tx, non_revertible: &'a Half, deadline: Option<Instant>) -> Self {
+    pub(crate) fn begin(state: &'a State, tx: &'a Tx, non_revertible: &'a Half, purpose: Purpose) -> Self {
         Self {
             state,
             tx,
-            deadline,
+            purpose,
             halves: vec![non_revertible],
             note_hashes: non_revertible.effect.note_hashes.clone(),
             nullifiers: non_revertible.effect.nullifiers.clone(),
@@ -72,12 +74,13 @@ impl<'a> Journal<'a> {
             logs: Vec::new(),
             log_fields: 0,
             programs: BTreeMap::new(),
+            duplicate: None,
         }
     }
 
     /// Its note hashes become unique only here: their places depend on what the setup has emitted.
     pub(crate) fn insert_revertible(&mut self, half: &'a Half) -> Result<(), Trap<Left>> {
-        half.effect.nullifiers.iter().try_for_each(|nullifier| self.push_nullifier(*nullifier))?;
+        half.effect.nullifiers.iter().try_for_each(|nullifier| self.push_nullifier(*nullifier, *nullifier))?;
         half.effect.note_hashes.iter().try_for_each(|siloed| self.push_note_hash(*siloed))?;
         half.effect.l2_to_l1_messages.iter().try_for_each(|hash| self.push_message(*hash))?;
         self.halves.push(half);
@@ -86,9 +89,7 @@ impl<'a> Journal<'a> {
 
     /// Takes the fee, and gives the effect: each slot once, at the place of its first write and with its last value.
     pub(crate) fn finish(mut self, revert_code: u8, transaction_fee: Fr) -> Result<TxEffect, Left> {
-        let balance = fee_juice_balance_slot(self.tx.data.fee_payer);
-        let rest = self.read(balance)?.to_u256().checked_sub(transaction_fee.to_u256());
-        self.write(balance, rest.and_then(|rest| Fr::from_u256(rest).ok()).ok_or(Invalid::Balance)?);
+        self.pay(transaction_fee)?;
         // The protocol has a 64th place for the fee. The official C++ simulator refuses to fill it, and would not attest such a block.
         if self.slots.len() > MAX_SLOTS {
             return Err(Failure::Writes(self.slots.len()).into());
@@ -107,6 +108,17 @@ impl<'a> Journal<'a> {
         })
     }
 
+    fn pay(&mut self, fee: Fr) -> Result<(), Left> {
+        let (payer, is_waived) = (self.tx.data.fee_payer, self.purpose.waives_payment());
+        if is_waived && payer.is_zero() {
+            return Ok(());
+        }
+        let balance = fee_juice_balance_slot(payer);
+        let rest = self.read(balance)?.to_u256().checked_sub(fee.to_u256()).and_then(|rest| Fr::from_u256(rest).ok());
+        self.write(balance, rest.or(is_waived.then_some(Fr::ZERO)).ok_or(Invalid::Balance)?);
+        Ok(())
+    }
+
     fn last_write(&self, leaf_slot: Fr) -> Option<PublicDataWrite> {
         self.writes.iter().rfind(|write| write.leaf_slot == leaf_slot).copied()
     }
@@ -123,8 +135,9 @@ impl<'a> Journal<'a> {
         is_first
     }
 
-    fn push_nullifier(&mut self, siloed: Fr) -> Result<(), Trap<Left>> {
+    fn push_nullifier(&mut self, given: Fr, siloed: Fr) -> Result<(), Trap<Left>> {
         if self.has_nullifier(siloed).map_err(Trap::Host)? {
+            self.duplicate = Some(given);
             return Err(Halt::DuplicateNullifier.into());
         }
         self.nullifiers.push(siloed);
@@ -179,7 +192,7 @@ impl Host for Journal<'_> {
     }
 
     fn proceed(&self) -> Result<(), Left> {
-        if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) { Err(Left::NoTime) } else { Ok(()) }
+        if self.purpose.is_overdue() { Err(Left::NoTime) } else { Ok(()) }
     }
 
     fn program(&mut self, contract: Fr) -> Result<Arc<Program>, Trap<Left>> {
@@ -237,7 +250,7 @@ impl Host for Journal<'_> {
     }
 
     fn emit_nullifier(&mut self, contract: Fr, nullifier: Fr) -> Result<(), Trap<Left>> {
-        self.push_nullifier(silo::nullifier(contract, nullifier))
+        self.push_nullifier(nullifier, silo::nullifier(contract, nullifier))
     }
 
     fn emit_log(&mut self, log: PublicLog) -> Result<(), Halt> {

@@ -37,6 +37,9 @@ pub enum Failure {
     /// No balance can be taken from the zero address.
     #[error("It has no fee payer")]
     NoPayer,
+    /// Only in a preview: before a block's transaction the validators find it.
+    #[error("Attempted to emit duplicate siloed nullifier {0}.")]
+    Duplicate(Fr),
     /// Only the want of proofs lets a deployment's nullifier, instance and class come apart.
     #[error("It uses contract {0}, whose instance or class was never published")]
     Unpublished(Fr),

@@ -3,9 +3,9 @@
 //! Source: npm @aztec/simulator 4.1.2, `src/public/public_tx_simulator`.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::ops::Range;
 
-use ollin_avm::{Context, End, Globals, Host, Outcome, Trap};
+use ollin_avm::{Cause, Context, DebugLog, End, Globals, Host, Outcome, Trap};
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
 use ollin_protocol::header::GasFees;
@@ -16,6 +16,7 @@ use crate::journal::Journal;
 use crate::left::{Failure, Left};
 use crate::private::{Half, Private, less};
 use crate::published::Published;
+use crate::purpose::Purpose;
 use crate::state::{Conditions, State};
 
 /// Bits of a revert code.
@@ -31,11 +32,28 @@ pub struct Executed {
     pub billed_gas: Gas,
     /// With only as much as the teardown has used.
     pub total_gas: Gas,
+    /// What all public calls have used.
+    pub public_gas: Gas,
+    /// The teardown's part of that.
+    pub teardown_gas: Gas,
     /// Of the calls that private functions have asked for, as far as they were run.
     pub calls: Vec<Outcome>,
+    /// Which of `calls` are the application's.
+    pub application: Range<usize>,
+    /// The first revert, if the effect's code tells of one.
+    pub revert: Option<Revert>,
     pub(crate) published: Published,
     /// The classes whose code was run, with its length.
     pub(crate) classes: BTreeMap<Fr, usize>,
+}
+
+/// Why a phase was taken back.
+#[derive(Debug)]
+pub struct Revert {
+    /// Its stack is empty if no call has failed, but the insertion of the revertible private effects.
+    pub cause: Cause,
+    /// The last nullifier up to then that was refused as a duplicate.
+    pub duplicate: Option<Fr>,
 }
 
 struct Phases<'a> {
@@ -46,24 +64,30 @@ struct Phases<'a> {
     /// Setup and application share it.
     gas_left: Gas,
     teardown_gas_left: Gas,
+    teardown_gas: Gas,
     calls: Vec<Outcome>,
+    application: Range<usize>,
+    revert: Option<Revert>,
 }
 
-pub(crate) fn execute(state: &State, tx: &Tx, private: Private, deadline: Option<Instant>) -> Result<Executed, Left> {
-    let mut phases = Phases::new(tx, Journal::begin(state, tx, &private.non_revertible, deadline), &state.conditions)?;
+pub(crate) fn execute(state: &State, tx: &Tx, private: Private, purpose: Purpose) -> Result<Executed, Left> {
+    let mut phases = Phases::new(tx, Journal::begin(state, tx, &private.non_revertible, purpose), &state.conditions)?;
     let revert_code = match &tx.data.end {
         KernelEnd::Rollup(_) => 0,
         KernelEnd::Public(part) => phases.run(part, &private.revertible)?,
     };
     let billed_gas = phases.billed_gas();
-    let Phases { journal, prices, teardown_gas_left, calls, .. } = phases;
+    let Phases { journal, prices, teardown_gas_left, teardown_gas, calls, application, revert, .. } = phases;
+    let total_gas = less(billed_gas, teardown_gas_left);
+    // The kernels' count holds the whole limit of the teardown.
+    let public_gas = less(billed_gas, less(tx.data.gas_used, teardown_gas));
     let classes = journal.programs.iter().map(|(id, program)| (*id, program.bytecode_length())).collect();
     let effect = journal.finish(revert_code, billed_gas.fee(&prices))?;
     let mut published = private.non_revertible.published;
     if revert_code == 0 {
         published.extend(private.revertible.published);
     }
-    Ok(Executed { effect, billed_gas, total_gas: less(billed_gas, teardown_gas_left), calls, published, classes })
+    Ok(Executed { effect, billed_gas, total_gas, public_gas, teardown_gas, calls, application, revert, published, classes })
 }
 
 impl<'a> Phases<'a> {
@@ -71,30 +95,36 @@ impl<'a> Phases<'a> {
         let (constants, &Conditions { block, timestamp, gas_fees, .. }) = (&tx.data.constants, conditions);
         // The validators of form have compared them with the chain's.
         let (chain_id, version) = (constants.chain_id, constants.rollup_version);
+        let debug_cells = journal.purpose.debug_cells();
         Ok(Self {
             tx,
             journal,
-            globals: Globals { chain_id, version, block, timestamp, gas_fees, transaction_fee: Fr::ZERO },
+            globals: Globals { chain_id, version, block, timestamp, gas_fees, transaction_fee: Fr::ZERO, debug_cells },
             prices: constants.gas_settings.effective_fees(&gas_fees).map_err(|_| Invalid::FeePerGas)?,
             gas_left: less(constants.gas_settings.gas_limits, tx.data.gas_used),
             teardown_gas_left: Gas::default(),
+            teardown_gas: Gas::default(),
             calls: Vec::new(),
+            application: 0..0,
+            revert: None,
         })
     }
 
     /// Gives the revert code. Either revert goes back to the end of the setup: the teardown's takes the application with it.
     fn run(&mut self, part: &PublicPart, revertible: &'a Half) -> Result<u8, Left> {
-        if self.tx.data.fee_payer.is_zero() {
+        if self.tx.data.fee_payer.is_zero() && !self.journal.purpose.waives_payment() {
             return Err(Failure::NoPayer.into());
         }
         if let Some(contract) = self.first_revert(&part.non_revertible)? {
             return Err(Failure::Setup(contract).into());
         }
         let (after_setup, mut revert_code) = (self.journal.mark(), 0);
+        let setup_calls = self.calls.len();
         if !self.application(&part.revertible, revertible)? {
             revert_code |= APPLICATION_REVERTED;
             self.journal.undo(after_setup);
         }
+        self.application = setup_calls..self.calls.len();
         if !part.teardown.is_empty() && self.teardown(&part.teardown)? != End::Returned {
             revert_code |= TEARDOWN_REVERTED;
             self.journal.undo(after_setup);
@@ -106,15 +136,19 @@ impl<'a> Phases<'a> {
     fn application(&mut self, phase: &PhaseInput, revertible: &'a Half) -> Result<bool, Left> {
         match self.journal.insert_revertible(revertible) {
             Ok(()) => Ok(self.first_revert(phase)?.is_none()),
-            Err(Trap::Halt(_)) => Ok(false),
+            Err(Trap::Halt(halt)) => {
+                self.note_revert(&Cause { stack: Vec::new(), end: End::Halted(halt), output: Vec::new(), offsets: Vec::new() });
+                Ok(false)
+            }
             Err(Trap::Host(left)) => Err(left),
         }
     }
 
     fn teardown(&mut self, request: &PublicCallRequest) -> Result<End, Left> {
         self.globals.transaction_fee = self.billed_gas().fee(&self.prices);
-        let (end, gas_left) = self.call(request, self.tx.data.constants.gas_settings.teardown_gas_limits)?;
-        self.teardown_gas_left = gas_left;
+        let limits = self.tx.data.constants.gas_settings.teardown_gas_limits;
+        let (end, gas_left) = self.call(request, limits)?;
+        (self.teardown_gas_left, self.teardown_gas) = (gas_left, less(limits, gas_left));
         Ok(end)
     }
 
@@ -135,8 +169,16 @@ impl<'a> Phases<'a> {
             Context { address: request.contract_address, sender: request.msg_sender, is_static: request.is_static_call, gas };
         let outcome = ollin_avm::call(&mut self.journal, &self.globals, context, self.tx.calldata_of(request.calldata_hash))?;
         let ended = (outcome.end, outcome.gas_left);
+        self.globals.debug_cells -= outcome.debug_logs.iter().map(DebugLog::cells).sum::<usize>();
+        if let Some(cause) = &outcome.cause {
+            self.note_revert(cause);
+        }
         self.calls.push(outcome);
         Ok(ended)
+    }
+
+    fn note_revert(&mut self, cause: &Cause) {
+        self.revert.get_or_insert_with(|| Revert { cause: cause.clone(), duplicate: self.journal.duplicate });
     }
 
     const fn billed_gas(&self) -> Gas {

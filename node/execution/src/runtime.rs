@@ -37,6 +37,11 @@ impl Runtime {
         Arc::new(Self { contracts: Box::new(contracts), allow_list, cache })
     }
 
+    /// The functions that may run in setup.
+    pub const fn allow_list(&self) -> &AllowList {
+        &self.allow_list
+    }
+
     /// The code of a class of the protocol or of the chain.
     pub(crate) fn program(&self, id: Fr) -> Result<Option<Arc<Program>>, ReadError> {
         if let Some(bytecode) = protocol_contract::bytecode(id) {

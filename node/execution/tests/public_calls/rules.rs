@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use ollin_avm::{Assembler, End, Halt, Limit, Opcode, Tag};
 use ollin_dev_l1::Funded;
 use ollin_execution::{
-    AllowList, Block, Conditions, Failure, Invalid, Left, Published, Runtime, check_provable, deployment_nullifier,
+    AllowList, Block, Conditions, Failure, Invalid, Left, Payment, Published, Runtime, check_provable, deployment_nullifier,
 };
 use ollin_protocol::field::Fr;
 use ollin_protocol::hash::{poseidon2_hash_bytes, poseidon2_hash_with_separator};
@@ -227,4 +227,31 @@ fn a_note_exists_at_its_place_for_its_own_transaction_and_the_next() {
     assert_eq!((answer(&block, contract), block.simulate(&tx).unwrap().calls[0].output[0]), (0, ONE));
     block.add(&tx).unwrap();
     assert_eq!(answer(&block, contract), 1);
+}
+
+#[test]
+fn only_a_preview_that_waives_payment_does_without_a_payer_or_a_balance() {
+    let (chain, [contract]) = Chain::with([constant(7)], "");
+    let (block, mut tx) = (chain.block(CONDITIONS), calling(1, contract));
+    for (payer, balances) in [(NOBODY, vec![Fr::ZERO]), (Fr::ZERO, vec![])] {
+        tx.data.fee_payer = payer;
+        assert!(block.preview(&tx, Payment::Enforced).is_err() && block.simulate(&tx).is_err());
+        let writes = block.preview(&tx, Payment::Waived).unwrap().effect.public_data_writes;
+        assert_eq!(writes.iter().map(|write| write.value).collect::<Vec<_>>(), balances);
+    }
+}
+
+#[test]
+fn the_calls_of_a_preview_share_its_room_for_debug_logs_and_a_block_has_none() {
+    let printing = returning(|code| {
+        code.set(3, Tag::U8, 4).set(4, Tag::U8, b'x').set(5, Tag::U32, 50_000).set(6, Tag::Field, 1);
+        code.with(Opcode::DebugLog, &[3, 4, 6, 5], 1)
+    });
+    let (chain, [contract]) = Chain::with([printing], "");
+    let (block, tx) = (chain.block(CONDITIONS), transaction(1, &[], &vec![call(contract, &[]); 3], None));
+    let (previewed, executed) = (block.preview(&tx, Payment::Enforced).unwrap(), block.simulate(&tx).unwrap());
+    assert_eq!([0, 1, 2].map(|index| previewed.calls[index].debug_logs.len()), [1, 1, 0]);
+    let log = &previewed.calls[0].debug_logs[0];
+    assert_eq!((log.contract, log.level, &log.message[..], log.fields[0]), (contract, "info", &b"x"[..], ONE));
+    assert_eq!((executed.calls[0].debug_logs.len(), executed.effect), (0, previewed.effect));
 }

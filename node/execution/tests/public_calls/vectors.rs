@@ -87,9 +87,12 @@ fn sequence(file: &'static str) {
         };
         assert_eq!(executed.effect, effect(expected, &tx));
         assert_eq!(
-            [executed.billed_gas, executed.total_gas],
-            ["billedGas", "totalGas"].map(|kind| gas(&expected["gasUsed"][kind]))
+            [executed.billed_gas, executed.total_gas, executed.public_gas, executed.teardown_gas],
+            ["billedGas", "totalGas", "publicGas", "teardownGas"].map(|kind| gas(&expected["gasUsed"][kind]))
         );
+        let cause =
+            executed.revert.as_ref().map(|revert| json!({ "depth": revert.cause.stack.len(), "exitPc": revert.cause.offsets }));
+        assert_eq!(cause.as_ref(), expected.get("cause"));
         // A failed insertion is listed as a call of nobody.
         let calls: Vec<_> = list(&expected["calls"]).iter().filter(|call| call["contractAddress"] != 0).collect();
         assert_eq!(executed.calls.len(), calls.len());
