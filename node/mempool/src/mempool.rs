@@ -35,8 +35,8 @@ pub struct Mempool {
     pub(crate) link: Link,
     role: watch::Receiver<Role>,
     failed: mpsc::Sender<Vec<(TxHash, String)>>,
-    /// The price of gas, and the L1 block that it was read at. Held while L1 is asked, so that many wallets cost one request.
-    fees: Arc<Mutex<Option<(B256, GasFees)>>>,
+    /// Prices of gas, by the L1 block and the time that they were read for. Held while L1 is asked, so that many wallets cost one request.
+    fees: Arc<Mutex<BTreeMap<(B256, u64), GasFees>>>,
     /// Wallets are judged one at a time: a flood leaves the other cores to the slot.
     wallets: Arc<Semaphore>,
 }
@@ -93,17 +93,26 @@ impl Mempool {
     ///
     /// Source: npm @aztec/sequencer-client 4.1.2, `src/global_variable_builder/global_builder.ts`.
     pub async fn min_fees(&self) -> Result<GasFees, PoolError> {
+        let (view, schedule) = (self.pool.archiver.view().borrow().clone(), self.pool.l1.schedule());
+        let next_block = view.synced_at.ok_or(PoolError::NotSynced)?.timestamp.saturating_add(schedule.ethereum_slot_duration);
+        self.fees_at(schedule.slot_end(view.tip.slot.unwrap_or_default()).max(next_block)).await
+    }
+
+    /// What gas would cost at a time near L1's head.
+    ///
+    /// # Errors
+    /// [`PoolError`] if L1 does not tell.
+    pub async fn fees_at(&self, timestamp: u64) -> Result<GasFees, PoolError> {
         let read = async {
             let mut known = self.fees.lock().await;
-            let (view, schedule) = (self.pool.archiver.view().borrow().clone(), self.pool.l1.schedule());
-            let head = view.synced_at.ok_or(PoolError::NotSynced)?;
-            if let Some((_, fees)) = known.filter(|(block, _)| *block == head.hash) {
-                return Ok(fees);
+            let view = self.pool.archiver.view().borrow().clone();
+            let head = view.synced_at.ok_or(PoolError::NotSynced)?.hash;
+            known.retain(|(block, _), _| *block == head);
+            if let Some(fees) = known.get(&(head, timestamp)) {
+                return Ok(*fees);
             }
-            let next_slot = schedule.slot_end(view.tip.slot.unwrap_or_default());
-            let timestamp = next_slot.max(head.timestamp.saturating_add(schedule.ethereum_slot_duration));
-            let fee_per_l2_gas = self.pool.l1.mana_min_fee(head.hash, timestamp, view.invalidation()).await?;
-            Ok(known.insert((head.hash, GasFees { fee_per_da_gas: 0, fee_per_l2_gas })).1)
+            let fee_per_l2_gas = self.pool.l1.mana_min_fee(head, timestamp, view.invalidation()).await?;
+            Ok(*known.entry((head, timestamp)).or_insert(GasFees { fee_per_da_gas: 0, fee_per_l2_gas }))
         };
         timeout(ANSWER, read).await.unwrap_or(Err(PoolError::NotSynced))
     }
