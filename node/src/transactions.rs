@@ -43,7 +43,7 @@ impl Transactions {
             time: sequencer.timetable(&schedule)?.minimum_execution / 2,
         };
         let executor = Executor::new(archiver.clone(), mempool.clone(), policy);
-        let api = ChainApi::new(archiver.clone(), mempool.clone(), schedule);
+        let api = ChainApi::new(archiver.clone(), mempool.clone(), l1.clone());
         Ok((Self { archiver, mempool, executor, api }, exchange))
     }
 

@@ -1,10 +1,12 @@
 //! One call of a method: its parameters, its result, and why it has none.
 
+use std::collections::BTreeMap;
+
 use ollin_archiver::ArchiverError;
 use ollin_mempool::PoolError;
 use ollin_world_state::ReadError;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -19,6 +21,11 @@ pub(crate) type Outcome = Result<Option<Box<RawValue>>, CallError>;
 /// Parameters by position.
 #[derive(Debug, Default)]
 pub(crate) struct Params(pub(crate) Vec<Value>);
+
+/// A whole number. Official schemas also read one from its digits in a string.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "Value")]
+pub(crate) struct Whole(pub(crate) u64);
 
 /// Why a call has no result. The public port shows these words.
 #[derive(Debug, thiserror::Error)]
@@ -47,6 +54,22 @@ impl Params {
         })
     }
 
+    /// A list of at most so many items.
+    pub(crate) fn items<T: DeserializeOwned>(&self, position: usize, most: usize) -> Result<Vec<T>, CallError> {
+        if self.0.get(position).and_then(Value::as_array).is_some_and(|items| items.len() > most) {
+            return Err(CallError::Param { position, message: format!("Array must contain at most {most} element(s)") });
+        }
+        self.get(position)
+    }
+
+    /// The numbers that the first two parameters ask for: from which on, and how many.
+    pub(crate) fn numbers(&self, most: usize) -> Result<impl Iterator<Item = u64>, CallError> {
+        match self.get(0)? {
+            Whole(0) => Err(CallError::Param { position: 0, message: "Number must be at least 1".to_owned() }),
+            Whole(first) => Ok((first..=u64::MAX).take(self.limit(1, most)?)),
+        }
+    }
+
     /// How many items are wanted: `most`, unless fewer are asked for.
     pub(crate) fn limit(&self, position: usize, most: usize) -> Result<usize, CallError> {
         let limit = self.get::<Option<usize>>(position)?.unwrap_or(most);
@@ -55,6 +78,14 @@ impl Params {
         } else {
             Err(CallError::Param { position, message: format!("Number must be between 1 and {most}") })
         }
+    }
+}
+
+impl TryFrom<Value> for Whole {
+    type Error = serde_json::Error;
+
+    fn try_from(value: Value) -> Result<Self, Self::Error> {
+        value.as_str().and_then(|digits| digits.parse().ok()).map_or_else(|| u64::deserialize(value), Ok).map(Self)
     }
 }
 
@@ -112,9 +143,34 @@ pub(crate) fn list(items: impl Iterator<Item = Outcome>) -> Outcome {
     result(all)
 }
 
+/// The results up to the first void one, or as many as fill half an answer: for lists in which a client goes on where the last one
+/// ended. A wallet always asks for 50 checkpoints, and would never get past a refusal.
+pub(crate) fn page(mut items: impl Iterator<Item = Outcome>) -> Result<Vec<Box<RawValue>>, CallError> {
+    let (mut all, mut bytes) = (Vec::new(), 0);
+    while bytes < MAX_RESULT_BYTES / 2
+        && let Some(item) = items.next().transpose()?.flatten()
+    {
+        bytes += item.get().len();
+        all.push(item);
+    }
+    Ok(all)
+}
+
+/// An object of results that are text already.
+pub(crate) fn object<const N: usize>(members: [(&str, Outcome); N]) -> Outcome {
+    result(members.into_iter().map(|(name, member)| Ok((name, member?))).collect::<Result<BTreeMap<_, _>, CallError>>()?)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_page_of_an_endless_list_ends_and_leaves_the_rest() {
+        let mut items = (0..).map(|index| result((index, "x".repeat(3 << 20))));
+        assert_eq!(page(&mut items).unwrap().len(), 3);
+        assert!(items.next().unwrap().unwrap().unwrap().get().starts_with("[3,"));
+    }
 
     #[test]
     fn an_endless_list_is_refused_and_a_long_parameter_is_not_quoted() {

@@ -3,30 +3,42 @@
 //! Source: npm @aztec/aztec-node 4.1.2, `src/aztec-node/server.ts`.
 
 mod block;
+mod checkpoint;
+mod contract;
 mod json;
+mod log;
+mod simulation;
+mod state;
 mod transaction;
+mod validator;
 
 use std::sync::Arc;
 
 use ollin_archiver::ArchiverHandle;
-use ollin_mempool::{Mempool, PoolError};
-use ollin_protocol::schedule::Schedule;
-use tokio::sync::Semaphore;
+use ollin_execution::{AllowList, Runtime};
+use ollin_l1::L1;
+use ollin_mempool::Mempool;
 
-use crate::call::{CallError, Outcome, Params, result};
+use crate::call::{CallError, Outcome, Params, optional, result};
+use crate::committee::Committees;
+use crate::view::L2Tips;
+use crate::worker::Workers;
 
-/// Blocks or transactions in one answer. Source: npm @aztec/stdlib 4.1.2, `src/interfaces/api_limit.ts`.
+/// Blocks, checkpoints or transactions in one answer. Source: npm @aztec/stdlib 4.1.2, `src/interfaces/api_limit.ts`.
 const MAX_ITEMS: usize = 50;
-/// Calls that read the disk or hash at one time.
-const WORKERS: usize = 2;
+/// Leaves, tags or signatures in one question.
+const MAX_NAMES: usize = 100;
 
 /// Answers from the archiver and the pool.
 #[derive(Clone)]
 pub struct ChainApi {
     archiver: ArchiverHandle,
     mempool: Mempool,
-    schedule: Schedule,
-    workers: Arc<Semaphore>,
+    l1: L1,
+    /// Not the one of blocks: simulations cost their sender nothing, and must not push a block's code out of its cache.
+    runtime: Arc<Runtime>,
+    committees: Arc<Committees>,
+    workers: Workers,
 }
 
 /// One of its methods.
@@ -37,6 +49,9 @@ pub(crate) enum ChainMethod {
     SendTx,
     IsValidTx,
     CurrentMinFees,
+    SimulatePublicCalls,
+    ValidatorsStats,
+    ValidatorStats,
 }
 
 impl ChainMethod {
@@ -45,18 +60,48 @@ impl ChainMethod {
             "getBlock" | "getBlockByHash" => Self::Read(ChainApi::get_block),
             "getBlocks" => Self::Read(ChainApi::get_blocks),
             "getBlockHeader" => Self::Read(ChainApi::get_block_header),
+            "getBlockByArchive" => Self::Read(ChainApi::get_block_by_archive),
+            "getBlockHeaderByArchive" => Self::Read(ChainApi::get_block_header_by_archive),
+            "getCheckpoints" => Self::Read(ChainApi::get_checkpoints),
+            "getCheckpointedBlocks" => Self::Read(ChainApi::get_checkpointed_blocks),
+            "getCheckpointsDataForEpoch" => Self::Read(ChainApi::get_checkpoints_data_for_epoch),
+            "getL2ToL1Messages" => Self::Read(ChainApi::get_l2_to_l1_messages),
+            "getL1ToL2MessageCheckpoint" => {
+                Self::Read(|api, params| optional(api.archiver.checkpoint_of_message(params.get(0)?)?))
+            }
+            "isL1ToL2MessageSynced" => {
+                Self::Read(|api, params| result(api.archiver.checkpoint_of_message(params.get(0)?)?.is_some()))
+            }
+            "getPrivateLogsByTags" => Self::Read(ChainApi::get_private_logs_by_tags),
+            "getPublicLogsByTagsFromContract" => Self::Read(ChainApi::get_public_logs_by_tags_from_contract),
+            "getPublicLogs" => Self::Read(ChainApi::get_public_logs),
+            "getContractClassLogs" => Self::Read(ChainApi::get_contract_class_logs),
+            "findLeavesIndexes" => Self::Read(ChainApi::find_leaves_indexes),
+            "getNullifierMembershipWitness" => Self::Read(ChainApi::get_nullifier_membership_witness),
+            "getLowNullifierMembershipWitness" => Self::Read(ChainApi::get_low_nullifier_membership_witness),
+            "getNoteHashMembershipWitness" => Self::Read(ChainApi::get_note_hash_membership_witness),
+            "getBlockHashMembershipWitness" => Self::Read(ChainApi::get_block_hash_membership_witness),
+            "getL1ToL2MessageMembershipWitness" => Self::Read(ChainApi::get_l1_to_l2_message_membership_witness),
+            "getPublicDataWitness" => Self::Read(ChainApi::get_public_data_witness),
             "getPublicStorageAt" => Self::Read(ChainApi::get_public_storage_at),
             "getWorldStateSyncStatus" => Self::Read(ChainApi::get_world_state_sync_status),
             "getContract" => Self::Read(ChainApi::get_contract),
             "getContractClass" => Self::Read(ChainApi::get_contract_class),
+            "getAllowedPublicSetup" => Self::Read(ChainApi::get_allowed_public_setup),
+            "registerContractFunctionSignatures" => Self::Read(ChainApi::register_contract_function_signatures),
             "getTxEffect" => Self::Read(ChainApi::get_tx_effect),
             "getTxReceipt" => Self::Read(ChainApi::get_tx_receipt),
             "getTxByHash" => Self::Read(ChainApi::get_tx_by_hash),
+            "getTxsByHash" => Self::Read(ChainApi::get_txs_by_hash),
+            "getMaxPriorityFees" => Self::Read(ChainApi::get_max_priority_fees),
             "getPendingTxs" => Self::Read(ChainApi::get_pending_txs),
             "getPendingTxCount" => Self::Read(|api, _| result(api.mempool.pool().summary().pending)),
             "sendTx" => Self::SendTx,
             "isValidTx" => Self::IsValidTx,
             "getCurrentMinFees" => Self::CurrentMinFees,
+            "simulatePublicCalls" => Self::SimulatePublicCalls,
+            "getValidatorsStats" => Self::ValidatorsStats,
+            "getValidatorStats" => Self::ValidatorStats,
             _ => return None,
         })
     }
@@ -64,8 +109,13 @@ impl ChainMethod {
 
 impl ChainApi {
     /// The methods over this chain and pool.
-    pub fn new(archiver: ArchiverHandle, mempool: Mempool, schedule: Schedule) -> Self {
-        Self { archiver, mempool, schedule, workers: Arc::new(Semaphore::new(WORKERS)) }
+    pub fn new(archiver: ArchiverHandle, mempool: Mempool, l1: L1) -> Self {
+        let runtime = Runtime::new(archiver.clone(), AllowList::default());
+        Self { archiver, mempool, l1, runtime, committees: Arc::default(), workers: Workers::default() }
+    }
+
+    pub(crate) fn tips(&self) -> L2Tips {
+        self.archiver.view().borrow().tips.into()
     }
 
     pub(crate) async fn call(&self, method: ChainMethod, params: Params) -> Outcome {
@@ -74,20 +124,18 @@ impl ChainApi {
             ChainMethod::SendTx => self.send_tx(params).await,
             ChainMethod::IsValidTx => self.is_valid_tx(params).await,
             ChainMethod::CurrentMinFees => result(json::gas_fees(&self.mempool.min_fees().await?)),
+            ChainMethod::SimulatePublicCalls => self.simulate_public_calls(params).await,
+            ChainMethod::ValidatorsStats => self.get_validators_stats().await,
+            ChainMethod::ValidatorStats => self.get_validator_stats(params).await,
         }
     }
 
-    /// The turn goes with the work, not with the request: a client that hangs up frees nothing.
     async fn blocking<T: Send + 'static>(
         &self,
         params: Params,
         work: fn(&Self, &Params) -> Result<T, CallError>,
     ) -> Result<T, CallError> {
-        let (this, turn) = (self.clone(), Arc::clone(&self.workers).acquire_owned().await);
-        let worked = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
-            work(&this, &params)
-        });
-        worked.await.map_err(PoolError::from)?
+        let this = self.clone();
+        self.workers.run(move || work(&this, &params)).await?
     }
 }

@@ -12,6 +12,7 @@ use crate::budget::Budget;
 use crate::call::{Outcome, Params, optional};
 use crate::duties::{DutiesAnswer, DutiesRequest};
 use crate::envelope::{Api, Reply, answer};
+use crate::log_filter::LogFilter;
 use crate::order::LeadershipOrder;
 use crate::server::request;
 use crate::view::{ClusterStatus, L2Tips};
@@ -56,6 +57,20 @@ fn every_body_has_an_answer_of_its_size() {
             encoded.len(),
             bytes.len()
         );
+    });
+}
+
+#[test]
+fn no_parameters_ask_for_more_than_their_limit() {
+    let filter = json!({"fromBlock": "2", "toBlock": 9, "afterLog": {"blockNumber": 3, "txIndex": 1, "logIndex": 0}});
+    let seeds = [json!([1, 5]), json!([[1, 2, 3]]), json!([filter])].map(|params| params.to_string().into_bytes());
+    Fuzz::new("parameters").seeds(seeds).words(&["18446744073709551615", "null", "-1", "1,1,1,"]).run(|bytes| {
+        let Ok(params) = serde_json::from_slice(bytes).map(Params) else { return };
+        assert!(params.numbers(BATCH).map_or(0, Iterator::count) <= BATCH);
+        assert!(params.items::<u64>(0, BATCH).unwrap_or_default().len() <= BATCH);
+        if let Ok(filter) = params.get::<LogFilter>(0) {
+            assert!(!filter.covers(Default::default()) || filter.start() == Default::default());
+        }
     });
 }
 

@@ -4,32 +4,36 @@
 //! come from the archiver and the pool ([`ChainApi`]). It decides nothing about duties and reaches no key.
 //!
 //! Invariants:
-//! - answers, status codes and headers equal those of the official 4.1.2 server for the methods served here; a method of the
-//!   official list that is not served yet is `Method not found`, never an invented value;
+//! - answers, status codes and headers equal those of the official 4.1.2 server, but for the differences that
+//!   `docs/transactions.md` lists;
 //! - no signing root and no secret is part of a view; endpoints, addresses of replicas and error texts leave only by the admin
 //!   port (safety R25);
-//! - every request is bounded: body size, batch size, time to arrive, size of the answer, connections at once.
+//! - every request is bounded: body size, batch size, time to arrive, size of the answer, connections at once, processor time.
 //!
 //! Sources: npm @aztec/foundation 4.1.2, `src/json-rpc/server/safe_json_rpc_server.ts`, `src/json-rpc/server/api_key_auth.ts`;
 //! npm @aztec/aztec 4.1.2, `src/cli/admin_api_key_store.ts`; npm @aztec/stdlib 4.1.2, `src/versioning/versioning.ts`.
 
+mod activity;
 mod admin;
 mod admin_api;
 mod admin_key;
 mod budget;
 mod call;
 mod chain_api;
+mod committee;
 mod duties;
 mod envelope;
 #[cfg(test)]
 mod fuzz;
 mod limit;
 mod listener;
+mod log_filter;
 mod node_api;
 mod order;
 mod port;
 mod server;
 pub mod view;
+mod worker;
 
 pub use admin::{
     AdminCommand, ClusterCreated, CommandRefused, CommandReply, CreateOrder, MemberChange, MembersChanged, RulesUpgraded,

@@ -1,13 +1,12 @@
-//! The `node_*` methods that this replica can answer truthfully.
+//! The `node_*` methods: those about the node itself, and the way to those over the chain.
 
 use crate::call::{CallError, Outcome, Params, optional, result};
-use crate::chain_api::ChainMethod;
+use crate::chain_api::{ChainApi, ChainMethod};
 use crate::envelope::Api;
 use crate::port::{NodeDescription, Views};
 
 /// Methods of the public port.
 ///
-/// The official list has 55; those that are not here are `Method not found`.
 /// Source: npm @aztec/stdlib 4.1.2, `src/interfaces/aztec-node.ts`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum NodeMethod {
@@ -58,7 +57,8 @@ impl Api for NodeApi<'_> {
     async fn call(&self, method: NodeMethod, params: Params) -> Outcome {
         // Without it no method is found.
         let Some(NodeDescription { info: description, .. }) = &self.0.node else { return Ok(None) };
-        let tips = || *self.0.l2_tips.borrow();
+        // The status is gathered in intervals. A wallet that has a receipt must find its block among the tips at once.
+        let tips = || self.0.chain.as_ref().map_or_else(|| *self.0.l2_tips.borrow(), ChainApi::tips);
         match method {
             NodeMethod::L2Tips => result(tips()),
             NodeMethod::BlockNumber => result(tips().proposed.number),

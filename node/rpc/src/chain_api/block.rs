@@ -1,14 +1,14 @@
-//! Blocks, and the state and the contracts that they have left.
+//! Blocks and their headers.
 
 use ollin_archiver::StoredBlock;
 use ollin_protocol::field::Fr;
-use ollin_protocol::genesis::public_data_slot;
+use ollin_protocol::header::BlockHeader;
 use ollin_protocol::units::BlockNumber;
 use ollin_world_state::Tree;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{ChainApi, MAX_ITEMS, json};
-use crate::call::{CallError, Outcome, Params, list, optional, result};
+use crate::call::{CallError, Outcome, Params, list, optional};
 
 impl ChainApi {
     pub(super) fn get_block(&self, params: &Params) -> Outcome {
@@ -16,8 +16,7 @@ impl ChainApi {
     }
 
     pub(super) fn get_blocks(&self, params: &Params) -> Outcome {
-        let (from, limit) = (params.get::<std::num::NonZeroU32>(0)?, params.limit(1, MAX_ITEMS)?);
-        list((u64::from(from.get())..).take(limit).map(|number| self.whole(BlockNumber::new(number))))
+        list(params.numbers(MAX_ITEMS)?.map(|number| self.whole(BlockNumber::new(number))))
     }
 
     pub(super) fn get_block_header(&self, params: &Params) -> Outcome {
@@ -25,38 +24,36 @@ impl ChainApi {
         optional(self.block(number)?.map(|block| json::header(&block.header)))
     }
 
-    pub(super) fn get_public_storage_at(&self, params: &Params) -> Outcome {
-        let unknown =
-            || CallError::Refused("Block hash not found when querying world state: possibly a reorg has occurred".to_owned());
-        let state = self.archiver.state().at(self.number(params)?.ok_or_else(unknown)?)?;
-        result(state.public_data(public_data_slot(params.get(1)?, params.get(2)?))?)
+    pub(super) fn get_block_by_archive(&self, params: &Params) -> Outcome {
+        self.archiver.block_by_archive(params.get(0)?)?.map_or(Ok(None), |block| self.with_effects(&block))
     }
 
-    pub(super) fn get_world_state_sync_status(&self, _: &Params) -> Outcome {
-        let (tip, finalized) = (self.archiver.state().tip()?, self.archiver.view().borrow().tips.finalized.block);
-        result(json!({
-            "latestBlockNumber": tip.block(),
-            "latestBlockHash": tip.leaf_node(Tree::Archive, tip.block().get())?,
-            "finalizedBlockNumber": finalized,
-            "oldestHistoricBlockNumber": self.archiver.state().oldest()?,
-            // All five are written in one batch.
-            "treesAreSynched": true,
-        }))
+    pub(super) fn get_block_header_by_archive(&self, params: &Params) -> Outcome {
+        optional(self.archiver.block_by_archive(params.get(0)?)?.map(|block| json::header(&block.header)))
     }
 
-    pub(super) fn get_contract(&self, params: &Params) -> Outcome {
-        let Some(instance) = self.archiver.contract_instance(params.get(0)?)? else { return Ok(None) };
-        let now = self.block(self.archiver.state().tip()?.block())?.map_or(0, |tip| tip.header.global_variables.timestamp);
-        let upgraded = self.archiver.contract_update(instance.address)?.and_then(|update| update.class_at(now));
-        result(json::instance(&instance, upgraded.unwrap_or(instance.original_class_id)))
-    }
-
-    pub(super) fn get_contract_class(&self, params: &Params) -> Outcome {
-        optional(self.archiver.contract_class(params.get(0)?)?.as_ref().map(json::class))
+    /// The first block up to `last` for which a condition holds that, once true, stays true; the one behind `last` if there is none.
+    pub(super) fn first_block(&self, last: BlockNumber, holds: impl Fn(&BlockHeader) -> bool) -> Result<BlockNumber, CallError> {
+        if holds(&self.archiver.genesis().header()) {
+            return Ok(BlockNumber::new(0));
+        }
+        let (mut low, mut high, mut follows_gap) = (1, last.get().saturating_add(1), false);
+        while low < high {
+            let middle = u64::midpoint(low, high);
+            match self.archiver.block(BlockNumber::new(middle))? {
+                Some(block) if holds(&block.header) => high = middle,
+                earlier => (low, follows_gap) = (middle + 1, earlier.is_none()),
+            }
+        }
+        // A reorg is under way, or an earlier release has deleted old blocks.
+        if follows_gap {
+            return Err(CallError::Refused(format!("This replica does not have block {}: ask another one", low - 1)));
+        }
+        Ok(BlockNumber::new(low))
     }
 
     /// The block that the first parameter names: by number, by hash, or the latest. `None` for a hash that is not in the chain.
-    fn number(&self, params: &Params) -> Result<Option<BlockNumber>, CallError> {
+    pub(super) fn number(&self, params: &Params) -> Result<Option<BlockNumber>, CallError> {
         let tip = self.archiver.state().tip()?;
         let number = match params.0.first() {
             None | Some(Value::Null) => return Ok(Some(tip.block())),
@@ -76,8 +73,11 @@ impl ChainApi {
         Ok(self.archiver.block(number)?)
     }
 
-    fn whole(&self, number: BlockNumber) -> Outcome {
-        let Some(block) = self.block(number)? else { return Ok(None) };
-        self.archiver.effects(&block)?.map_or(Ok(None), |effects| json::block(&block, &effects))
+    pub(super) fn whole(&self, number: BlockNumber) -> Outcome {
+        self.block(number)?.map_or(Ok(None), |block| self.with_effects(&block))
+    }
+
+    pub(super) fn with_effects(&self, block: &StoredBlock) -> Outcome {
+        self.archiver.effects(block)?.map_or(Ok(None), |effects| json::block(block, &effects))
     }
 }

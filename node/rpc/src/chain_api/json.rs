@@ -2,32 +2,29 @@
 //!
 //! Source: npm @aztec/stdlib 4.1.2, the `schema` of each class.
 
-use std::collections::BTreeMap;
-
 use base64::Engine;
 use ollin_archiver::StoredBlock;
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::{Fr, fields_to_bytes};
-use ollin_protocol::header::{BlockHeader, GasFees, Snapshot};
+use ollin_protocol::header::{BlockHeader, GasFees, GlobalVariables, Snapshot};
 use ollin_protocol::tx::{CONTRACT_CLASS_LOG_FIELDS, ContractClass, ContractInstance, PRIVATE_LOG_FIELDS, Point};
 use serde_json::{Value, json};
 
-use crate::call::{Outcome, list, result};
+use crate::call::{Outcome, list, object, result};
 
 /// Effect by effect: with their padding they may be a thousand times larger than in the blobs.
 pub(super) fn block(block: &StoredBlock, effects: &[TxEffect]) -> Outcome {
-    let body = BTreeMap::from([("txEffects", list(effects.iter().map(effect).map(result))?)]);
-    result(BTreeMap::from([
-        ("archive", result(snapshot(&block.archive))?),
-        ("header", result(header(&block.header))?),
-        ("body", result(body)?),
-        ("checkpointNumber", result(block.checkpoint)?),
-        ("indexWithinCheckpoint", result(block.index)?),
-    ]))
+    object([
+        ("archive", result(snapshot(&block.archive))),
+        ("header", result(header(&block.header))),
+        ("body", object([("txEffects", list(effects.iter().map(effect).map(result)))])),
+        ("checkpointNumber", result(block.checkpoint)),
+        ("indexWithinCheckpoint", result(block.index)),
+    ])
 }
 
 pub(super) fn header(header: &BlockHeader) -> Value {
-    let (trees, globals) = (&header.state.partial, &header.global_variables);
+    let trees = &header.state.partial;
     json!({
         "lastArchive": snapshot(&header.last_archive),
         "state": {
@@ -39,18 +36,22 @@ pub(super) fn header(header: &BlockHeader) -> Value {
             },
         },
         "spongeBlobHash": header.sponge_blob_hash,
-        "globalVariables": {
-            "chainId": globals.chain_id,
-            "version": globals.version,
-            "blockNumber": globals.block_number,
-            "slotNumber": Fr::from_u64(globals.slot.get()),
-            "timestamp": globals.timestamp.to_string(),
-            "coinbase": format!("{:#x}", globals.coinbase),
-            "feeRecipient": globals.fee_recipient,
-            "gasFees": gas_fees(&globals.gas_fees),
-        },
+        "globalVariables": globals(&header.global_variables),
         "totalFees": header.total_fees,
         "totalManaUsed": header.total_mana_used,
+    })
+}
+
+pub(super) fn globals(globals: &GlobalVariables) -> Value {
+    json!({
+        "chainId": globals.chain_id,
+        "version": globals.version,
+        "blockNumber": globals.block_number,
+        "slotNumber": Fr::from_u64(globals.slot.get()),
+        "timestamp": globals.timestamp.to_string(),
+        "coinbase": format!("{:#x}", globals.coinbase),
+        "feeRecipient": globals.fee_recipient,
+        "gasFees": gas_fees(&globals.gas_fees),
     })
 }
 
@@ -58,11 +59,8 @@ pub(super) fn effect(effect: &TxEffect) -> Value {
     let writes = effect.public_data_writes.iter().map(|write| json!({ "leafSlot": write.leaf_slot, "value": write.value }));
     let private =
         effect.private_logs.iter().map(|log| json!({ "fields": padded(log, PRIVATE_LOG_FIELDS), "emittedLength": log.len() }));
-    let public = effect.public_logs.iter().map(|log| json!({ "contractAddress": log.contract_address, "fields": log.fields }));
-    let classes = effect.contract_class_logs.iter().map(|log| {
-        let fields = padded(&log.fields, CONTRACT_CLASS_LOG_FIELDS);
-        json!({ "contractAddress": log.contract_address, "fields": { "fields": fields }, "emittedLength": log.fields.len() })
-    });
+    let public = effect.public_logs.iter().map(|log| public_log(log.contract_address, &log.fields));
+    let classes = effect.contract_class_logs.iter().map(|log| class_log(log.contract_address, &log.fields));
     json!({
         "revertCode": effect.revert_code,
         "txHash": effect.tx_hash,
@@ -75,6 +73,15 @@ pub(super) fn effect(effect: &TxEffect) -> Value {
         "publicLogs": public.collect::<Value>(),
         "contractClassLogs": classes.collect::<Value>(),
     })
+}
+
+pub(super) fn public_log(contract: Fr, fields: &[Fr]) -> Value {
+    json!({ "contractAddress": contract, "fields": fields })
+}
+
+pub(super) fn class_log(contract: Fr, emitted: &[Fr]) -> Value {
+    let fields = padded(emitted, CONTRACT_CLASS_LOG_FIELDS);
+    json!({ "contractAddress": contract, "fields": { "fields": fields }, "emittedLength": emitted.len() })
 }
 
 pub(super) fn gas_fees(fees: &GasFees) -> Value {
@@ -106,14 +113,30 @@ pub(super) fn class(class: &ContractClass) -> Value {
         "version": 1,
         "id": class.id,
         "artifactHash": class.artifact_hash,
-        "packedBytecode": base64::engine::general_purpose::STANDARD.encode(&class.packed_bytecode),
+        "packedBytecode": buffer(&class.packed_bytecode),
         "privateFunctionsRoot": class.private_functions_root,
         "privateFunctions": [],
         "utilityFunctions": [],
     })
 }
 
-fn snapshot(tree: &Snapshot) -> Value {
+pub(super) fn buffer(bytes: &[u8]) -> String {
+    base64::engine::general_purpose::STANDARD.encode(bytes)
+}
+
+pub(super) fn selector(selector: u32) -> String {
+    format!("{selector:#010x}")
+}
+
+/// Most schemas take a member that is absent, and none that is `null`.
+pub(super) fn without_nulls(mut object: Value) -> Value {
+    if let Some(members) = object.as_object_mut() {
+        members.retain(|_, member| !member.is_null());
+    }
+    object
+}
+
+pub(super) fn snapshot(tree: &Snapshot) -> Value {
     json!({ "root": tree.root, "nextAvailableLeafIndex": tree.next_available_leaf_index })
 }
 

@@ -43,8 +43,9 @@ impl ChainApi {
         let hash: TxHash = params.get(0)?;
         // The pool first: what leaves it between the two looks is in the chain by then.
         result(match (self.mempool.pool().standing(hash), self.archiver.transaction(hash)?) {
-            (_, Some(mined)) => self.receipt(&mined),
-            (Standing::Held, None) => json!({ "txHash": hash, "status": "pending" }),
+            (_, Some(mined)) if mined.block.number() <= self.tips().proposed.number => self.receipt(&mined),
+            // The store is a moment ahead of the tips, by which the wallet would choose the notes of its next transaction.
+            (_, Some(_)) | (Standing::Held, None) => json!({ "txHash": hash, "status": "pending" }),
             (Standing::Dropped(reason), None) => {
                 json!({ "txHash": hash, "status": "dropped", "error": format!("{DROPPED}: {reason}") })
             }
@@ -63,6 +64,16 @@ impl ChainApi {
 
     pub(super) fn get_tx_by_hash(&self, params: &Params) -> Outcome {
         optional(self.mempool.pool().body(params.get(0)?))
+    }
+
+    pub(super) fn get_txs_by_hash(&self, params: &Params) -> Outcome {
+        list(params.items(0, MAX_ITEMS)?.into_iter().filter_map(|hash| self.mempool.pool().body(hash)).map(result))
+    }
+
+    /// What the best pending transaction offers.
+    pub(super) fn get_max_priority_fees(&self, _: &Params) -> Outcome {
+        let best = self.mempool.pool().pending().into_iter().find_map(|hash| self.mempool.pool().body(hash));
+        result(json::gas_fees(&best.map(|tx| tx.data.constants.gas_settings.max_priority_fees_per_gas).unwrap_or_default()))
     }
 
     pub(super) fn get_pending_txs(&self, params: &Params) -> Outcome {
@@ -85,7 +96,7 @@ impl ChainApi {
             "transactionFee": effect.transaction_fee.to_u256().to_string(),
             "blockHash": block.hash,
             "blockNumber": block.number(),
-            "epochNumber": self.schedule.epoch_of(block.header.global_variables.slot),
+            "epochNumber": self.l1.schedule().epoch_of(block.header.global_variables.slot),
         })
     }
 }

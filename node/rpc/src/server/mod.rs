@@ -17,8 +17,8 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::SizeAbove;
+use tower_http::compression::{CompressionLayer, CompressionLevel};
 
 use crate::admin::AdminCommand;
 use crate::admin_api::AdminApi;
@@ -68,7 +68,9 @@ struct Served<V> {
 }
 
 async fn serve(listener: TcpListener, router: Router, limits: Limits, shutdown: CancellationToken) -> io::Result<()> {
-    let compression = CompressionLayer::new().gzip(true).compress_when(SizeAbove::new(COMPRESS_ABOVE_BYTES));
+    // Answers are compressed on the runtime's threads, which the log's heartbeats share.
+    let compression =
+        CompressionLayer::new().gzip(true).quality(CompressionLevel::Fastest).compress_when(SizeAbove::new(COMPRESS_ABOVE_BYTES));
     let serving = axum::serve(BoundedListener::new(listener, &limits), router.layer(compression));
     let serving = serving.with_graceful_shutdown(shutdown.clone().cancelled_owned());
     let drained = async {

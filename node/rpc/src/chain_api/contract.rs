@@ -1,0 +1,48 @@
+//! Contracts and their functions.
+
+use ollin_execution::{Allowed, Target, protocol_class, protocol_instance};
+use serde_json::{Value, json};
+
+use super::{ChainApi, MAX_NAMES, json};
+use crate::call::{Outcome, Params, optional, result};
+
+impl ChainApi {
+    pub(super) fn get_contract(&self, params: &Params) -> Outcome {
+        let address = params.get(0)?;
+        let Some(instance) = self.archiver.contract_instance(address)?.or_else(|| protocol_instance(address)) else {
+            return Ok(None);
+        };
+        let now =
+            self.archiver.block(self.archiver.state().tip()?.block())?.map_or(0, |tip| tip.header.global_variables.timestamp);
+        let upgraded = self.archiver.contract_update(address)?.and_then(|update| update.class_at(now));
+        result(json::instance(&instance, upgraded.unwrap_or(instance.original_class_id)))
+    }
+
+    pub(super) fn get_contract_class(&self, params: &Params) -> Outcome {
+        let id = params.get(0)?;
+        optional(self.archiver.contract_class(id)?.or_else(|| protocol_class(id)).as_ref().map(json::class))
+    }
+
+    pub(super) fn get_allowed_public_setup(&self, _: &Params) -> Outcome {
+        result(self.mempool.pool().runtime().allow_list().entries().map(allowed).collect::<Value>())
+    }
+
+    /// Official nodes use the names in their own log and in no answer. A replica logs no calls, and keeps none.
+    pub(super) fn register_contract_function_signatures(&self, params: &Params) -> Outcome {
+        params.items::<String>(0, MAX_NAMES).map(|_| None)
+    }
+}
+
+fn allowed(entry: &Allowed) -> Value {
+    let (kind, name) = match entry.target {
+        Target::Instance(address) => ("address", address),
+        Target::Class(id) => ("classId", id),
+    };
+    json::without_nulls(json!({
+        kind: name,
+        "selector": json::selector(entry.selector),
+        "calldataLength": entry.calldata_fields,
+        "onlySelf": entry.only_self.then_some(true),
+        "rejectNullMsgSender": entry.rejects_null.then_some(true),
+    }))
+}

@@ -1,0 +1,126 @@
+//! Logs by tag and by filter. Both read an index, so that a question costs what its answer holds, however long the chain is.
+//!
+//! Source: npm @aztec/archiver 4.1.2, `src/store/log_store.ts`.
+
+use ollin_archiver::{Log, MinedTx, Place, Topic};
+use ollin_protocol::field::Fr;
+use ollin_world_state::Tree;
+use serde_json::{Value, json};
+
+use super::{ChainApi, MAX_NAMES, json};
+use crate::call::{CallError, Outcome, Params, list, object, page, result};
+use crate::log_filter::LogFilter;
+
+/// Logs of one tag in a page. A wallet asks on until a page has fewer.
+const TAG_PAGE_LOGS: usize = 10;
+/// The last page of a tag that is served: those before it have to be counted through.
+const LAST_TAG_PAGE: usize = 1_000;
+/// Logs in the answer to a filter.
+const FILTER_LOGS: usize = 1_000;
+
+impl ChainApi {
+    pub(super) fn get_private_logs_by_tags(&self, params: &Params) -> Outcome {
+        self.by_tags(params, 0, |tag| Topic::Private { tag })
+    }
+
+    pub(super) fn get_public_logs_by_tags_from_contract(&self, params: &Params) -> Outcome {
+        let contract = Some(params.get(0)?);
+        self.by_tags(params, 1, |tag| Topic::Public { contract, tag: Some(tag) })
+    }
+
+    pub(super) fn get_public_logs(&self, params: &Params) -> Outcome {
+        let filter: LogFilter = params.get(0)?;
+        self.by_filter(&filter, Topic::Public { contract: filter.contract_address, tag: filter.tag })
+    }
+
+    pub(super) fn get_contract_class_logs(&self, params: &Params) -> Outcome {
+        let filter: LogFilter = params.get(0)?;
+        self.by_filter(&filter, Topic::Class { contract: filter.contract_address })
+    }
+
+    /// The parameters from `first` on are the tags, the page, and a block that must be in the chain.
+    fn by_tags(&self, params: &Params, first: usize, topic: impl Fn(Fr) -> Topic) -> Outcome {
+        let (tags, page) = (params.items(first, MAX_NAMES)?, params.get::<Option<usize>>(first + 1)?.unwrap_or(0));
+        if page > LAST_TAG_PAGE {
+            return Err(CallError::Param { position: first + 1, message: format!("Page must be at most {LAST_TAG_PAGE}") });
+        }
+        // Before and after: a wallet relies on having all logs up to that block, which may come or go while they are read.
+        let anchor = params.get(first + 2)?;
+        self.require_block(anchor)?;
+        let logs = list(tags.into_iter().map(|tag| self.of_tag(topic(tag), page * TAG_PAGE_LOGS)));
+        self.require_block(anchor).and(logs)
+    }
+
+    fn require_block(&self, hash: Option<Fr>) -> Result<(), CallError> {
+        let Some(hash) = hash else { return Ok(()) };
+        let gone =
+            || CallError::Refused(format!("Block {hash} not found in the node. This might indicate a reorg has occurred."));
+        self.archiver.state().tip()?.find(Tree::Archive, hash)?.map(drop).ok_or_else(gone)
+    }
+
+    fn of_tag(&self, topic: Topic, mut skipped: usize) -> Outcome {
+        let (mut logs, mut places) = (Vec::new(), self.archiver.places_of(topic, Place::default()));
+        while logs.len() < TAG_PAGE_LOGS
+            && let Some((place, count)) = places.next().transpose()?
+        {
+            if skipped < count
+                && let Some(mined) = self.archiver.transaction_at(place)?
+            {
+                let wanted = topic.logs_in(&mined.effect).skip(skipped).take(TAG_PAGE_LOGS - logs.len());
+                logs.extend(wanted.map(|log| tagged(&mined, log)));
+            }
+            skipped = skipped.saturating_sub(count);
+        }
+        result(logs)
+    }
+
+    fn by_filter(&self, filter: &LogFilter, topic: Topic) -> Outcome {
+        let (start, transactions) = match filter.tx_hash.map(|hash| self.archiver.transaction(hash)).transpose()? {
+            None => (filter.start(), usize::MAX),
+            Some(Some(only)) => (Place { block: only.block.number(), index: only.index }, 1),
+            Some(None) => (filter.start(), 0),
+        };
+        let places = self.archiver.places_of(topic, start).take(transactions);
+        let covered = places.take_while(|found| !matches!(found, Ok((place, _)) if !filter.covers(*place)));
+        let mut logs = covered.flat_map(|found| {
+            let wanted = found.map_err(CallError::from).and_then(|(place, _)| self.wanted_at(place, filter, topic));
+            wanted.unwrap_or_else(|error| vec![Err(error)])
+        });
+        let page = page(logs.by_ref().take(FILTER_LOGS))?;
+        let is_full = page.len() == FILTER_LOGS || logs.next().is_some();
+        object([("logs", result(page)), ("maxLogsHit", result(is_full))])
+    }
+
+    fn wanted_at(&self, place: Place, filter: &LogFilter, topic: Topic) -> Result<Vec<Outcome>, CallError> {
+        let is_wanted = |mined: &MinedTx| filter.tx_hash.is_none_or(|hash| hash.get() == mined.effect.tx_hash);
+        let Some(mined) = self.archiver.transaction_at(place)?.filter(is_wanted) else { return Ok(Vec::new()) };
+        let logs = topic.logs_in(&mined.effect).filter(|log| filter.is_new(place, log.index));
+        Ok(logs.map(|log| result(with_id(&mined, topic, log))).collect())
+    }
+}
+
+/// With what a wallet needs to find the note that the log tells of.
+fn tagged(MinedTx { block, effect, .. }: &MinedTx, log: Log<'_>) -> Value {
+    json!({
+        "txHash": effect.tx_hash,
+        "blockNumber": block.number(),
+        "blockTimestamp": block.header.global_variables.timestamp.to_string(),
+        "logData": log.fields,
+        "noteHashes": effect.note_hashes,
+        "firstNullifier": effect.nullifiers.first().copied().unwrap_or_default(),
+    })
+}
+
+fn with_id(MinedTx { block, index, effect }: &MinedTx, topic: Topic, log: Log<'_>) -> Value {
+    let write = if matches!(topic, Topic::Class { .. }) { json::class_log } else { json::public_log };
+    json!({
+        "id": {
+            "blockNumber": block.number(),
+            "blockHash": block.hash,
+            "txHash": effect.tx_hash,
+            "txIndex": index,
+            "logIndex": log.index,
+        },
+        "log": write(log.contract.unwrap_or_default(), log.fields),
+    })
+}

@@ -1,0 +1,127 @@
+//! Values in the five trees after a block, and the witnesses with which a wallet proves them.
+
+use ollin_protocol::field::{Fr, fields_to_bytes};
+use ollin_protocol::genesis::public_data_slot;
+use ollin_protocol::header::Snapshot;
+use ollin_protocol::units::BlockNumber;
+use ollin_world_state::{BlockState, ReadError, Tree, View};
+use serde_json::{Value, json};
+
+use super::{ChainApi, MAX_NAMES, json};
+use crate::call::{CallError, Outcome, Params, list, result};
+
+impl ChainApi {
+    pub(super) fn get_world_state_sync_status(&self, _: &Params) -> Outcome {
+        let (tip, finalized) = (self.archiver.state().tip()?, self.archiver.view().borrow().tips.finalized.block);
+        result(json!({
+            "latestBlockNumber": tip.block(),
+            "latestBlockHash": tip.leaf_node(Tree::Archive, tip.block().get())?,
+            "finalizedBlockNumber": finalized,
+            "oldestHistoricBlockNumber": self.archiver.state().oldest()?,
+            // All five are written in one batch.
+            "treesAreSynched": true,
+        }))
+    }
+
+    pub(super) fn get_public_storage_at(&self, params: &Params) -> Outcome {
+        result(self.state(params)?.public_data(public_data_slot(params.get(1)?, params.get(2)?))?)
+    }
+
+    pub(super) fn find_leaves_indexes(&self, params: &Params) -> Outcome {
+        let id: usize = params.get(1)?;
+        let unknown = || CallError::Param { position: 1, message: format!("There is no tree {id}, only 0 to 4") };
+        let (tree, leaves) = (*Tree::ALL.get(id).ok_or_else(unknown)?, params.items(2, MAX_NAMES)?);
+        let state = self.state(params)?;
+        list(leaves.into_iter().map(|leaf| {
+            let Some(index) = state.find(tree, leaf)? else { return result(Value::Null) };
+            let block = self.block_of_leaf(&state, tree, index)?;
+            let hash = state.leaf_node(Tree::Archive, block.get())?;
+            result(json!({ "l2BlockNumber": block, "l2BlockHash": hash, "data": index.to_string() }))
+        }))
+    }
+
+    pub(super) fn get_nullifier_membership_witness(&self, params: &Params) -> Outcome {
+        let (state, nullifier) = (self.state(params)?, params.get(1)?);
+        state.find(Tree::Nullifier, nullifier)?.map_or(Ok(None), |_| low_leaf(&state, Tree::Nullifier, nullifier))
+    }
+
+    pub(super) fn get_low_nullifier_membership_witness(&self, params: &Params) -> Outcome {
+        low_leaf(&self.state(params)?, Tree::Nullifier, params.get(1)?)
+    }
+
+    pub(super) fn get_public_data_witness(&self, params: &Params) -> Outcome {
+        low_leaf(&self.state(params)?, Tree::PublicData, params.get(1)?)
+    }
+
+    pub(super) fn get_note_hash_membership_witness(&self, params: &Params) -> Outcome {
+        membership(&self.state(params)?, Tree::NoteHash, params.get(1)?)
+    }
+
+    /// In the archive that the named block's header holds, which is the one before that block.
+    pub(super) fn get_block_hash_membership_witness(&self, params: &Params) -> Outcome {
+        let Some(parent) = self.anchor(params)?.previous() else { return Ok(None) };
+        membership(&self.state_at(parent)?, Tree::Archive, params.get(1)?)
+    }
+
+    pub(super) fn get_l1_to_l2_message_membership_witness(&self, params: &Params) -> Outcome {
+        let state = self.state(params)?;
+        let Some(index) = state.find(Tree::L1ToL2Message, params.get(1)?)? else { return Ok(None) };
+        result([index.to_string(), sibling_path(&state, Tree::L1ToL2Message, index)?])
+    }
+
+    /// The state after the block that the first parameter names.
+    fn state(&self, params: &Params) -> Result<View, CallError> {
+        self.state_at(self.anchor(params)?)
+    }
+
+    fn anchor(&self, params: &Params) -> Result<BlockNumber, CallError> {
+        if let Some(number) = self.number(params)? {
+            return Ok(number);
+        }
+        Err(CallError::Refused(format!(
+            "Block hash {} not found when querying world state. \
+             If the node API has been queried with anchor block hash possibly a reorg has occurred.",
+            params.get::<Fr>(0)?
+        )))
+    }
+
+    fn state_at(&self, block: BlockNumber) -> Result<View, CallError> {
+        match self.archiver.state().at(block) {
+            Err(ReadError::Outside { newest, .. }) if block > newest => Err(CallError::Refused(format!(
+                "Queried block {block} not yet synced by the node (node is synced upto {newest})."
+            ))),
+            state => Ok(state?),
+        }
+    }
+
+    /// By the sizes in the headers, which outlive the states.
+    fn block_of_leaf(&self, state: &View, tree: Tree, index: u32) -> Result<BlockNumber, CallError> {
+        if tree == Tree::Archive {
+            return Ok(BlockNumber::new(index.into()));
+        }
+        self.first_block(state.block(), |header| {
+            index < BlockState { state: header.state, archive: Snapshot::default() }.of(tree).next_available_leaf_index
+        })
+    }
+}
+
+fn low_leaf(state: &View, tree: Tree, key: Fr) -> Outcome {
+    let Some((index, low)) = state.low_leaf(tree, key)? else { return Ok(None) };
+    let leaf = low.value.map_or_else(|| json!({ "nullifier": low.key }), |value| json!({ "slot": low.key, "value": value }));
+    result(json!({
+        "index": index.to_string(),
+        "leafPreimage": { "leaf": leaf, "nextKey": low.next_key, "nextIndex": low.next_index.to_string() },
+        "siblingPath": sibling_path(state, tree, index)?,
+    }))
+}
+
+/// Source: npm @aztec/foundation 4.1.2, `src/trees/membership_witness.ts`.
+fn membership(state: &View, tree: Tree, leaf: Fr) -> Outcome {
+    let Some(index) = state.find(tree, leaf)? else { return Ok(None) };
+    result(json::buffer(&fields_to_bytes(&[vec![Fr::from_u64(index.into())], state.path(tree, index)?].concat())))
+}
+
+/// Source: npm @aztec/foundation 4.1.2, `src/trees/sibling_path.ts`.
+fn sibling_path(state: &View, tree: Tree, index: u32) -> Result<String, ReadError> {
+    Ok(json::buffer(&[u32::from(tree.height()).to_be_bytes().to_vec(), fields_to_bytes(&state.path(tree, index)?)].concat()))
+}

@@ -1,0 +1,117 @@
+//! Validators' stats over the last epochs, from L1's committees and checkpoints.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::Address;
+use ollin_mempool::PoolError;
+use ollin_protocol::attestations::CommitteeEntry;
+use ollin_protocol::units::{CheckpointNumber, Slot};
+use serde_json::{Value, json};
+
+use super::ChainApi;
+use crate::activity::{Activity, Stats, Turn};
+use crate::call::{CallError, Outcome, Params, Whole, object, result};
+use crate::committee::ByEpoch;
+
+/// The official default of `SENTINEL_HISTORY_LENGTH_IN_EPOCHS`.
+const WINDOW_EPOCHS: u64 = 24;
+
+/// The slots that are judged, with what L1 says of them.
+struct Window {
+    first: Slot,
+    last: Slot,
+    length: u64,
+    committees: ByEpoch,
+    tip: CheckpointNumber,
+}
+
+impl ChainApi {
+    pub(super) async fn get_validators_stats(&self) -> Outcome {
+        let (this, window) = (self.clone(), self.window().await?);
+        self.workers.run_long(move || this.stats_of_all(&window)).await?
+    }
+
+    pub(super) async fn get_validator_stats(&self, params: Params) -> Outcome {
+        let (this, window) = (self.clone(), self.window().await?);
+        self.workers.run_long(move || this.stats_of_one(&window, &params)).await?
+    }
+
+    /// It ends two slots before L1's present one, as the official sentinel's does.
+    async fn window(&self) -> Result<Window, CallError> {
+        let (view, schedule) = (self.archiver.view().borrow().clone(), self.l1.schedule());
+        let (head, length) = (view.synced_at.ok_or(PoolError::NotSynced)?, schedule.epoch_duration.saturating_mul(WINDOW_EPOCHS));
+        let last = schedule.slot_at(head.timestamp).unwrap_or_default().saturating_sub(2);
+        let first = last.saturating_add(1).saturating_sub(length);
+        let committees = self.committees.of(&self.l1, head.hash, schedule.epoch_of(first)..=schedule.epoch_of(last)).await?;
+        Ok(Window { first, last, length, committees, tip: view.tips.checkpointed.checkpoint })
+    }
+
+    fn stats_of_all(&self, window: &Window) -> Outcome {
+        let (activity, schedule) = (self.activity(window)?, self.l1.schedule());
+        let stats = activity.0.iter().map(|(address, history)| (address, Stats::of(*address, history, &schedule)));
+        let [first, last, length] = window.members();
+        object([("stats", result(stats.collect::<BTreeMap<_, _>>())), first, last, length])
+    }
+
+    fn stats_of_one(&self, window: &Window, params: &Params) -> Outcome {
+        let slot =
+            |position, default: Slot| params.get::<Option<Whole>>(position).map(|slot| slot.map_or(default.get(), |slot| slot.0));
+        let (address, from, to) = (params.get::<Address>(0)?, slot(1, window.first)?, slot(2, window.last)?);
+        let Some(mut history) = self.activity(window)?.0.remove(&address) else { return Ok(None) };
+        let (asked, most) = (to.saturating_sub(from), window.length);
+        if asked > most {
+            let words = format!("Slot range ({asked}) exceeds history length ({most}). Requested range: {from} to {to}.");
+            return Err(CallError::Refused(words));
+        }
+        let (proven, [first, last, length]) = (self.proven_performance(window, &history), window.members());
+        history.retain(|turn| (from..=to).contains(&turn.slot.get()));
+        let validator = result(Stats::of(address, &history, &self.l1.schedule()));
+        object([("validator", validator), ("allTimeProvenPerformance", proven), first, last, length])
+    }
+
+    /// Of the proven epochs that begin in the window.
+    fn proven_performance(&self, window: &Window, history: &[Turn]) -> Outcome {
+        let schedule = self.l1.schedule();
+        let proven = self.archiver.checkpoint(self.tips().proven.checkpoint.number)?.map(|last| schedule.epoch_of(last.slot()));
+        let epochs =
+            history.chunk_by(|one, other| schedule.epoch_of(one.slot) == schedule.epoch_of(other.slot)).filter_map(|turns| {
+                let (epoch, missed) =
+                    (schedule.epoch_of(turns.first()?.slot), turns.iter().filter(|turn| turn.is_missed()).count());
+                let counts = epoch <= proven? && schedule.epoch_start(epoch) >= window.first;
+                counts.then(|| json!({ "epoch": epoch, "missed": missed, "total": turns.len() }))
+            });
+        result(epochs.collect::<Value>())
+    }
+
+    fn activity(&self, window: &Window) -> Result<Activity, CallError> {
+        let (attestations, schedule, mut activity) = (self.attestations_in(window)?, self.l1.schedule(), Activity::default());
+        for slot in (window.first.get()..=window.last.get()).map(Slot::new) {
+            if let Some(Some(epoch)) = window.committees.get(&schedule.epoch_of(slot))
+                && let Some(proposer) = epoch.proposer(slot)
+            {
+                activity.add(slot, proposer, &epoch.committee, attestations.get(&slot).map(Vec::as_slice));
+            }
+        }
+        Ok(activity)
+    }
+
+    fn attestations_in(&self, window: &Window) -> Result<BTreeMap<Slot, Vec<CommitteeEntry>>, CallError> {
+        let mut by_slot = BTreeMap::new();
+        for number in (1..=window.tip.get()).rev() {
+            // One that is gone was unwound a moment ago.
+            let checkpoint = self.archiver.checkpoint(CheckpointNumber::new(number))?.ok_or(CallError::Unavailable)?;
+            if checkpoint.slot() < window.first {
+                break;
+            }
+            by_slot.insert(checkpoint.slot(), self.committee_entries(&checkpoint));
+        }
+        Ok(by_slot)
+    }
+}
+
+impl Window {
+    /// What both answers say of it.
+    fn members(&self) -> [(&'static str, Outcome); 3] {
+        [("initialSlot", result(self.first)), ("lastProcessedSlot", result(self.last)), ("slotWindow", result(self.length))]
+    }
+}
