@@ -1,5 +1,8 @@
 //! The same question to an official node and to every replica: the answers are equal, key for key.
 
+use std::collections::BTreeSet;
+use std::time::Instant;
+
 use anyhow::{Context, Result, ensure};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::GenesisSettings;
@@ -9,11 +12,15 @@ use serde_json::{Value, json};
 
 use crate::official::Official;
 use crate::report::Outcome;
+use crate::rpc::Rpc;
 use crate::wait::until;
 use crate::world::World;
 
 /// The fee juice contract, its map of balances, and the separator of a map's slots.
 const BALANCES: (Fr, Fr, u32) = (Fr::from_u64(5), Fr::from_u64(1), 4_015_149_901);
+
+/// A method and its parameters.
+pub type Question = (String, Value);
 
 /// What a chain held.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,15 +40,9 @@ pub struct Compared {
 /// # Errors
 /// When one gives another, with the first place in which it differs.
 pub async fn answer(world: &World, official: &Official, method: &str, params: Value) -> Result<Value> {
-    let expected: Value = official.rpc().call(method, params.clone()).await?;
-    // A header that it has hashed is written with the promise of that hash, which no schema knows.
-    let mut expected: Value = serde_json::from_str(&expected.to_string().replace(r#""_cachedHash":{},"#, ""))?;
-    // Nor does one know the column by which its archiver unwinds a class.
-    if let ("node_getContractClass", Some(class)) = (method, expected.as_object_mut()) {
-        class.remove("l2BlockNumber");
-    }
+    let expected = as_read(method, official.rpc().call(method, params.clone()).await?)?;
     for replica in world.replicas() {
-        let found: Value = replica.public().patient().call(method, params.clone()).await?;
+        let found = as_read(method, replica.public().patient().call(method, params.clone()).await?)?;
         ensure!(
             found == expected,
             "{method} {:.150} at replica {}: {}",
@@ -51,6 +52,39 @@ pub async fn answer(world: &World, official: &Official, method: &str, params: Va
         );
     }
     Ok(expected)
+}
+
+/// Asks each question of the official node and of the replicas in turn, and records whether all results and refusals are equal. A
+/// method's first difference is told.
+///
+/// # Errors
+/// When a node does not answer.
+pub async fn all(world: &World, official: &Official, what: &str, questions: &[Question], outcome: &mut Outcome) -> Result<()> {
+    let (start, mut differing, mut refused) = (Instant::now(), BTreeSet::new(), 0);
+    for (question @ (method, params), replica) in questions.iter().zip(world.replicas().iter().cycle()) {
+        if differing.contains(method) {
+            continue;
+        }
+        let nodes = (replica.public().patient(), official.rpc());
+        let both = || async { tokio::try_join!(said(&nodes.0, question), said(&nodes.1, question)) };
+        // The chain moves on between two answers about its tip.
+        let equal = until(method, world.clock().slots(4), || async { both().await.ok().filter(|(ours, theirs)| ours == theirs) });
+        match equal.await {
+            Ok((answer, _)) => refused += usize::from(answer.get("refused").is_some()),
+            Err(_) => {
+                let (found, expected) = both().await?;
+                outcome.check(format!("{method} {:.200}: {}", params.to_string(), difference(&found, &expected)), false);
+                differing.insert(method);
+            }
+        }
+    }
+    let methods = questions.iter().map(|(method, _)| method).collect::<BTreeSet<_>>().len();
+    outcome.check(
+        format!("{} {what} of {methods} methods have an official node's answers, {refused} of them refusals", questions.len()),
+        differing.is_empty() && refused < questions.len(),
+    );
+    outcome.figure(format!("time for the {what}"), format!("{} s", start.elapsed().as_secs()));
+    Ok(())
 }
 
 /// Compares every block up to `height` with its five roots, effects, receipts and contracts, and a balance after it.
@@ -106,6 +140,33 @@ pub async fn height(world: &World) -> Result<u64> {
     let first = world.replicas().first().context("no replicas")?;
     let state: Value = first.public().patient().call("node_getWorldStateSyncStatus", json!([])).await?;
     state["latestBlockNumber"].as_u64().context("a state without a height")
+}
+
+/// A result, or a refusal. Schemas and simulators refuse in words of their own, so that only their codes are compared.
+async fn said(node: &Rpc, (method, params): &Question) -> Result<Value> {
+    let mut answer = node.answer(method, params).await?;
+    let Some(error) = answer.get("error") else { return as_read(method, answer["result"].take()) };
+    let has_own_words = error["code"] == -32701 || method == "node_simulatePublicCalls";
+    Ok(json!({ "refused": error["code"], "words": (!has_own_words).then(|| &error["message"]) }))
+}
+
+/// A result without what the official client's schemas pass over, and without what tells of one node's own start.
+fn as_read(method: &str, result: Value) -> Result<Value> {
+    // An official node writes a header that it has hashed with the promise of that hash. JavaScript has one kind of number.
+    let text = result.to_string().replace(r#""_cachedHash":{},"#, "").replace(r#""rate":0.0,"#, r#""rate":0,"#);
+    let mut result: Value = serde_json::from_str(&text)?;
+    let (places, keys): (&[&str], &[&str]) = match method {
+        "node_getContractClass" => (&[""], &["l2BlockNumber"]),
+        "node_getL2Tips" => (&["/checkpointed", "/proven", "/finalized"], &["number", "hash"]),
+        "node_getValidatorStats" => (&[""], &["initialSlot"]),
+        _ => (&[], &[]),
+    };
+    for place in places {
+        if let Some(members) = result.pointer_mut(place).and_then(Value::as_object_mut) {
+            members.retain(|key, _| !keys.contains(&key.as_str()));
+        }
+    }
+    Ok(result)
 }
 
 /// What asks for the classes and instances that an effect publishes.

@@ -17,6 +17,7 @@ pub mod clock;
 pub mod dial;
 pub mod drill;
 pub mod drop_in;
+pub mod explorer;
 pub mod failpoint;
 pub mod floor;
 pub mod judge;

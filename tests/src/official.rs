@@ -41,7 +41,9 @@ impl Official {
     /// # Errors
     /// When it cannot be started or does not answer in time.
     pub async fn follower(facts: &Description, directory: &Path) -> Result<Self> {
-        Self::start(recipe(facts, directory)?).await
+        let mut recipe = recipe(facts, directory)?;
+        recipe.environment.insert("SENTINEL_ENABLED".to_owned(), "true".to_owned());
+        Self::start(recipe).await
     }
 
     /// Starts one that builds for the first validator, several blocks a slot.

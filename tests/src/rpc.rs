@@ -50,15 +50,21 @@ impl Rpc {
     /// # Errors
     /// Transport faults, an error answer (quoted), a result of another shape.
     pub async fn call<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T> {
-        let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
-        let request = self.client.post(&self.url).json(&body);
-        let mut answer: Value =
-            self.keyed(request).send().await.with_context(|| format!("{method} at {}", self.url))?.json().await?;
+        let mut answer = self.answer(method, &params).await?;
         if let Some(error) = answer.get("error").filter(|error| !error.is_null()) {
             bail!("{method} at {}: {error}", self.url);
         }
         let result = answer.get_mut("result").map(Value::take).unwrap_or_default();
         serde_json::from_value(result).with_context(|| format!("result of {method} at {}", self.url))
+    }
+
+    /// The whole answer to a call, with its result or its error.
+    ///
+    /// # Errors
+    /// Transport faults.
+    pub async fn answer(&self, method: &str, params: &Value) -> Result<Value> {
+        let request = self.client.post(&self.url).json(&json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}));
+        Ok(self.keyed(request).send().await.with_context(|| format!("{method} at {}", self.url))?.json().await?)
     }
 
     /// GETs `path` and decodes its JSON.

@@ -1,5 +1,6 @@
-// Official wallet software, unchanged, between two kinds of node: wallet.mjs PORT READS SENDS...
-// Transactions, their validation, fees and receipts go to SENDS in turn; notes and witnesses come from READS.
+// Official wallet software, unchanged, that knows no other nodes than these: wallet.mjs PORT NODE...
+// It asks one of them until that one is down, takes its transactions to all in turn, and records what it has asked.
+import { rejects, strictEqual } from 'node:assert';
 import { createServer } from 'node:http';
 import { json } from 'node:stream/consumers';
 
@@ -9,6 +10,8 @@ import { BatchCall } from '@aztec/aztec.js/contracts';
 import { Fr } from '@aztec/aztec.js/fields';
 import { deriveKeys } from '@aztec/aztec.js/keys';
 import { createAztecNodeClient } from '@aztec/aztec.js/node';
+import { jsonStringify } from '@aztec/foundation/json-rpc';
+import { defaultFetch } from '@aztec/foundation/json-rpc/client';
 import { retryUntil } from '@aztec/foundation/retry';
 import { AMMContract } from '@aztec/noir-contracts.js/AMM';
 import { PrivateTokenContract } from '@aztec/noir-contracts.js/PrivateToken';
@@ -16,44 +19,48 @@ import { TokenContract } from '@aztec/noir-contracts.js/Token';
 import { EmbeddedWallet } from '@aztec/wallets/embedded';
 
 const [port, ...urls] = process.argv.slice(2);
-const [reads, ...sends] = urls.map(url => createAztecNodeClient(url));
 const SHARE = 1000n;
 const wait = { timeout: 240 };
 const accepted = [];
-const turns = {};
+const recorded = new Set();
 // While `gate` is set, a finished transaction waits there: the scenario chooses the slot.
 let gate = null;
 
 // A node that is down is passed over, as a load balancer would do it; a refusal is an answer.
-async function inTurn(method, ...args) {
-  for (let left = sends.length; ; ) {
-    turns[method] = (turns[method] ?? -1) + 1;
+async function firstThatAnswers(first, batch) {
+  for (let at = first; ; at++) {
     try {
-      return await sends[turns[method] % sends.length][method](...args);
+      return { at, ...(await defaultFetch(urls[at % urls.length], batch)) };
     } catch (error) {
-      if (--left === 0 || /Invalid tx/.test(error.message)) throw error;
+      if (at === first + urls.length) throw error;
     }
   }
 }
 
-const split = {
-  isValidTx: (...args) => inTurn('isValidTx', ...args),
-  getCurrentMinFees: () => inTurn('getCurrentMinFees'),
-  async sendTx(tx) {
-    if (gate) await new Promise(open => gate.push(open));
-    await inTurn('sendTx', tx);
-    accepted.push(tx.getTxHash().toString());
-  },
-  async getTxReceipt(hash) {
-    const receipt = await inTurn('getTxReceipt', hash);
-    // The wallet's next step reads the notes of this block.
-    const isRead = async () => (await reads.getWorldStateSyncStatus()).latestBlockNumber >= receipt.blockNumber;
-    if (receipt.status === 'checkpointed') await retryUntil(isRead, 'the block', wait.timeout, 0.2);
-    return receipt;
-  },
-};
+let home = 0;
+const reader = createAztecNodeClient(urls[0], {}, async (_, batch) => {
+  for (const { method, params } of batch) recorded.add(jsonStringify([method, params]));
+  const answer = await firstThatAnswers(home, batch);
+  home = Math.max(home, answer.at);
+  return answer;
+});
 
-const wallet = await EmbeddedWallet.create(new Proxy(reads, { get: (node, name) => split[name] ?? node[name] }), { ephemeral: true });
+const senders = urls.map(url => createAztecNodeClient(url));
+let turn = 0;
+async function sendTx(tx) {
+  if (gate) await new Promise(open => gate.push(open));
+  for (let left = senders.length; ; ) {
+    try {
+      await senders[turn++ % senders.length].sendTx(tx);
+      break;
+    } catch (error) {
+      if (--left === 0 || /Invalid tx/.test(error.message)) throw error;
+    }
+  }
+  accepted.push(tx.getTxHash().toString());
+}
+
+const wallet = await EmbeddedWallet.create({ ...reader, sendTx }, { ephemeral: true });
 // The price of gas on a young chain jumps.
 wallet.setMinFeePadding(20);
 const accounts = [];
@@ -77,7 +84,7 @@ const orders = {
 
   async deployAccounts() {
     // Scenarios share a chain.
-    if (await inTurn('getContract', admin)) return;
+    if (await reader.getContract(admin)) return;
     const deploy = async (account, index) =>
       (await account.getDeployMethod()).send({ from: AztecAddress.ZERO, skipClassPublication: index > 0, skipInstancePublication: index > 0, wait });
     await Promise.all(accounts.map(deploy));
@@ -145,6 +152,24 @@ const orders = {
     }
   },
 
+  // None of it is sent, so that an official node can be asked the same afterwards.
+  async simulate() {
+    const from = admin;
+    await sold.methods.transfer_to_private(others[0], SHARE).simulate({ from, fee: { estimateGas: true } });
+    // The wallet finds the words and the line from the node's revert data and offsets.
+    await rejects(sold.methods.set_admin(others[0]).simulate({ from: others[0] }), /Assertion failed: caller is not admin '.+'/);
+  },
+
+  // A new wallet with nothing but the keys and one node's URL finds the notes again.
+  async restore() {
+    const restored = await EmbeddedWallet.create(urls[home % urls.length], { ephemeral: true });
+    const [{ secret, salt, signingKey }] = await getInitialTestAccountsData();
+    await restored.createSchnorrAccount(secret, salt, signingKey);
+    await restored.registerContract(await reader.getContract(bought.address), TokenContract.artifact);
+    const { result } = await bought.withWallet(restored).methods.balance_of_private(admin).simulate({ from: admin });
+    strictEqual(result, 200n * SHARE - reserves[1]);
+  },
+
   // Each account pays the next one.
   async prepareTransfers() {
     gate = [];
@@ -176,7 +201,9 @@ const orders = {
 
 createServer(async (request, response) => {
   try {
-    await orders[(await json(request)).method]();
+    const { method } = await json(request);
+    if (method === 'recorded') return response.end(`{"result":[${[...recorded]}]}`);
+    await orders[method]();
     response.end(JSON.stringify({ result: accepted }));
   } catch (error) {
     response.end(JSON.stringify({ error: error.stack }));

@@ -7,8 +7,9 @@ use anyhow::{Context, Result};
 use ollin_protocol::tx::TxHash;
 use serde_json::json;
 
+use crate::agreement::Question;
 use crate::child::{Child, Recipe};
-use crate::official::{Official, wrapper};
+use crate::official::wrapper;
 use crate::port;
 use crate::rpc::Rpc;
 use crate::wait::until;
@@ -21,16 +22,16 @@ pub struct Wallet {
 }
 
 impl Wallet {
-    /// Starts one that reads notes and witnesses from `reads`, and takes its transactions to `sends` in turn.
+    /// Starts one that asks the first of `nodes` that is up, and takes its transactions to all in turn.
     ///
     /// # Errors
     /// When it does not come up.
-    pub async fn start(reads: &Official, sends: &[&Rpc], directory: &Path) -> Result<Self> {
+    pub async fn start(nodes: &[&Rpc], directory: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         let (script, port) = (directory.join("wallet.mjs"), port::free(1)?[0]);
         std::fs::write(&script, include_str!("wallet.mjs"))?;
-        let mut arguments = vec!["script".into(), script.into(), port.to_string().into(), reads.rpc().url().into()];
-        arguments.extend(sends.iter().map(|node| node.url().into()));
+        let mut arguments = vec!["script".into(), script.into(), port.to_string().into()];
+        arguments.extend(nodes.iter().map(|node| node.url().into()));
         let environment = [("LOG_LEVEL".to_owned(), "warn".to_owned())].into();
         let child = Child::start(Recipe {
             name: "wallet".into(),
@@ -51,5 +52,13 @@ impl Wallet {
     /// What the wallet threw.
     pub async fn order(&self, order: &str) -> Result<Vec<TxHash>> {
         self.rpc.call(order, json!([])).await.with_context(|| self.child.tail(8))
+    }
+
+    /// All that it has asked of its nodes, each question once.
+    ///
+    /// # Errors
+    /// When it does not answer.
+    pub async fn recorded(&self) -> Result<Vec<Question>> {
+        self.rpc.call("recorded", json!([])).await
     }
 }

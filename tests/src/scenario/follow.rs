@@ -1,33 +1,58 @@
 //! An official node that starts empty and sees only L1 and the blob store agrees with us at every height, then follows live.
 
+use alloy::primitives::B256;
 use anyhow::Result;
 use ollin_protocol::field::Fr;
 use ollin_protocol::header::GasFees;
-use ollin_protocol::tx::{L2ToL1Message, Padded};
+use ollin_protocol::tx::{L2ToL1Message, Padded, PrivateLog, Tx};
+use serde_json::json;
 
 use super::validators;
 use crate::official::Official;
 use crate::report::Outcome;
 use crate::world::World;
-use crate::{agreement, traffic};
+use crate::{agreement, explorer, traffic};
 
 /// `live` is how many further slots it follows, each with transactions.
 pub(super) async fn play(world: &mut World, live: u64) -> Result<Outcome> {
     let mut outcome = Outcome::new("follower", &[]);
+    let start = agreement::height(world).await?;
+    let from_l1 =
+        world.l1().send_inbox_message(B256::with_last_byte(7), B256::with_last_byte(1), B256::with_last_byte(2)).await?;
     let follower = Official::follower(world.facts(), &world.directory().join("follower")).await?;
     let message = L2ToL1Message { recipient: world.facts().inbox, content: Fr::from_u64(3), contract_address: Fr::from_u64(9) };
     let messages = Padded::new(vec![message; 3])?;
+    // All of one tag: a page ends inside a transaction, and the next one goes on into another.
+    let logs = Padded::new(
+        (1..=13)
+            .map(|length| {
+                let fields = std::array::from_fn(|index| if index < length as usize { Fr::from_u64(77) } else { Fr::ZERO });
+                PrivateLog { fields, emitted_length: length }
+            })
+            .collect(),
+    )?;
     for _ in 0..live {
-        let unusual = traffic::made(world, |tx| {
-            let (settings, tip) = (&mut tx.data.constants.gas_settings, GasFees { fee_per_da_gas: 3, fee_per_l2_gas: 7 });
-            (settings.max_priority_fees_per_gas, settings.max_fees_per_gas.fee_per_da_gas) = (tip, 2);
-            traffic::side_effects(tx).l2_to_l1_messages = messages.clone();
-        });
+        let unusual = || {
+            traffic::made(world, |tx| {
+                let (settings, tip) = (&mut tx.data.constants.gas_settings, GasFees { fee_per_da_gas: 3, fee_per_l2_gas: 7 });
+                (settings.max_priority_fees_per_gas, settings.max_fees_per_gas.fee_per_da_gas) = (tip, 2);
+                traffic::side_effects(tx).l2_to_l1_messages = messages.clone();
+                traffic::side_effects(tx).private_logs = logs.clone();
+            })
+        };
         let mut sent = traffic::send_around(world, 3).await?;
-        sent.push(traffic::send(world.replicas()[0].public(), &unusual).await?);
+        let (replica, pair) = (world.replicas()[0].public().patient(), [unusual(), unusual()]);
+        for tx in &pair {
+            sent.push(traffic::send(&replica, tx).await?);
+        }
+        let held: Vec<Tx> = replica.call("node_getTxsByHash", json!([[pair[0].hash, Fr::ZERO, pair[1].hash]])).await?;
+        outcome.check("transactions are served by their hashes", held == pair);
         traffic::exactly_once(world, &sent, &mut outcome).await?;
     }
     agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
     validators::play(world, &follower, &mut outcome).await?;
+    explorer::blocks(world, &follower, start, &mut outcome).await?;
+    explorer::node(world, &follower, &mut outcome).await?;
+    explorer::l1(world, &follower, from_l1.leaf.try_into()?, &mut outcome).await?;
     Ok(outcome)
 }

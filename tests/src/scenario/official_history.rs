@@ -11,7 +11,7 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::wallet::Wallet;
 use crate::world::World;
-use crate::{agreement, traffic};
+use crate::{agreement, explorer, traffic};
 
 const PATIENCE: Duration = Duration::from_secs(180);
 
@@ -43,11 +43,12 @@ pub(super) async fn play(world: &mut World, blocks: usize, kills: usize) -> Resu
     let follower = Official::follower(world.facts(), &directory.join("follower")).await?;
     traffic::exactly_once(world, &sent, &mut outcome).await?;
     agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
+    explorer::blocks(world, &follower, 0, &mut outcome).await?;
     Ok(outcome)
 }
 
 async fn use_wallet(world: &World, sequencer: &Official) -> Result<()> {
-    let wallet = Wallet::start(sequencer, &[&sequencer.rpc()], &world.directory().join("wallet")).await?;
+    let wallet = Wallet::start(&[&sequencer.rpc()], &world.directory().join("wallet")).await?;
     wallet.order("deployAccounts").await?;
     wallet.order("usePublicToken").await.map(drop)
 }

@@ -131,7 +131,7 @@ impl Committee<'_> {
     }
 
     async fn use_wallet(&mut self) -> Result<()> {
-        let wallet = Wallet::start(&self.nodes[0], &[&self.nodes[1].rpc()], &self.site.directory.join("wallet")).await?;
+        let wallet = Wallet::start(&[&self.nodes[1].rpc()], &self.site.directory.join("wallet")).await?;
         let deployed = wallet.order("deployAccounts").await?;
         self.outcome.check("the official wallet deploys three accounts", deployed.len() == 3);
         self.sent.extend(deployed);

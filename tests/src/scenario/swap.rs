@@ -12,13 +12,13 @@ use crate::report::Outcome;
 use crate::wallet::Wallet;
 use crate::workload::made::{Call, call};
 use crate::world::World;
-use crate::{agreement, traffic};
+use crate::{agreement, explorer, traffic};
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let mut outcome = Outcome::new("swap", &Strike::HEADS);
     let directory = world.directory().join("swap");
-    let follower = Official::follower(world.facts(), &directory.join("follower")).await?;
-    let wallet = Wallet::start(&follower, &world.replicas().iter().map(Replica::public).collect::<Vec<_>>(), &directory).await?;
+    let start = agreement::height(world).await?;
+    let wallet = Wallet::start(&world.replicas().iter().map(Replica::public).collect::<Vec<_>>(), &directory).await?;
     for order in ["deployAccounts", "deployExchange", "mint", "addLiquidity"] {
         wallet.order(order).await?;
     }
@@ -31,8 +31,14 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     strike_filled(world, Point::ClaimCommitted, send).await?.report(&mut outcome);
     wallet.order("awaitTransfers").await?;
     traffic::exactly_once(world, &wallet.order("checkExchange").await?, &mut outcome).await?;
-    bad_ends(world, &mut outcome).await?;
+    wallet.order("simulate").await?;
+    wallet.order("restore").await?;
+    // Only now: the wallet has done without.
+    let place = directory.join("follower");
+    let (follower, ()) = tokio::try_join!(Official::follower(world.facts(), &place), bad_ends(world, &mut outcome))?;
     agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
+    agreement::all(world, &follower, "recorded requests", &wallet.recorded().await?, &mut outcome).await?;
+    explorer::blocks(world, &follower, start, &mut outcome).await?;
     Ok(outcome)
 }
 

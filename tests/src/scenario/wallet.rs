@@ -18,8 +18,7 @@ use crate::{agreement, traffic};
 pub(super) async fn play(world: &mut World, seed: u64, points: usize) -> Result<Outcome> {
     let mut outcome = Outcome::new("wallet", &Strike::HEADS);
     let directory = world.directory().join("wallet");
-    let follower = Official::follower(world.facts(), &directory.join("follower")).await?;
-    let wallet = Wallet::start(&follower, &world.replicas().iter().map(Replica::public).collect::<Vec<_>>(), &directory).await?;
+    let wallet = Wallet::start(&world.replicas().iter().map(Replica::public).collect::<Vec<_>>(), &directory).await?;
     wallet.order("deployAccounts").await?;
     let before = wallet.order("deployPrivateToken").await?.len();
     for point in Point::ALL.choose_multiple(&mut StdRng::seed_from_u64(seed), points) {
@@ -35,6 +34,13 @@ pub(super) async fn play(world: &mut World, seed: u64, points: usize) -> Result<
     let accepted = wallet.order("checkBalances").await?;
     outcome.figure("transfers, after which every balance is right", (accepted.len() - before).to_string());
     traffic::exactly_once(world, &accepted, &mut outcome).await?;
+    // Only now: the wallet has done without.
+    let follower = Official::follower(world.facts(), &directory.join("follower")).await?;
     agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
+    let recorded = wallet.recorded().await?;
+    agreement::all(world, &follower, "recorded requests", &recorded, &mut outcome).await?;
+    if points == Point::ALL.len() {
+        outcome.check("at least 500 different requests were compared", recorded.len() >= 500);
+    }
     Ok(outcome)
 }
