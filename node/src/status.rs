@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_archiver::{ArchiverHandle, ArchiverView, InSlot, Tip};
+use ollin_archiver::{ArchiverHandle, ArchiverView, InSlot};
 use ollin_config::P2pConfig;
 use ollin_consensus::{ClusterFile, ClusterView, Evidence, MemberKind, Memory, Phase, Role, SigningLog, Supported};
 use ollin_drop_in::Activity;
@@ -19,9 +19,8 @@ use ollin_lead::signers::Faults;
 use ollin_lead::{Chain, LeaderHistory, Stragglers};
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_rpc::view::{
-    BlockRef, CheckpointRef, CheckpointTip, ClusterStatus, DutyState, DutyWord, FrozenAttester, L1Endpoint, L1Section, L2Tips,
-    LeadershipSection, LogPosition, Member, P2pSection, ProtectionWord, PublisherBalance, RECENT_SLOTS, ReleasedSlot,
-    ReplicaSection, RoleWord, RulesSection, Warning,
+    ClusterStatus, DutyState, DutyWord, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition, Member,
+    P2pSection, ProtectionWord, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleWord, RulesSection, Warning,
 };
 use ollin_sequencer::{Protection, Readiness};
 use tokio::sync::watch;
@@ -227,7 +226,7 @@ impl StatusFeed {
             attesters: self.attesters(),
             warnings: self.warnings(view, archiver, &l1),
             l1,
-            l2_tips: archiver.map(tips).unwrap_or_default(),
+            l2_tips: archiver.map(|archiver| archiver.tips.into()).unwrap_or_default(),
             transactions: self.sources.transactions.as_ref().map(|transactions| transactions.section(now_ms())),
             official_nodes: official::section(&self.sources.log, self.sources.chain.as_ref(), self.sources.activity.as_ref()),
             publishers: self.publishers(),
@@ -440,21 +439,6 @@ fn members(view: &ClusterView, leads: bool) -> Vec<Member> {
         lag: member.lag,
     };
     view.members.iter().map(member).collect()
-}
-
-fn tips(archiver: &ArchiverView) -> L2Tips {
-    let block = |tip: &Tip| BlockRef { number: tip.block, hash: tip.block_hash.to_word() };
-    let checkpoint = |tip: &Tip| CheckpointTip {
-        block: block(tip),
-        checkpoint: CheckpointRef { number: tip.checkpoint, hash: tip.checkpoint_hash.to_word() },
-    };
-    let tips = &archiver.tips;
-    L2Tips {
-        proposed: block(&tips.proposed),
-        proven: checkpoint(&tips.proven),
-        finalized: checkpoint(&tips.finalized),
-        checkpointed: checkpoint(&tips.checkpointed),
-    }
 }
 
 fn protection_word(protection: Protection) -> ProtectionWord {
