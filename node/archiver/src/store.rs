@@ -108,7 +108,7 @@ impl Store {
         store.complete_index()?;
         if applied > BlockNumber::new(0) && store.block(BlockNumber::new(1))?.is_none() {
             let path = path.display();
-            tracing::warn!(%path, "an earlier release deleted old blocks: wallets miss their notes until this store is removed and read anew");
+            tracing::warn!(%path, "an earlier release deleted old blocks: wallets miss their notes until this store is removed and read anew, which needs a source of their blobs");
         }
         Ok(store)
     }

@@ -46,6 +46,8 @@ pub struct ChainApi {
 pub(crate) enum ChainMethod {
     /// Needs nothing but this replica's disk.
     Read(fn(&ChainApi, &Params) -> Outcome),
+    /// The same, and may read megabytes of it.
+    Scan(fn(&ChainApi, &Params) -> Outcome),
     SendTx,
     IsValidTx,
     CurrentMinFees,
@@ -58,24 +60,24 @@ impl ChainMethod {
     pub(crate) fn find(name: &str) -> Option<Self> {
         Some(match name {
             "getBlock" | "getBlockByHash" => Self::Read(ChainApi::get_block),
-            "getBlocks" => Self::Read(ChainApi::get_blocks),
+            "getBlocks" => Self::Scan(ChainApi::get_blocks),
             "getBlockHeader" => Self::Read(ChainApi::get_block_header),
             "getBlockByArchive" => Self::Read(ChainApi::get_block_by_archive),
             "getBlockHeaderByArchive" => Self::Read(ChainApi::get_block_header_by_archive),
-            "getCheckpoints" => Self::Read(ChainApi::get_checkpoints),
-            "getCheckpointedBlocks" => Self::Read(ChainApi::get_checkpointed_blocks),
+            "getCheckpoints" => Self::Scan(ChainApi::get_checkpoints),
+            "getCheckpointedBlocks" => Self::Scan(ChainApi::get_checkpointed_blocks),
             "getCheckpointsDataForEpoch" => Self::Read(ChainApi::get_checkpoints_data_for_epoch),
-            "getL2ToL1Messages" => Self::Read(ChainApi::get_l2_to_l1_messages),
+            "getL2ToL1Messages" => Self::Scan(ChainApi::get_l2_to_l1_messages),
             "getL1ToL2MessageCheckpoint" => {
                 Self::Read(|api, params| optional(api.archiver.checkpoint_of_message(params.get(0)?)?))
             }
             "isL1ToL2MessageSynced" => {
                 Self::Read(|api, params| result(api.archiver.checkpoint_of_message(params.get(0)?)?.is_some()))
             }
-            "getPrivateLogsByTags" => Self::Read(ChainApi::get_private_logs_by_tags),
-            "getPublicLogsByTagsFromContract" => Self::Read(ChainApi::get_public_logs_by_tags_from_contract),
-            "getPublicLogs" => Self::Read(ChainApi::get_public_logs),
-            "getContractClassLogs" => Self::Read(ChainApi::get_contract_class_logs),
+            "getPrivateLogsByTags" => Self::Scan(ChainApi::get_private_logs_by_tags),
+            "getPublicLogsByTagsFromContract" => Self::Scan(ChainApi::get_public_logs_by_tags_from_contract),
+            "getPublicLogs" => Self::Scan(ChainApi::get_public_logs),
+            "getContractClassLogs" => Self::Scan(ChainApi::get_contract_class_logs),
             "findLeavesIndexes" => Self::Read(ChainApi::find_leaves_indexes),
             "getNullifierMembershipWitness" => Self::Read(ChainApi::get_nullifier_membership_witness),
             "getLowNullifierMembershipWitness" => Self::Read(ChainApi::get_low_nullifier_membership_witness),
@@ -121,6 +123,10 @@ impl ChainApi {
     pub(crate) async fn call(&self, method: ChainMethod, params: Params) -> Outcome {
         match method {
             ChainMethod::Read(read) => self.blocking(params, read).await,
+            ChainMethod::Scan(scan) => {
+                let this = self.clone();
+                self.workers.run_long(move || scan(&this, &params)).await?
+            }
             ChainMethod::SendTx => self.send_tx(params).await,
             ChainMethod::IsValidTx => self.is_valid_tx(params).await,
             ChainMethod::CurrentMinFees => result(json::gas_fees(&self.mempool.min_fees().await?)),

@@ -21,21 +21,40 @@ pub(crate) type ByEpoch = BTreeMap<Epoch, Option<PastEpoch>>;
 
 /// Locked while L1 is asked, so that many clients cost one request.
 #[derive(Debug, Default)]
-pub(crate) struct Committees(Mutex<ByEpoch>);
+pub(crate) struct Committees(Mutex<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    by_epoch: ByEpoch,
+    /// The head at which L1 last refused. Slots need the same endpoints, so it is not asked again before its next block.
+    refused_at: Option<B256>,
+}
 
 impl Committees {
     /// Those of epochs that have begun by the L1 block `head`. Earlier ones are forgotten.
     pub(crate) async fn of(&self, l1: &L1, head: B256, epochs: RangeInclusive<Epoch>) -> Result<ByEpoch, CallError> {
         let read = async {
             let mut known = self.0.lock().await;
-            known.retain(|epoch, _| epoch >= epochs.start());
-            let all = (epochs.start().get()..=epochs.end().get()).map(Epoch::new);
-            for epoch in all.filter(|epoch| !known.contains_key(epoch)).collect::<Vec<_>>() {
-                let has_duties = !l1.escape_hatch_open(head, epoch).await?;
-                known.insert(epoch, if has_duties { Some(l1.past_epoch(epoch).await?) } else { None });
+            if known.refused_at == Some(head) {
+                return Err(CallError::Unavailable);
             }
-            Ok::<_, L1Error>(known.clone())
+            let completed = known.complete(l1, head, epochs).await;
+            known.refused_at = completed.is_err().then_some(head);
+            completed.map_err(PoolError::from)?;
+            Ok(known.by_epoch.clone())
         };
-        Ok(timeout(PATIENCE, read).await.map_err(|_| CallError::Unavailable)?.map_err(PoolError::from)?)
+        timeout(PATIENCE, read).await.map_err(|_| CallError::Unavailable)?
+    }
+}
+
+impl Known {
+    async fn complete(&mut self, l1: &L1, head: B256, epochs: RangeInclusive<Epoch>) -> Result<(), L1Error> {
+        self.by_epoch.retain(|epoch, _| epoch >= epochs.start());
+        let all = (epochs.start().get()..=epochs.end().get()).map(Epoch::new);
+        for epoch in all.filter(|epoch| !self.by_epoch.contains_key(epoch)).collect::<Vec<_>>() {
+            let has_duties = !l1.escape_hatch_open(head, epoch).await?;
+            self.by_epoch.insert(epoch, if has_duties { Some(l1.past_epoch(epoch).await?) } else { None });
+        }
+        Ok(())
     }
 }

@@ -60,7 +60,9 @@ impl ChainApi {
     /// In the archive that the named block's header holds, which is the one before that block.
     pub(super) fn get_block_hash_membership_witness(&self, params: &Params) -> Outcome {
         let Some(parent) = self.anchor(params)?.previous() else { return Ok(None) };
-        membership(&self.state_at(parent)?, Tree::Archive, params.get(1)?)
+        let state = self.state_at(parent)?;
+        self.anchor(params)?;
+        membership(&state, Tree::Archive, params.get(1)?)
     }
 
     pub(super) fn get_l1_to_l2_message_membership_witness(&self, params: &Params) -> Outcome {
@@ -71,7 +73,9 @@ impl ChainApi {
 
     /// The state after the block that the first parameter names.
     fn state(&self, params: &Params) -> Result<View, CallError> {
-        self.state_at(self.anchor(params)?)
+        let state = self.state_at(self.anchor(params)?)?;
+        // A reorg between the two reads may have put another block under the number of a hash.
+        self.anchor(params).map(|_| state)
     }
 
     fn anchor(&self, params: &Params) -> Result<BlockNumber, CallError> {

@@ -41,9 +41,11 @@ impl ChainApi {
 
     pub(super) fn get_tx_receipt(&self, params: &Params) -> Outcome {
         let hash: TxHash = params.get(0)?;
+        // Until L1 has been read once, the tips are those of genesis, whatever the store holds.
+        let has_tips = self.archiver.view().borrow().synced_at.is_some();
         // The pool first: what leaves it between the two looks is in the chain by then.
         result(match (self.mempool.pool().standing(hash), self.archiver.transaction(hash)?) {
-            (_, Some(mined)) if mined.block.number() <= self.tips().proposed.number => self.receipt(&mined),
+            (_, Some(mined)) if !has_tips || mined.block.number() <= self.tips().proposed.number => self.receipt(&mined),
             // The store is a moment ahead of the tips, by which the wallet would choose the notes of its next transaction.
             (_, Some(_)) | (Standing::Held, None) => json!({ "txHash": hash, "status": "pending" }),
             (Standing::Dropped(reason), None) => {
