@@ -60,19 +60,53 @@ pub async fn answer(world: &World, official: &Official, method: &str, params: Va
 /// # Errors
 /// When a node does not answer.
 pub async fn all(world: &World, official: &Official, what: &str, questions: &[Question], outcome: &mut Outcome) -> Result<()> {
+    compare(world, official, Batch { what, questions, read: std::convert::identity }, outcome).await
+}
+
+/// The same for a wallet's requests. They reach back to checkpoints that the reorgs of earlier scenarios have moved, so where those lie
+/// on L1 is not compared.
+///
+/// # Errors
+/// When a node does not answer.
+pub async fn recorded(world: &World, official: &Official, questions: &[Question], outcome: &mut Outcome) -> Result<()> {
+    let read = |mut answer: Value| {
+        answer.as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut).for_each(|item| drop(item.remove("l1")));
+        answer
+    };
+    compare(world, official, Batch { what: "recorded requests", questions, read }, outcome).await
+}
+
+struct Batch<'a> {
+    what: &'a str,
+    questions: &'a [Question],
+    /// What is compared of an answer.
+    read: fn(Value) -> Value,
+}
+
+async fn compare(
+    world: &World,
+    official: &Official,
+    Batch { what, questions, read }: Batch<'_>,
+    outcome: &mut Outcome,
+) -> Result<()> {
     let (start, mut differing, mut refused) = (Instant::now(), BTreeSet::new(), 0);
     for (question @ (method, params), replica) in questions.iter().zip(world.replicas().iter().cycle()) {
         if differing.contains(method) {
             continue;
         }
         let nodes = (replica.public().patient(), official.rpc());
-        let both = || async { tokio::try_join!(said(&nodes.0, question), said(&nodes.1, question)) };
+        let both = || async {
+            tokio::try_join!(said(&nodes.0, question), said(&nodes.1, question)).map(|(ours, theirs)| (read(ours), read(theirs)))
+        };
         // The chain moves on between two answers about its tip.
         let equal = until(method, world.clock().slots(4), || async { both().await.ok().filter(|(ours, theirs)| ours == theirs) });
         match equal.await {
             Ok((answer, _)) => refused += usize::from(answer.get("refused").is_some()),
             Err(_) => {
                 let (found, expected) = both().await?;
+                if found == expected {
+                    continue;
+                }
                 outcome.check(format!("{method} {:.200}: {}", params.to_string(), difference(&found, &expected)), false);
                 differing.insert(method);
             }
@@ -158,7 +192,7 @@ fn as_read(method: &str, result: Value) -> Result<Value> {
     let (places, keys): (&[&str], &[&str]) = match method {
         "node_getContractClass" => (&[""], &["l2BlockNumber"]),
         "node_getL2Tips" => (&["/checkpointed", "/proven", "/finalized"], &["number", "hash"]),
-        "node_getValidatorStats" => (&[""], &["initialSlot"]),
+        "node_getValidatorStats" => (&[""], &["initialSlot", "lastProcessedSlot"]),
         _ => (&[], &[]),
     };
     for place in places {

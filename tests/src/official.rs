@@ -41,6 +41,14 @@ impl Official {
     /// # Errors
     /// When it cannot be started or does not answer in time.
     pub async fn follower(facts: &Description, directory: &Path) -> Result<Self> {
+        Self::start(recipe(facts, directory)?).await
+    }
+
+    /// Starts a follower that also keeps the validators' stats.
+    ///
+    /// # Errors
+    /// As [`Self::follower`].
+    pub async fn sentinel(facts: &Description, directory: &Path) -> Result<Self> {
         let mut recipe = recipe(facts, directory)?;
         recipe.environment.insert("SENTINEL_ENABLED".to_owned(), "true".to_owned());
         Self::start(recipe).await

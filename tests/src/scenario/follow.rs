@@ -19,7 +19,7 @@ pub(super) async fn play(world: &mut World, live: u64) -> Result<Outcome> {
     let start = agreement::height(world).await?;
     let from_l1 =
         world.l1().send_inbox_message(B256::with_last_byte(7), B256::with_last_byte(1), B256::with_last_byte(2)).await?;
-    let follower = Official::follower(world.facts(), &world.directory().join("follower")).await?;
+    let follower = Official::sentinel(world.facts(), &world.directory().join("follower")).await?;
     let message = L2ToL1Message { recipient: world.facts().inbox, content: Fr::from_u64(3), contract_address: Fr::from_u64(9) };
     let messages = Padded::new(vec![message; 3])?;
     // All of one tag: a page ends inside a transaction, and the next one goes on into another.

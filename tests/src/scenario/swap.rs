@@ -37,7 +37,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let place = directory.join("follower");
     let (follower, ()) = tokio::try_join!(Official::follower(world.facts(), &place), bad_ends(world, &mut outcome))?;
     agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
-    agreement::all(world, &follower, "recorded requests", &wallet.recorded().await?, &mut outcome).await?;
+    agreement::recorded(world, &follower, &wallet.recorded().await?, &mut outcome).await?;
     explorer::blocks(world, &follower, start, &mut outcome).await?;
     Ok(outcome)
 }

@@ -38,7 +38,7 @@ pub(super) async fn play(world: &mut World, seed: u64, points: usize) -> Result<
     let follower = Official::follower(world.facts(), &directory.join("follower")).await?;
     agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
     let recorded = wallet.recorded().await?;
-    agreement::all(world, &follower, "recorded requests", &recorded, &mut outcome).await?;
+    agreement::recorded(world, &follower, &recorded, &mut outcome).await?;
     if points == Point::ALL.len() {
         outcome.check("at least 500 different requests were compared", recorded.len() >= 500);
     }
