@@ -7,7 +7,7 @@ use ollin_text::secret;
 use crate::fault::Expected;
 use crate::request::Environment;
 
-/// This process's variables. Bytes that are not UTF-8 become U+FFFD, which [`check`] refuses in a setting.
+/// This process's variables. Bytes that are not UTF-8 become U+FFFD, which is refused in a setting.
 pub fn environment() -> Environment {
     std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())).collect()
 }
