@@ -1,4 +1,4 @@
-//! The only block of a checkpoint, one transaction after the other.
+//! A block, one transaction after the other.
 //!
 //! Source: npm @aztec/simulator 4.1.2, `src/public/public_processor/public_processor.ts`.
 
@@ -6,28 +6,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use ollin_protocol::blob::{FIELDS_PER_BLOB, MAX_BLOBS, TxEffect};
+use ollin_protocol::blob::TxEffect;
 use ollin_protocol::chain::BlockContent;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{Gas, Tx};
 use ollin_protocol::units::BlockNumber;
-use ollin_world_state::{Fork, ReadError, SealError};
+use ollin_world_state::{Fork, Published, ReadError, SealError, Sealed};
 
 use crate::invalid::Reasons;
 use crate::left::{Failure, Left};
 use crate::phase::{Executed, execute};
 use crate::private::{Private, blob_fields};
-use crate::published::Published;
 use crate::purpose::{Payment, Purpose};
+use crate::room::{MAX_TRANSACTIONS, Room};
 use crate::runtime::Runtime;
 use crate::state::{Conditions, State};
-use crate::validation::{MAX_GAS, validate};
-
-/// The most transactions of a block, whatever the rollup's mana allows: whoever repeats it holds all their bodies in memory.
-pub const MAX_TRANSACTIONS: usize = 1024;
-
-/// Blob fields for transactions: all but the seven of the block's end and the one of the checkpoint's.
-const MAX_FIELDS: usize = MAX_BLOBS * FIELDS_PER_BLOB - 8;
+use crate::validation::validate;
 
 /// Bytes of code that one permutation takes into a class id.
 const CODE_BYTES_PER_HASH: usize = 3 * 31;
@@ -37,20 +31,31 @@ const CODE_BYTES_PER_HASH: usize = 3 * 31;
 pub struct Block {
     state: State,
     effects: Vec<TxEffect>,
-    /// Billed L2 gas. Official nodes bound the used one, which is less; but this goes into the header, and L1 bounds it.
-    mana: u64,
-    /// Used data gas.
-    da_gas: u64,
-    fields: usize,
+    room: Room,
+    taken: Room,
     /// The classes whose code was run, with its length.
     classes: BTreeMap<Fr, usize>,
 }
 
 impl Block {
-    /// Begins the block in `fork`, which must have the checkpoint's messages from L1: public calls read them.
+    /// Begins the block in `fork`, which must have the checkpoint's messages from L1: public calls read them. It may take a whole
+    /// checkpoint.
     pub fn new(fork: Fork, conditions: Conditions, runtime: Arc<Runtime>) -> Self {
-        let state = State { fork, published: Published::default(), conditions, runtime };
-        Self { state, effects: Vec::new(), mana: 0, da_gas: 0, fields: 0, classes: BTreeMap::new() }
+        let (room, state) =
+            (Room::of_checkpoint(conditions.mana_limit), State { fork, published: Arc::default(), conditions, runtime });
+        Self { state, effects: Vec::new(), room, taken: Room::default(), classes: BTreeMap::new() }
+    }
+
+    /// With the contracts of the blocks before it that are not on disk.
+    #[must_use]
+    pub fn knowing(mut self, published: Arc<Published>) -> Self {
+        self.state.published = published;
+        self
+    }
+
+    /// From now on the block, with what it holds already, keeps to `room` too.
+    pub fn confine(&mut self, room: Room) {
+        self.room = self.room.min(room);
     }
 
     /// Its number.
@@ -95,9 +100,9 @@ impl Block {
     /// [`Left`].
     pub fn offer(&mut self, tx: &Tx, deadline: Option<Instant>) -> Result<(), Left> {
         let allowed = tx.data.constants.gas_settings.gas_limits;
-        self.check_room(allowed, 0)?;
+        self.taken_with(allowed, 0)?;
         let private = self.admit(tx)?;
-        self.check_room(allowed, private.fields)?;
+        self.taken_with(allowed, private.fields)?;
         self.push(execute(&self.state, tx, private, Purpose::Block(deadline))?)
     }
 
@@ -115,15 +120,16 @@ impl Block {
         // A nullifier or a slot changes the path of an old leaf, of which some 16 levels are shared with no other.
         let paths = |effect: &TxEffect| effect.nullifiers.len() + effect.public_data_writes.len();
         let in_trees = self.effects.iter().map(|effect| 14 + 2 * effect.note_hashes.len() + 18 * paths(effect));
-        in_trees.sum::<usize>() + self.fields + self.classes.values().sum::<usize>() / CODE_BYTES_PER_HASH
+        in_trees.sum::<usize>() + self.taken.fields + self.classes.values().sum::<usize>() / CODE_BYTES_PER_HASH
     }
 
     /// Hashes the trees.
     ///
     /// # Errors
     /// [`SealError`].
-    pub fn seal(self) -> Result<BlockContent, SealError> {
-        Ok(BlockContent { state: self.state.fork.seal()?.state().partial, effects: self.effects, mana: self.mana })
+    pub fn seal(self) -> Result<(BlockContent, Sealed), SealError> {
+        let (sealed, mana) = (self.state.fork.seal()?, u64::try_from(self.taken.mana).unwrap_or(u64::MAX));
+        Ok((BlockContent { state: sealed.state().partial, effects: self.effects, mana }, sealed))
     }
 
     fn admit(&self, tx: &Tx) -> Result<Private, Left> {
@@ -133,23 +139,21 @@ impl Block {
 
     fn push(&mut self, executed: Executed) -> Result<(), Left> {
         let gas = Gas { da_gas: executed.total_gas.da_gas, l2_gas: executed.billed_gas.l2_gas };
-        let fields = blob_fields(&executed.effect)?;
-        self.check_room(gas, fields)?;
+        let taken = self.taken_with(gas, blob_fields(&executed.effect)?)?;
         self.state.fork.apply(&executed.effect)?;
-        self.state.published.extend(executed.published);
+        if !executed.published.is_empty() {
+            Arc::make_mut(&mut self.state.published).extend(executed.published);
+        }
         self.classes.extend(executed.classes);
         self.effects.push(executed.effect);
-        self.fields += fields;
-        self.mana += u64::from(gas.l2_gas);
-        self.da_gas += u64::from(gas.da_gas);
+        self.taken = taken;
         Ok(())
     }
 
-    fn check_room(&self, gas: Gas, fields: usize) -> Result<(), Left> {
-        let fits = self.effects.len() < MAX_TRANSACTIONS
-            && self.fields + fields <= MAX_FIELDS
-            && u128::from(self.mana + u64::from(gas.l2_gas)) <= self.state.conditions.mana_limit
-            && self.da_gas + u64::from(gas.da_gas) <= u64::from(MAX_GAS.da_gas);
-        if fits { Ok(()) } else { Err(Left::NoRoom) }
+    /// What the block takes with one more transaction, if it has room for that.
+    fn taken_with(&self, gas: Gas, fields: usize) -> Result<Room, Left> {
+        let taken = self.taken.plus(Room { mana: gas.l2_gas.into(), da_gas: gas.da_gas.into(), fields });
+        let fits = self.effects.len() < MAX_TRANSACTIONS && taken.min(self.room) == taken;
+        if fits { Ok(taken) } else { Err(Left::NoRoom) }
     }
 }

@@ -15,9 +15,9 @@ use crate::invalid::Invalid;
 use crate::journal::Journal;
 use crate::left::{Failure, Left};
 use crate::private::{Half, Private, less};
-use crate::published::Published;
 use crate::purpose::Purpose;
 use crate::state::{Conditions, State};
+use ollin_world_state::Published;
 
 /// Bits of a revert code.
 const APPLICATION_REVERTED: u8 = 1;

@@ -9,12 +9,12 @@ use ollin_protocol::tx::{
     CONTRACT_CLASS_REGISTRY, ContractClass, ContractClassLogFields, ContractClassLogHash, ContractInstance, Gas, KernelEnd,
     L2ToL1Message, PrivateLog, PublicPart, SideEffects, Tx, TxConstants,
 };
+use ollin_world_state::Published;
 
 use crate::invalid::{Invalid, unprovable};
-use crate::published::Published;
 use crate::validation::fixed_gas;
 
-const DA_GAS_PER_FIELD: u32 = 32;
+pub(crate) const DA_GAS_PER_FIELD: u32 = 32;
 /// By so many fields the kernels' count may exceed ours: it is their word, and only a gross lie does harm.
 const SPARE_FIELDS: usize = 64;
 

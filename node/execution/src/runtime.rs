@@ -31,7 +31,7 @@ struct Cache {
 }
 
 impl Runtime {
-    /// `contracts` must answer for the chain up to the parent of each block.
+    /// `contracts` must answer for the chain on disk that each block stands on.
     pub fn new(contracts: impl Contracts + 'static, allow_list: AllowList) -> Arc<Self> {
         let cache = Mutex::new(Cache { programs: LruCache::unbounded(), bytes: 0 });
         Arc::new(Self { contracts: Box::new(contracts), allow_list, cache })

@@ -8,10 +8,9 @@ use ollin_protocol::genesis::public_data_slot;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{ContractInstance, Expiry};
 use ollin_protocol::units::BlockNumber;
-use ollin_world_state::{Fork, ReadError};
+use ollin_world_state::{Fork, Published, ReadError};
 
 use crate::protocol_contract::INSTANCE_REGISTRY;
-use crate::published::Published;
 use crate::runtime::Runtime;
 use crate::silo;
 
@@ -22,7 +21,8 @@ const UPGRADES: Fr = Fr::from_u64(1);
 #[derive(Debug)]
 pub(crate) struct State {
     pub(crate) fork: Fork,
-    pub(crate) published: Published,
+    /// By this block and by those before it that are not on disk.
+    pub(crate) published: Arc<Published>,
     pub(crate) conditions: Conditions,
     pub(crate) runtime: Arc<Runtime>,
 }

@@ -14,7 +14,7 @@ use compact::spelled_out;
 use database::Database;
 use fixture::{Fixture, bytes, frs, genesis_settings, list};
 use ollin_dev_l1::{Funded, test_transaction};
-use ollin_execution::{AllowList, Block, Conditions, Left, Published, Runtime};
+use ollin_execution::{AllowList, Block, Conditions, Left, Published, Room, Runtime};
 use ollin_protocol::chain::{ChainState, CheckpointBuilder, CheckpointInputs};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
@@ -62,20 +62,19 @@ fn the_transactions_of_an_official_network_have_its_effects_and_roots() {
     let database = Database::begin(&Genesis::new(&genesis_settings(&frs(&vectors.at("fundedAddresses")))).unwrap());
     vectors.each("blocks", |expected| {
         let header = BlockHeader::from_bytes(&bytes(&expected["header"])).unwrap();
-        let (globals, mut fork) = (header.global_variables, database.state().fork().unwrap());
+        let (globals, fork) = (header.global_variables, database.state().fork().unwrap());
         let conditions =
             Conditions { block: globals.block_number, timestamp: globals.timestamp, gas_fees: globals.gas_fees, ..CONDITIONS };
-        let (mut block, mut effects) = (on(fork.clone(), conditions), Vec::new());
+        let (mut block, mut effects) = (on(fork, conditions), Vec::new());
         for entry in list(&expected["txs"]) {
             let body = list(&bodies).iter().find(|body| body["name"] == entry["name"]).unwrap();
             block.offer(&Tx::from_bytes(&spelled_out(&body["bytes"])).unwrap(), None).unwrap();
             effects.push(spelled_out(&entry["effect"]));
         }
-        let content = block.seal().unwrap();
+        let (content, sealed) = block.seal().unwrap();
         assert_eq!(content.effects.iter().map(|effect| effect.to_bytes()).collect::<Vec<_>>(), effects);
         assert_eq!((content.state, Fr::from_u64(content.mana)), (header.state.partial, header.total_mana_used));
-        content.effects.iter().for_each(|effect| fork.apply(effect).unwrap());
-        database.commit(&[fork.seal().unwrap().close(header.hash()).unwrap()]);
+        database.commit(&[sealed.close(header.hash()).unwrap()]);
     });
     assert_eq!(database.state().tip().unwrap().block(), BlockNumber::new(4));
     vectors.finish(&["fundedAddresses"]);
@@ -111,7 +110,7 @@ fn what_is_left_out_says_why_and_leaves_no_trace() {
     }
     let in_time = changed(1, |tx| tx.expiry = Expiry::new(1_000));
     block.offer(&in_time, None).and_then(|()| clean.add(&in_time)).unwrap();
-    assert_eq!(block.seal().unwrap(), clean.seal().unwrap());
+    assert_eq!(block.seal().unwrap().0, clean.seal().unwrap().0);
 }
 
 #[test]
@@ -140,6 +139,34 @@ fn a_block_ends_where_the_blobs_do_whatever_gas_its_transactions_admit_to() {
         ..CheckpointInputs::default()
     };
     let mut builder = CheckpointBuilder::begin(&ChainState::genesis(), inputs).unwrap();
-    builder.add(&block.seal().unwrap()).unwrap();
+    builder.add(&block.seal().unwrap().0).unwrap();
+    assert_eq!(builder.finish().unwrap().blob_fields.len(), 24_576);
+}
+
+#[test]
+fn a_later_block_has_what_the_earlier_ones_have_left_of_blobs_and_mana() {
+    let inputs = CheckpointInputs {
+        checkpoint: CheckpointNumber::new(1),
+        first_block: BlockNumber::new(1),
+        ..CheckpointInputs::default()
+    };
+    let mut builder = CheckpointBuilder::begin(&ChainState::genesis(), inputs).unwrap();
+    let (mut first, _database) = begin(CONDITIONS);
+    (0..22).for_each(|seed| first.offer(&changed(seed, |tx| end(tx).private_logs = logs(64, 16)), None).unwrap());
+    let (content, sealed) = first.seal().unwrap();
+    let closed = sealed.close(builder.add(&content).unwrap().hash).unwrap();
+    let second = |mana_limit| {
+        let mut block = on(closed.fork(), CONDITIONS);
+        block.confine(Room::of_checkpoint(mana_limit).after(&content.effects, content.mana));
+        block
+    };
+    let mana = u128::from(content.mana) / 22;
+    assert!(matches!(second(23 * mana - 1).add(&test_transaction(7, 30)), Err(Left::NoRoom)));
+
+    // Of the 412 fields that are left, six go to the second block's end.
+    let mut block = second(23 * mana);
+    assert!(matches!(block.add(&changed(30, |tx| end(tx).private_logs = logs(40, 9))), Err(Left::NoRoom)));
+    block.add(&changed(31, |tx| end(tx).private_logs = logs(36, 10))).unwrap();
+    builder.add(&block.seal().unwrap().0).unwrap();
     assert_eq!(builder.finish().unwrap().blob_fields.len(), 24_576);
 }

@@ -196,13 +196,13 @@ impl Executor {
 
     fn seal(&self, slot: Slot, block: Block, bodies: &[Tx], started: Instant) -> Result<BlockContent, Retry> {
         if bodies.is_empty() {
-            return Ok(block.seal()?);
+            return Ok(block.seal()?.0);
         }
         if let Err(error) = self.mempool.pool().protect(slot, bodies) {
             tracing::warn!(%slot, %error, "the bodies of the block are not all kept");
         }
         let (number, execution) = (block.number(), started.elapsed());
-        let content = block.seal()?;
+        let content = block.seal()?.0;
         let hashing = started.elapsed().saturating_sub(execution);
         metrics::histogram!("ollin_block_execution_seconds").record(execution);
         metrics::histogram!("ollin_block_hashing_seconds").record(hashing);

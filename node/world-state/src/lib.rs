@@ -29,7 +29,7 @@ mod view;
 mod world_state;
 
 pub use block::{Closed, Sealed};
-pub use contracts::Contracts;
+pub use contracts::{Contracts, Published};
 pub use error::{ApplyError, CommitError, OpenError, ReadError, SealError};
 pub use fork::Fork;
 pub use pending::Mark;

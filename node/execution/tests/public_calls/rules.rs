@@ -106,7 +106,7 @@ fn a_publication_that_was_reverted_is_gone_although_its_code_is_cached() {
     publish_class(&mut again, &constant(7));
     block.add(&again).unwrap();
     assert_eq!(answer(&block, contract), 7);
-    let effects = block.seal().unwrap().effects;
+    let effects = block.seal().unwrap().0.effects;
     let logs: Vec<_> = effects.iter().map(|effect| (effect.private_logs.len(), effect.contract_class_logs.len())).collect();
     assert_eq!(logs, [(0, 0), (1, 1)]);
 }
@@ -139,7 +139,7 @@ fn fee_juice_that_the_setup_claims_pays_for_the_transaction() {
         assert_eq!(block.validate(&short).unwrap().all(), [Invalid::Balance]);
     }
     block.offer(&claiming(NOBODY, enough), None).unwrap();
-    let effect = block.seal().unwrap().effects.remove(0);
+    let effect = block.seal().unwrap().0.effects.remove(0);
     assert_eq!(effect.public_data_writes.iter().map(|write| write.value).chain([effect.transaction_fee]).sum::<Fr>(), limit);
 }
 
@@ -175,7 +175,7 @@ fn a_deadline_inside_a_transaction_takes_back_that_one_alone() {
     built.offer(&calling(1, quick), None).unwrap();
     assert!(matches!(built.offer(&late, Some(Instant::now() + Duration::from_millis(5))), Err(Left::NoTime)));
     repeated.add(&calling(1, quick)).unwrap();
-    assert_eq!(built.seal().unwrap(), repeated.seal().unwrap());
+    assert_eq!(built.seal().unwrap().0, repeated.seal().unwrap().0);
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn teardown_gas_that_is_not_used_counts_as_mana() {
     let (chain, [contract]) = Chain::with([constant(1)], "");
     let (mut block, teardown) = (chain.block(Conditions { mana_limit: 6_540_000, ..CONDITIONS }), call(contract, &[]));
     assert_eq!((0..6).filter(|seed| block.add(&transaction(*seed, &[], &[], Some(&teardown))).is_ok()).count(), 4);
-    assert_eq!(block.seal().unwrap().mana, 4 * u64::from(540_000 + TEARDOWN_GAS.l2_gas));
+    assert_eq!(block.seal().unwrap().0.mana, 4 * u64::from(540_000 + TEARDOWN_GAS.l2_gas));
 }
 
 #[test]
