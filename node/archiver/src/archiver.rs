@@ -85,7 +85,12 @@ impl Archiver {
 
     /// A reader of this archiver.
     pub fn handle(&self) -> ArchiverHandle {
-        ArchiverHandle { store: self.store.clone(), view: self.view.subscribe(), wanted: self.wanted.clone() }
+        ArchiverHandle {
+            store: self.store.clone(),
+            view: self.view.clone(),
+            schedule: self.l1.schedule(),
+            wanted: self.wanted.clone(),
+        }
     }
 
     /// Follows L1 until `shutdown`. A pass that was begun is dropped at its next wait: the store holds whole checkpoints only.
@@ -132,7 +137,7 @@ impl Archiver {
                 metrics::gauge!("ollin_archiver_checkpoint").set(gauge(passed.tips.checkpointed.checkpoint.get()));
                 metrics::gauge!("ollin_archiver_proven_checkpoint").set(gauge(passed.tips.proven.checkpoint.get()));
                 metrics::gauge!("ollin_archiver_l1_block").set(gauge(head.number.get()));
-                self.view.send_replace(Arc::new(ArchiverView {
+                self.publish(ArchiverView {
                     l1_head: Some(head),
                     synced_at,
                     tips: passed.tips,
@@ -141,7 +146,7 @@ impl Archiver {
                     invalid: passed.invalid,
                     fault: passed.fault,
                     last_error: None,
-                }));
+                });
             }
             Err(error) => {
                 if matches!(error, SyncError::Blobs(_)) {
@@ -166,7 +171,15 @@ impl Archiver {
             tracing::warn!(error, "L1 not read to its head");
         }
         metrics::counter!("ollin_archiver_failed_passes_total").increment(1);
-        self.view.send_replace(Arc::new(ArchiverView { l1_head, last_error: Some(error), ..seen.clone() }));
+        self.view.send_modify(|view| *view = Arc::new(ArchiverView { l1_head, last_error: Some(error), ..(**view).clone() }));
+    }
+
+    /// Under the view's lock, so that a block which is proposed meanwhile stays among the tips.
+    fn publish(&self, mut next: ArchiverView) {
+        self.view.send_modify(|view| {
+            next.follow_proposed(&self.store, &self.l1.schedule());
+            *view = Arc::new(next);
+        });
     }
 }
 

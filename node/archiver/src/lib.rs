@@ -10,6 +10,7 @@
 //!
 //! - [`Archiver`]: opens the store, runs the loop.
 //! - [`ArchiverHandle`]: what the rest of the replica reads.
+//! - [`Proposed`]: our own claimed blocks, which it shows on top of L1's while their slot lasts.
 //! - The store is rebuildable: deleting its directory costs a resynchronisation and nothing else.
 
 mod archiver;
@@ -22,6 +23,7 @@ mod fuzz;
 mod inbox;
 mod kept;
 mod place;
+mod proposed;
 mod published;
 mod record;
 mod store;
@@ -38,6 +40,7 @@ pub use error::ArchiverError;
 pub use fault::Fault;
 pub use inbox::InboxFault;
 pub use place::Place;
+pub use proposed::{Latest, Proposed, ProposedBlock};
 pub use record::{InSlot, InvalidCheckpoint, MinedTx, StoredBlock, StoredCheckpoint, StoredMessage};
 pub use tip::{Tip, TipState, Tips};
 pub use topic::{Log, Topic};

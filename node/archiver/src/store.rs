@@ -4,6 +4,7 @@ mod block;
 mod contract;
 mod executed;
 mod index;
+mod proposed;
 
 use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
 use ollin_world_state::{CommitError, OpenError, ReadError, Tree, WorldState, column_families};
+use parking_lot::RwLock;
 use rocksdb::{
     ColumnFamilyDescriptor, DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME, IteratorMode, Options, ReadOptions, WriteBatch,
 };
@@ -22,6 +24,7 @@ use serde::de::DeserializeOwned;
 use crate::error::ArchiverError;
 use crate::inbox::{MESSAGES_PER_TREE, tree_start};
 use crate::place::Place;
+use crate::proposed::Proposed;
 use crate::record::{InSlot, InvalidCheckpoint, StoreBinding, StoredCheckpoint, StoredMessage, SyncPoint};
 use crate::verification::VerifiedBlock;
 
@@ -79,6 +82,8 @@ pub(crate) struct Store {
     state: WorldState,
     genesis: Genesis,
     path: PathBuf,
+    /// The archiver and whoever executes claimed blocks both change it. Held for one clone, or while the tip moves.
+    proposed: RwLock<Proposed>,
 }
 
 impl Store {
@@ -99,7 +104,7 @@ impl Store {
         let db = DB::open_cf_descriptors(&options, path, column_families().into_iter().chain([own]));
         let db = Arc::new(db.map_err(|source| ArchiverError::Store { path: path.to_owned(), source })?);
         let state = WorldState::open(Arc::clone(&db), genesis).map_err(|error| unopened(path, error))?;
-        let store = Self { db, state, genesis: genesis.clone(), path: path.to_owned() };
+        let store = Self { db, state, genesis: genesis.clone(), path: path.to_owned(), proposed: RwLock::default() };
         store.bind(binding)?;
         let (recorded, applied) = (store.last_checkpoint()?.map(|last| last.block()).unwrap_or_default(), store.height()?);
         if recorded != applied {
@@ -193,7 +198,7 @@ impl Store {
             self.put_block(&mut batch, block)?;
         }
         self.put(&mut batch, key(Table::CHECKPOINT, &checkpoint.number.get().to_be_bytes()), checkpoint)?;
-        self.write(batch)
+        self.move_tip(batch)
     }
 
     /// Drops every checkpoint above `last`, and the point up to which L1 has been read: numbers may come again in read blocks.
@@ -208,7 +213,7 @@ impl Store {
                 self.unwind_block(&mut batch, block)?;
             }
             batch.delete(key(Table::CHECKPOINT, &checkpoint.number.get().to_be_bytes()));
-            self.write(batch)?;
+            self.move_tip(batch)?;
         }
         Ok(())
     }

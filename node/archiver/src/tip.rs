@@ -51,7 +51,7 @@ impl Tip {
 /// The four tips. Never decreasing from proposed to finalized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tips {
-    /// Newest block known; as long as there is no gossip, that of L1.
+    /// Newest block known: one of ours whose claim is applied, else that of L1. Its checkpoint is the last one on L1.
     pub proposed: Tip,
     /// On L1, pending.
     pub checkpointed: Tip,

@@ -4,20 +4,23 @@ use std::sync::Arc;
 
 use ollin_l1::L1Head;
 use ollin_protocol::blob::TxEffect;
+use ollin_protocol::chain::BlockContent;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
-use ollin_protocol::header::CheckpointHeader;
+use ollin_protocol::header::{BlockHeader, CheckpointHeader};
 use ollin_protocol::invalidation::Invalidation;
+use ollin_protocol::schedule::Schedule;
 use ollin_protocol::tx::{ContractClass, ContractInstance, ContractUpdate, TxHash};
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
-use ollin_world_state::{Contracts, ReadError, WorldState};
+use ollin_world_state::{Contracts, ReadError, View, WorldState};
 use tokio::sync::{Notify, watch};
 
 use crate::error::ArchiverError;
 use crate::place::Place;
+use crate::proposed::{Latest, Proposed, ProposedBlock};
 use crate::record::{InSlot, InvalidCheckpoint, MinedTx, StoredBlock, StoredCheckpoint};
 use crate::store::Store;
-use crate::tip::{TipState, Tips};
+use crate::tip::{Tip, TipState, Tips};
 use crate::topic::Topic;
 
 /// The archiver after one look at L1. Everything in it belongs to one L1 block, except `l1_head`, which may be newer.
@@ -47,6 +50,17 @@ impl ArchiverView {
         self.invalid.first()?.invalidation.as_ref()
     }
 
+    /// Brings the proposed tip in line with the store, after blocks that L1 can no longer take have left it.
+    pub(crate) fn follow_proposed(&mut self, store: &Store, schedule: &Schedule) {
+        if let Some(open) = self.synced_at.and_then(|head| schedule.slot_of_next_block(head.timestamp)) {
+            store.expire_proposed(open);
+        }
+        let (proposed, checkpointed) = (store.proposed(), self.tips.checkpointed);
+        let last = proposed.last().map(|last| &last.record);
+        self.tips.proposed =
+            last.map_or(checkpointed, |last| Tip { block: last.number(), block_hash: last.hash, ..checkpointed });
+    }
+
     /// Before anything was read.
     pub(crate) fn new(tip: TipState) -> Self {
         Self {
@@ -71,18 +85,20 @@ pub struct MessageTree {
     pub is_sealed: bool,
 }
 
-/// Reads the archiver. Cheap to clone.
+/// Reads the archiver. Cheap to clone. Blocks, transactions, logs and contracts are those of L1's pending chain and of the proposed
+/// blocks on top of it; as [`Contracts`] it answers for L1's alone.
 #[derive(Clone, Debug)]
 pub struct ArchiverHandle {
     pub(crate) store: Arc<Store>,
-    pub(crate) view: watch::Receiver<Arc<ArchiverView>>,
+    pub(crate) view: watch::Sender<Arc<ArchiverView>>,
+    pub(crate) schedule: Schedule,
     pub(crate) wanted: Arc<Notify>,
 }
 
 impl ArchiverHandle {
     /// The view after each look at L1.
     pub fn view(&self) -> watch::Receiver<Arc<ArchiverView>> {
-        self.view.clone()
+        self.view.subscribe()
     }
 
     /// Has the archiver look at L1 now, and not only when its turn comes.
@@ -124,7 +140,40 @@ impl ArchiverHandle {
         self.store.checkpoint(number)
     }
 
-    /// The five trees after each block that is kept. They may be ahead of the view while L1 is being read.
+    /// Shows claimed blocks until L1 has their checkpoint, or can no longer take it. Blocks that do not follow L1's are passed over.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store cannot be read.
+    pub fn propose(&self, blocks: Proposed) -> Result<(), ArchiverError> {
+        if self.store.propose(blocks)? {
+            self.view.send_if_modified(|view| {
+                let before = view.tips.proposed;
+                Arc::make_mut(view).follow_proposed(&self.store, &self.schedule);
+                view.tips.proposed != before
+            });
+        }
+        Ok(())
+    }
+
+    /// What the next block stands on.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub fn latest(&self) -> Result<Latest, ReadError> {
+        let proposed = self.store.proposed();
+        let state = proposed.last().map_or_else(|| self.state().tip(), |last| Ok(last.state.view()))?;
+        Ok(Latest { state, published: Arc::clone(proposed.published()) })
+    }
+
+    /// The trees after a block, proposed or on L1.
+    ///
+    /// # Errors
+    /// [`ReadError::Outside`] for a block that was pruned or is not there yet.
+    pub fn state_at(&self, block: BlockNumber) -> Result<View, ReadError> {
+        self.store.proposed().block(block).map_or_else(|| self.state().at(block), |block| Ok(block.state.view()))
+    }
+
+    /// The five trees after each block on L1 that is kept. They may be ahead of the view while L1 is being read.
     pub fn state(&self) -> &WorldState {
         self.store.state()
     }
@@ -134,12 +183,12 @@ impl ArchiverHandle {
         self.store.genesis()
     }
 
-    /// A block of the pending chain, from 1 on.
+    /// A block, from 1 on.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn block(&self, number: BlockNumber) -> Result<Option<StoredBlock>, ArchiverError> {
-        self.store.block(number)
+        self.either(|proposed| Some(proposed.block(number)?.record.clone()), |store| store.block(number))
     }
 
     /// What a block's transactions did; `None` if it has left the chain since.
@@ -147,7 +196,7 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn effects(&self, block: &StoredBlock) -> Result<Option<Vec<TxEffect>>, ArchiverError> {
-        self.store.effects(block)
+        self.either(|proposed| Some(proposed.find(|one| one.hash == block.hash)?.effects.clone()), |store| store.effects(block))
     }
 
     /// The block that holds a transaction.
@@ -155,15 +204,15 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn block_of(&self, hash: TxHash) -> Result<Option<BlockNumber>, ArchiverError> {
-        self.store.block_of(hash)
+        self.either(|proposed| Some(proposed.place_of(hash)?.block), |store| store.block_of(hash))
     }
 
-    /// A transaction of the pending chain.
+    /// A transaction in a block.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn transaction(&self, hash: TxHash) -> Result<Option<MinedTx>, ArchiverError> {
-        self.store.transaction(hash)
+        self.either(|proposed| proposed.transaction_at(proposed.place_of(hash)?), |store| store.transaction(hash))
     }
 
     /// The transaction at a place.
@@ -171,12 +220,17 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn transaction_at(&self, place: Place) -> Result<Option<MinedTx>, ArchiverError> {
-        self.store.transaction_at(place)
+        self.either(|proposed| proposed.transaction_at(place), |store| store.transaction_at(place))
     }
 
     /// The transactions from a place on that have logs of a topic, in the chain's order, each with the number of those logs.
     pub fn places_of(&self, topic: Topic, from: Place) -> impl Iterator<Item = Result<(Place, usize), ArchiverError>> {
-        self.store.places_of(topic, from)
+        let proposed = self.store.proposed();
+        // The proposed blocks may reach the disk while it is read.
+        let end = proposed.first().map(StoredBlock::number);
+        let is_before =
+            move |row: &Result<(Place, usize), _>| !matches!((row, end), (Ok((place, _)), Some(end)) if place.block >= end);
+        self.store.places_of(topic, from).take_while(is_before).chain(proposed.places_of(topic, from).into_iter().map(Ok))
     }
 
     /// The block after which the archive has this root.
@@ -184,7 +238,8 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn block_by_archive(&self, root: Fr) -> Result<Option<StoredBlock>, ArchiverError> {
-        self.store.block_by_archive(root)
+        let among = |proposed: &Proposed| Some(proposed.find(|block| block.archive.root == root)?.record.clone());
+        self.either(among, |store| store.block_by_archive(root))
     }
 
     /// The checkpoint that has taken a message from L1, or must take it.
@@ -200,7 +255,7 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn contract_class(&self, id: Fr) -> Result<Option<ContractClass>, ArchiverError> {
-        self.store.contract_class(id)
+        self.either(|proposed| proposed.published().classes.get(&id).cloned(), |store| store.contract_class(id))
     }
 
     /// An instance that a transaction has published.
@@ -208,7 +263,7 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn contract_instance(&self, address: Fr) -> Result<Option<ContractInstance>, ArchiverError> {
-        self.store.contract_instance(address)
+        self.either(|proposed| proposed.published().instances.get(&address).copied(), |store| store.contract_instance(address))
     }
 
     /// The latest upgrade that was announced for a contract.
@@ -216,7 +271,7 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn contract_update(&self, address: Fr) -> Result<Option<ContractUpdate>, ArchiverError> {
-        self.store.contract_update(address)
+        self.either(|proposed| proposed.contract_update(address), |store| store.contract_update(address))
     }
 
     /// Keeps the blob fields of a checkpoint that was executed here, and blocks until they are on the disk.
@@ -233,6 +288,31 @@ impl ArchiverHandle {
     /// [`ArchiverError`] if the store fails.
     pub fn executed(&self, header: &CheckpointHeader) -> Result<Option<Vec<Fr>>, ArchiverError> {
         self.store.executed(header)
+    }
+
+    /// Keeps the effects of a block that was executed here, and blocks until they are on the disk.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn keep_executed_block(&self, block: &ProposedBlock) -> Result<(), ArchiverError> {
+        self.store.keep_executed_block(block)
+    }
+
+    /// The content of the block with this header, if it was executed here in one of the latest slots.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store fails.
+    pub fn executed_block(&self, header: &BlockHeader) -> Result<Option<BlockContent>, ArchiverError> {
+        self.store.executed_block(header)
+    }
+
+    /// What the proposed blocks have, else what the disk has.
+    fn either<T>(
+        &self,
+        proposed: impl FnOnce(&Proposed) -> Option<T>,
+        stored: impl FnOnce(&Store) -> Result<Option<T>, ArchiverError>,
+    ) -> Result<Option<T>, ArchiverError> {
+        proposed(&self.store.proposed()).map_or_else(|| stored(&self.store), |found| Ok(Some(found)))
     }
 }
 

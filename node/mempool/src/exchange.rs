@@ -101,7 +101,7 @@ async fn take(mempool: &Mempool, tx: Tx) -> Result<bool, PoolError> {
 /// Fetches what waits elsewhere and not here. A replica that was away would else never hear of it, and the next kill would lose it.
 async fn compare(mempool: &Mempool) {
     drop(mempool.pool().archiver.view().wait_for(|view| view.synced_at.is_some()).await);
-    let tip = || mempool.pool().archiver.view().borrow().tips.checkpointed;
+    let tip = || mempool.pool().archiver.view().borrow().tips.proposed;
     loop {
         let (mut tried, at) = (BTreeSet::new(), tip());
         for _ in 0..COMPARISONS_UNTIL_RETRY {

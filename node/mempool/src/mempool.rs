@@ -184,7 +184,7 @@ impl Mempool {
     /// Waits a moment if the anchor is later than the tip.
     pub(crate) async fn await_anchor(&self, tx: &Tx) {
         let (anchor, mut view) = (tx.data.constants.anchor.global_variables.block_number, self.pool.archiver.view());
-        drop(timeout(ANCHOR, view.wait_for(|view| view.tip.block >= anchor)).await);
+        drop(timeout(ANCHOR, view.wait_for(|view| view.tips.proposed.block >= anchor)).await);
     }
 
     /// Hashes and disks stay off the runtime's threads, which the log's heartbeats share.

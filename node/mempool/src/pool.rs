@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use ollin_archiver::ArchiverHandle;
+use ollin_archiver::{ArchiverHandle, Latest};
 use ollin_execution::{Block, Conditions, Invalid, Reasons, Runtime, check_provable};
 use ollin_l1::L1;
 use ollin_protocol::field::Fr;
@@ -13,7 +13,7 @@ use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::Slot;
-use ollin_world_state::{Tree, View};
+use ollin_world_state::{Published, Tree, View};
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 
 use crate::entry::Entry;
@@ -43,6 +43,7 @@ type Writer<'a> = RwLockUpgradableReadGuard<'a, Index>;
 /// The chain that the next block will stand on.
 struct Present {
     state: View,
+    published: Arc<Published>,
     slot: Slot,
     conditions: Conditions,
 }
@@ -210,7 +211,8 @@ impl Pool {
 
     fn validate(&self, tx: &Tx, present: &Present) -> Result<Reasons, PoolError> {
         let closed = (!self.config.is_open).then_some(Invalid::NotPermitted);
-        Ok(Block::new(present.state.fork(), present.conditions, self.runtime()).validate(tx)?.and(closed.into_iter().collect()))
+        let block = Block::new(present.state.fork(), present.conditions, self.runtime()).knowing(Arc::clone(&present.published));
+        Ok(block.validate(tx)?.and(closed.into_iter().collect()))
     }
 
     /// What the chain has made of a transaction; `None` if it can still be mined.
@@ -238,11 +240,12 @@ impl Pool {
     /// By L1's time and not by the clock, so that all replicas judge alike.
     fn present(&self, gas_fees: GasFees) -> Result<Present, PoolError> {
         let head = self.archiver.view().borrow().synced_at.ok_or(PoolError::NotSynced)?;
-        let (schedule, state) = (self.l1.schedule(), self.archiver.state().tip()?);
+        let (schedule, Latest { state, published }) = (self.l1.schedule(), self.archiver.latest()?);
         let slot = schedule.slot_of_next_block(head.timestamp).unwrap_or_default();
         let (block, timestamp) = (state.block().saturating_add(1), schedule.slot_start(slot));
         Ok(Present {
             state,
+            published,
             slot,
             conditions: Conditions { block, timestamp, gas_fees, mana_limit: self.l1.constants().mana_limit },
         })

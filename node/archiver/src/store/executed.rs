@@ -1,47 +1,76 @@
-//! Checkpoints that were executed here and may not be on L1 yet. Their blob fields are all that a successor needs to finish the slot.
+//! Blocks and checkpoints that were executed here and may not be on L1 yet. Their blob fields are all that a successor needs to finish
+//! the slot.
 
+use ollin_protocol::blob::{BlockEnd, DecodedBlock, checkpoint_fields, decode_checkpoint};
+use ollin_protocol::chain::BlockContent;
 use ollin_protocol::field::{Fr, fields_from_bytes, fields_to_bytes};
-use ollin_protocol::header::CheckpointHeader;
-use ollin_protocol::units::Slot;
+use ollin_protocol::header::{BlockHeader, CheckpointHeader};
+use ollin_protocol::units::{BlockIndex, Slot};
 use rocksdb::{WriteBatch, WriteOptions};
 
 use super::{Store, Table, key};
 use crate::error::ArchiverError;
+use crate::proposed::ProposedBlock;
 
 /// Slots for which they stay. L1 takes a checkpoint in its own slot only; afterwards they spare the archiver a download.
 const KEPT_SLOTS: u64 = 32;
 
 impl Store {
-    /// Returns once they are on the disk (safety rule R17): the only write to this store that L1 could not make good.
     pub(crate) fn keep_executed(&self, header: &CheckpointHeader, fields: &[Fr]) -> Result<(), ArchiverError> {
+        self.keep(header.slot, header.hash(), fields)
+    }
+
+    pub(crate) fn executed(&self, header: &CheckpointHeader) -> Result<Option<Vec<Fr>>, ArchiverError> {
+        self.kept(header.slot, header.hash())
+    }
+
+    /// In the form of a checkpoint that has no other block, so that the decoder of blobs reads it.
+    pub(crate) fn keep_executed_block(&self, block: &ProposedBlock) -> Result<(), ArchiverError> {
+        let fields = alone(block).ok_or_else(|| self.corrupt(format!("block {} fits no blob", block.record.number())))?;
+        self.keep(block.record.header.global_variables.slot, block.record.hash, &fields)
+    }
+
+    pub(crate) fn executed_block(&self, header: &BlockHeader) -> Result<Option<BlockContent>, ArchiverError> {
+        let fields = self.kept(header.global_variables.slot, header.hash())?;
+        Ok(fields.and_then(|fields| decode_checkpoint(&fields).ok()?.blocks.pop()?.try_into().ok()))
+    }
+
+    /// Returns once they are on the disk (safety rule R17): the only write to this store that L1 could not make good.
+    fn keep(&self, slot: Slot, hash: Fr, fields: &[Fr]) -> Result<(), ArchiverError> {
         let mut value = fields_to_bytes(fields);
         value.extend(crc32fast::hash(&value).to_be_bytes());
         let mut batch = WriteBatch::default();
-        batch.delete_range(slot_key(Slot::new(0)), slot_key(header.slot.saturating_sub(KEPT_SLOTS)));
-        batch.put(executed_key(header), value);
+        batch.delete_range(slot_key(Slot::new(0)), slot_key(slot.saturating_sub(KEPT_SLOTS)));
+        batch.put(executed_key(slot, hash), value);
         let mut options = WriteOptions::default();
         options.set_sync(true);
         self.db.write_opt(batch, &options).map_err(|source| self.failed(source))
     }
 
     /// Damaged ones count as missing: they are made again from the transactions, or fetched from L1.
-    pub(crate) fn executed(&self, header: &CheckpointHeader) -> Result<Option<Vec<Fr>>, ArchiverError> {
-        let Some(value) = self.db.get_pinned(executed_key(header)).map_err(|source| self.failed(source))? else {
+    fn kept(&self, slot: Slot, hash: Fr) -> Result<Option<Vec<Fr>>, ArchiverError> {
+        let Some(value) = self.db.get_pinned(executed_key(slot, hash)).map_err(|source| self.failed(source))? else {
             return Ok(None);
         };
         let whole = value.split_last_chunk().filter(|(bytes, sum)| crc32fast::hash(bytes).to_be_bytes() == **sum);
         let fields = whole.and_then(|(bytes, _)| fields_from_bytes(bytes).ok());
         if fields.is_none() {
-            tracing::warn!(slot = %header.slot, "the executed checkpoint is damaged on disk");
+            tracing::warn!(%slot, "what was executed is damaged on disk");
         }
         Ok(fields)
     }
+}
+
+fn alone(block: &ProposedBlock) -> Option<Vec<Fr>> {
+    let transactions = block.effects.iter().map(|effect| effect.to_fields().ok()).collect::<Option<Vec<_>>>()?;
+    let end = BlockEnd::of(&block.record.header, BlockIndex::new(0), u16::try_from(transactions.len()).ok()?).ok()?;
+    checkpoint_fields(DecodedBlock { transactions, end }.to_fields().ok()?).ok()
 }
 
 fn slot_key(slot: Slot) -> Vec<u8> {
     key(Table::EXECUTED, &slot.get().to_be_bytes())
 }
 
-pub(super) fn executed_key(header: &CheckpointHeader) -> Vec<u8> {
-    [slot_key(header.slot), header.hash().to_be_bytes().to_vec()].concat()
+pub(super) fn executed_key(slot: Slot, hash: Fr) -> Vec<u8> {
+    [slot_key(slot), hash.to_be_bytes().to_vec()].concat()
 }

@@ -87,7 +87,7 @@ fn an_executed_checkpoint_is_found_by_its_header_unless_it_is_damaged_or_old() {
     }
     assert_eq!((store.executed(&header(1)).unwrap(), store.executed(&header(30)).unwrap()), (None, Some(fields)));
     assert_eq!(store.executed(&CheckpointHeader { timestamp: 1, ..header(40) }).unwrap(), None, "another draft of the slot");
-    let key = executed::executed_key(&header(40));
+    let key = executed::executed_key(header(40).slot, header(40).hash());
     let mut value = store.db.get(&key).unwrap().unwrap();
     value[31] ^= 1;
     store.db.put(key, value).unwrap();

@@ -54,7 +54,7 @@ impl ChainApi {
 
     /// The block that the first parameter names: by number, by hash, or the latest. `None` for a hash that is not in the chain.
     pub(super) fn number(&self, params: &Params) -> Result<Option<BlockNumber>, CallError> {
-        let tip = self.archiver.state().tip()?;
+        let tip = self.archiver.latest()?.state;
         let number = match params.0.first() {
             None | Some(Value::Null) => return Ok(Some(tip.block())),
             Some(Value::String(word)) if word == "latest" => return Ok(Some(tip.block())),

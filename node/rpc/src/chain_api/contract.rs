@@ -13,7 +13,7 @@ impl ChainApi {
             return Ok(None);
         };
         let now =
-            self.archiver.block(self.archiver.state().tip()?.block())?.map_or(0, |tip| tip.header.global_variables.timestamp);
+            self.archiver.block(self.archiver.latest()?.state.block())?.map_or(0, |tip| tip.header.global_variables.timestamp);
         let upgraded = self.archiver.contract_update(address)?.and_then(|update| update.class_at(now));
         result(json::instance(&instance, upgraded.unwrap_or(instance.original_class_id)))
     }

@@ -55,7 +55,7 @@ impl ChainApi {
         let Some(hash) = hash else { return Ok(()) };
         let gone =
             || CallError::Refused(format!("Block {hash} not found in the node. This might indicate a reorg has occurred."));
-        self.archiver.state().tip()?.find(Tree::Archive, hash)?.map(drop).ok_or_else(gone)
+        self.archiver.latest()?.state.find(Tree::Archive, hash)?.map(drop).ok_or_else(gone)
     }
 
     fn of_tag(&self, topic: Topic, mut skipped: usize) -> Outcome {

@@ -12,7 +12,7 @@ use crate::call::{CallError, Outcome, Params, list, result};
 
 impl ChainApi {
     pub(super) fn get_world_state_sync_status(&self, _: &Params) -> Outcome {
-        let (tip, finalized) = (self.archiver.state().tip()?, self.archiver.view().borrow().tips.finalized.block);
+        let (tip, finalized) = (self.archiver.latest()?.state, self.archiver.view().borrow().tips.finalized.block);
         result(json!({
             "latestBlockNumber": tip.block(),
             "latestBlockHash": tip.leaf_node(Tree::Archive, tip.block().get())?,
@@ -90,7 +90,7 @@ impl ChainApi {
     }
 
     fn state_at(&self, block: BlockNumber) -> Result<View, CallError> {
-        match self.archiver.state().at(block) {
+        match self.archiver.state_at(block) {
             Err(ReadError::Outside { newest, .. }) if block > newest => Err(CallError::Refused(format!(
                 "Queried block {block} not yet synced by the node (node is synced upto {newest})."
             ))),

@@ -91,9 +91,10 @@ impl ChainApi {
         let tips = self.archiver.view().borrow().tips;
         let reached =
             [("finalized", tips.finalized), ("proven", tips.proven)].into_iter().find(|(_, tip)| block.number() <= tip.block);
+        let is_proposed = tips.checkpointed.block < block.number() && block.number() <= tips.proposed.block;
         json!({
             "txHash": effect.tx_hash,
-            "status": reached.map_or("checkpointed", |(status, _)| status),
+            "status": reached.map_or(if is_proposed { "proposed" } else { "checkpointed" }, |(status, _)| status),
             "executionResult": EXECUTION_RESULTS.get(usize::from(effect.revert_code)),
             "transactionFee": effect.transaction_fee.to_u256().to_string(),
             "blockHash": block.hash,
