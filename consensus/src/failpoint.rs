@@ -2,9 +2,9 @@
 //!
 //! Without the cargo feature `failpoints` every call compiles to nothing. With it, `$OLLIN_FAILPOINTS` names a directory: the
 //! file `NAME.arm` arms a point, reaching it renames the file to `NAME.hit` and blocks until `NAME.go` exists. A point apart from any
-//! slot takes as many milliseconds as `NAME.slow` holds, each time.
+//! slot takes as many milliseconds as `NAME.slow` holds, each time. If `NAME.arm` holds an index, the point waits for that block.
 
-use ollin_protocol::units::Slot;
+use ollin_protocol::units::{BlockIndex, Slot};
 
 /// Marks that a replica reached `point` while working for `slot`.
 #[cfg(not(feature = "failpoints"))]
@@ -18,6 +18,18 @@ pub async fn reach(point: &'static str, slot: Slot) {
         tokio::time::sleep(armed::LOOK).await;
     }
     tracing::warn!(point, %slot, "failpoint released");
+}
+
+/// The same for one block of `slot`.
+#[cfg(not(feature = "failpoints"))]
+pub async fn reach_in(_point: &'static str, _slot: Slot, _block: BlockIndex) {}
+
+/// The same for one block of `slot`.
+#[cfg(feature = "failpoints")]
+pub async fn reach_in(point: &'static str, slot: Slot, block: BlockIndex) {
+    if armed::block(point).is_none_or(|wanted| wanted == block.get()) {
+        reach(point, slot).await;
+    }
 }
 
 /// The same on a thread of its own, apart from any slot.
@@ -45,6 +57,12 @@ mod armed {
     use ollin_protocol::units::Slot;
 
     pub(super) const LOOK: Duration = Duration::from_millis(5);
+
+    /// The index of the block that a point is armed for, if it is for one only.
+    pub(super) fn block(point: &'static str) -> Option<u64> {
+        let directory = std::env::var_os("OLLIN_FAILPOINTS").map(PathBuf::from)?;
+        std::fs::read_to_string(directory.join(format!("{point}.arm"))).ok()?.trim().parse().ok()
+    }
 
     /// How long a point takes each time.
     pub(super) fn slow(point: &'static str) -> Option<Duration> {

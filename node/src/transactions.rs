@@ -10,7 +10,7 @@ use ollin_l1::L1;
 use ollin_mempool::{Exchange, Mempool, Pool};
 use ollin_rpc::ChainApi;
 use ollin_rpc::view::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
-use ollin_sequencer::{BlockPolicy, Executor};
+use ollin_sequencer::Executor;
 
 /// No verifier is wired. Wallets read this, and then do not prove.
 pub(crate) const PROOFS_CHECKED: bool = false;
@@ -31,18 +31,11 @@ impl Transactions {
         log: &SigningLog,
         config: &NodeConfig,
     ) -> anyhow::Result<(Self, Exchange)> {
-        let (archiver, schedule, sequencer) = (archiver.clone(), l1.schedule(), &config.sequencer);
+        let archiver = archiver.clone();
         let pool = Pool::open(&config.data_directory.join("pool"), l1.clone(), archiver.clone(), config.pool.clone())
             .context("the pool")?;
         let (mempool, exchange) = Exchange::connect(pool, log);
-        let least = if sequencer.build_checkpoint_if_empty { 0 } else { sequencer.min_txs_per_block };
-        let policy = BlockPolicy {
-            min_transactions: usize::try_from(least).unwrap_or(usize::MAX).min(sequencer.max_txs),
-            max_transactions: sequencer.max_txs,
-            // The other half is the rehearsal's.
-            time: sequencer.timetable(&schedule)?.minimum_execution / 2,
-        };
-        let executor = Executor::new(archiver.clone(), mempool.clone(), policy);
+        let executor = Executor::new(archiver.clone(), mempool.clone());
         let api = ChainApi::new(archiver.clone(), mempool.clone(), l1.clone());
         Ok((Self { archiver, mempool, executor, api }, exchange))
     }

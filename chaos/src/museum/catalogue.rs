@@ -444,11 +444,11 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::AnyReadyCounts), rule: "R17", place: "node/sequencer/src/readiness.rs", catchers: &[
         Test(Sequencer, "readiness::tests::a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprotected", "another outcome protects nothing"),
     ] },
-    Exhibit { fault: Switch(Fault::ConflictWithoutAdoption), rule: "R14", place: "node/sequencer/src/proposal.rs", catchers: &[
-        Test(Sequencer, "proposal::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "it is adopted"),
+    Exhibit { fault: Switch(Fault::ConflictWithoutAdoption), rule: "R14", place: "node/sequencer/src/claims.rs", catchers: &[
+        Test(Sequencer, "claims::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "it is adopted"),
     ] },
-    Exhibit { fault: Switch(Fault::DraftForgotten), rule: "R14", place: "node/sequencer/src/proposal.rs", catchers: &[
-        Test(Sequencer, "proposal::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "the same root again"),
+    Exhibit { fault: Switch(Fault::DraftForgotten), rule: "R14", place: "node/sequencer/src/claims.rs", catchers: &[
+        Test(Sequencer, "claims::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "the same root again"),
     ] },
     Exhibit { fault: Switch(Fault::BundleUnchecked), rule: "R16", place: "node/sequencer/src/bundle.rs", catchers: &[
         Test(Sequencer, "bundle::tests::a_bundle_that_l1_would_refuse_is_not_made", "a bad bundle once claimed is final"),

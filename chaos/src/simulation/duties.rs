@@ -13,8 +13,8 @@ use ollin_guard::{Binding, Duty, DutyKind};
 use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
+use ollin_sequencer::claims::{Asked, Claims};
 use ollin_sequencer::decide::{Decision, SlotFacts, decide};
-use ollin_sequencer::proposal::{Origin, Proposal, origin};
 
 use super::evidence::Disks;
 use super::host::{Clock, L1_SLOT, Outlived, SLOT, Slotted, cluster_file, config, schedule, slot_at, start_of, timestamp};
@@ -54,30 +54,22 @@ pub(super) struct Site {
 /// What a process has asked for without being sure of the answer: an unknown claim may have committed, and no other root may follow it.
 #[derive(Default)]
 struct Drafts {
-    proposal: Option<(Slot, Proposal)>,
+    proposal: Option<(Slot, Asked)>,
     later: BTreeMap<Duty, DutyPayload>,
 }
 
 impl Drafts {
     /// The slot's checkpoint, by the sequencer's own rule.
     fn checkpoint(&mut self, log: &SigningLog, slot: Slot) -> Option<CheckpointPayload> {
-        let bound = log.bound(&duty(DutyKind::CheckpointProposal, slot));
-        match origin(slot, bound, self.proposal.as_ref()) {
-            Origin::Bound(claimed) => claimed,
-            Origin::Draft(proposal) => Some(proposal.checkpoint),
-            Origin::New => {
-                let built = build(DutyKind::CheckpointProposal, slot, world().random());
-                let Some(DutyPayload::Checkpoint(checkpoint)) = built else { return None };
-                let proposal = Proposal {
-                    checkpoint: checkpoint.clone(),
-                    blob_fields: Vec::new(),
-                    blob_input: Vec::new(),
-                    invalidation: None,
-                };
-                self.proposal = Some((slot, proposal));
-                Some(checkpoint)
-            }
+        let asked = self.proposal.as_ref().filter(|(drafted, _)| *drafted == slot).map(|(_, asked)| asked);
+        let claims = Claims::bound(|kind| log.bound(&duty(kind, slot)))?.or_asked(asked);
+        if !claims.is_empty() {
+            return claims.checkpoint;
         }
+        let built = build(DutyKind::CheckpointProposal, slot, world().random());
+        let Some(DutyPayload::Checkpoint(checkpoint)) = built else { return None };
+        self.proposal = Some((slot, Asked { after: 0, claims: Claims::single(checkpoint.clone()) }));
+        Some(checkpoint)
     }
 
     /// The same for a duty that follows.

@@ -107,6 +107,14 @@ pub(crate) fn ether(text: &str) -> Result<u128, Expected> {
     Ok(gwei.saturating_mul(1_000_000_000))
 }
 
+/// A factor from 1 to 100 with up to two decimals, in percent.
+pub(crate) fn factor(text: &str) -> Result<u64, Expected> {
+    const PERCENT: u128 = 10_000_000;
+    let percent = gwei(text).ok().filter(|billionths| billionths % PERCENT == 0).map(|whole| whole / PERCENT);
+    let percent = percent.and_then(|percent| u64::try_from(percent).ok()).filter(|percent| (100..=10_000).contains(percent));
+    percent.ok_or_else(|| Expected::rule("a factor from 1 to 100 with up to two decimals, such as 1.2"))
+}
+
 /// The name of a set of Raft's timers.
 pub(crate) fn timer_profile(text: &str) -> Result<TimerProfile, Expected> {
     TimerProfile::named(text).ok_or_else(|| Expected::rule("one-region or multi-region"))

@@ -10,6 +10,7 @@ use ollin_consensus::Timers;
 use ollin_l1::BeaconEndpoint;
 use ollin_lead::TimerProfile;
 use ollin_mempool::{MAX_PENDING, PoolConfig};
+use ollin_protocol::chain::MAX_BLOCKS_PER_CHECKPOINT;
 use ollin_protocol::genesis::GenesisSettings;
 use ollin_protocol::schedule::{Schedule, Timetable};
 use ollin_protocol::units::ReplicaId;
@@ -200,8 +201,14 @@ pub struct SequencerConfig {
     pub build_checkpoint_if_empty: bool,
     /// Transactions that a block needs.
     pub min_txs_per_block: u64,
-    /// The most of a block, which is the only one of its checkpoint.
-    pub max_txs: usize,
+    /// The most of a block.
+    pub max_txs_per_block: Option<usize>,
+    /// The most of a checkpoint.
+    pub max_txs_per_checkpoint: Option<usize>,
+    /// Length of a sub-slot; none means one block a checkpoint.
+    pub block_duration: Option<Duration>,
+    /// What a block may take, in percent of an even share of its checkpoint.
+    pub block_allocation_percent: u64,
     /// Part of a slot kept for inclusion on L1.
     pub l1_publishing_time: Duration,
     /// Time one message takes to peers.
@@ -212,8 +219,10 @@ impl SequencerConfig {
     pub(crate) fn read(reader: &mut Reader<'_>, l1: Option<&L1Config>) -> Option<Self> {
         let build_checkpoint_if_empty = reader.required("sequencer.build_checkpoint_if_empty", parse::switch);
         let min_txs_per_block = reader.required("sequencer.min_txs_per_block", parse::number(0, u64::from(u32::MAX)));
-        let most =
+        let [max_txs_per_block, max_txs_per_checkpoint] =
             ["sequencer.max_txs_per_block", "sequencer.max_txs_per_checkpoint"].map(|key| reader.optional(key, parse::count));
+        let block_duration = reader.optional("sequencer.block_duration_ms", parse::milliseconds(0, DAY_S * 1000));
+        let block_allocation = reader.required("sequencer.block_allocation", parse::factor);
         let publishing = reader.optional("sequencer.l1_publishing_time_s", parse::seconds(0, DAY_S));
         let propagation = reader.required("sequencer.attestation_propagation_time_s", parse::seconds(0, DAY_S));
         // Source: npm @aztec/sequencer-client 4.1.2, `src/config.ts`.
@@ -222,18 +231,30 @@ impl SequencerConfig {
         Some(Self {
             build_checkpoint_if_empty: build_checkpoint_if_empty?,
             min_txs_per_block: min_txs_per_block?,
-            max_txs: most.into_iter().flatten().min().unwrap_or(usize::MAX),
+            max_txs_per_block,
+            max_txs_per_checkpoint,
+            // To an official node 0 is none.
+            block_duration: block_duration.filter(|duration| !duration.is_zero()),
+            block_allocation_percent: block_allocation?,
             l1_publishing_time: publishing.unwrap_or(publishing_default),
             attestation_propagation_time: propagation?,
         })
     }
 
-    /// The deadlines of a slot with one block.
+    /// The deadlines of a slot.
     ///
     /// # Errors
     /// If they do not fit into a slot.
     pub fn timetable(&self, schedule: &Schedule) -> anyhow::Result<Timetable> {
-        Timetable::new(schedule, self.l1_publishing_time, self.attestation_propagation_time, None).context("the slot's timetable")
+        let timetable = |block| Timetable::new(schedule, self.l1_publishing_time, self.attestation_propagation_time, block);
+        timetable(None).context("the slot's timetable")?;
+        let timetable = timetable(self.block_duration).context("SEQ_BLOCK_DURATION_MS is too long: lower it, or unset it")?;
+        let blocks = timetable.maximum_blocks;
+        anyhow::ensure!(
+            blocks <= MAX_BLOCKS_PER_CHECKPOINT as u64,
+            "SEQ_BLOCK_DURATION_MS gives {blocks} sub-slots, and a checkpoint has {MAX_BLOCKS_PER_CHECKPOINT} blocks at most: raise it"
+        );
+        Ok(timetable)
     }
 }
 

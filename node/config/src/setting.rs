@@ -157,6 +157,17 @@ pub(crate) static SETTINGS: &[Setting] = &[
     text("sequencer.max_txs_per_checkpoint", "SEQ_MAX_TX_PER_CHECKPOINT", "Most transactions of a checkpoint")
         .number()
         .flag("sequencer.maxTxsPerCheckpoint"),
+    text("sequencer.block_duration_ms", "SEQ_BLOCK_DURATION_MS", "Length of a sub-slot; without it a checkpoint has one block")
+        .number()
+        .flag("sequencer.blockDurationMs"),
+    text(
+        "sequencer.block_allocation",
+        "SEQ_PER_BLOCK_ALLOCATION_MULTIPLIER",
+        "A block's limits over an even share of its checkpoint's",
+    )
+    .number()
+    .flag("sequencer.perBlockAllocationMultiplier")
+    .default("1.2"),
     text("sequencer.l1_publishing_time_s", "SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "Seconds of a slot kept for L1 inclusion")
         .number()
         .flag("sequencer.l1PublishingTime"),

@@ -422,3 +422,27 @@ fn settings_with_which_no_official_node_could_be_served_are_refused() {
         assert!(refused.faults.len() == 1 && refused.to_string().contains(fault), "{refused}");
     }
 }
+
+#[test]
+fn sub_slots_must_fit_the_slot_and_a_checkpoint() {
+    let schedule =
+        ollin_protocol::schedule::Schedule { genesis_time: 0, slot_duration: 12, epoch_duration: 4, ethereum_slot_duration: 1 };
+    let blocks = |duration| {
+        let environment = with(&[("SEQ_BLOCK_DURATION_MS", duration), ("SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "1")]);
+        let timetable = NodeConfig::load(&request(), &environment).unwrap().sequencer.timetable(&schedule);
+        timetable.map(|timetable| timetable.maximum_blocks).map_err(|error| format!("{error:#}"))
+    };
+    assert_eq!([blocks("2000"), blocks("0")], [Ok(4), Ok(1)]);
+    assert!(blocks("6000").unwrap_err().contains("too long: lower it, or unset it: no block of 6000 ms fits a slot of 12000 ms"));
+    assert!(blocks("100").unwrap_err().contains("gives 99 sub-slots"));
+}
+
+#[test]
+fn a_blocks_allocation_keeps_its_decimals() {
+    const NAME: &str = "SEQ_PER_BLOCK_ALLOCATION_MULTIPLIER";
+    let percent = |given| NodeConfig::load(&request(), &with(given)).unwrap().sequencer.block_allocation_percent;
+    assert_eq!([percent(&[]), percent(&[(NAME, "1.55")]), percent(&[(NAME, "2")])], [120, 155, 200]);
+    for wrong in ["0", "0.9", "1.001", "1,2"] {
+        assert!(only_fault(&[(NAME, wrong)]).contains("expected a factor from 1 to 100"), "{wrong}");
+    }
+}

@@ -1,14 +1,14 @@
 //! Moments in a slot at which leadership may go over without anything half done.
 
 use ollin_clock::slot_to_build;
-use ollin_consensus::{DutyKind, SigningLog};
+use ollin_consensus::{Duty, DutyKind, SigningLog};
 
 use crate::chain::Chain;
 
 /// What is known of the slot that is being worked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct SlotFacts {
-    /// The log binds a proposal for it.
+    /// The log binds its checkpoint.
     claimed: bool,
     /// The log holds an attempt for it: it is on its way to L1, and the successor finds it by its nonce.
     attempted: bool,
@@ -16,8 +16,8 @@ struct SlotFacts {
     landed: bool,
 }
 
-/// Between the first claim and the recorded attempt a hand-over would make the successor execute the slot again. Before, nothing
-/// is begun (and nothing will be: starts are forbidden meanwhile); after, L1 does the rest.
+/// Between the checkpoint's claim and the recorded attempt a hand-over would make the successor take those steps again. Before, it
+/// holds the claimed blocks and no further one is begun (starts are forbidden meanwhile); after, L1 does the rest.
 fn safe(facts: SlotFacts) -> bool {
     !facts.claimed || facts.attempted || facts.landed
 }
@@ -30,14 +30,14 @@ pub(super) fn is_safe(log: &SigningLog, chain: Option<&Chain>) -> bool {
     let Some(slot) = slot_to_build(&outline.schedule()) else {
         return true;
     };
-    let proposal = |kind: DutyKind| matches!(kind, DutyKind::BlockProposal { .. } | DutyKind::CheckpointProposal);
+    let is_ours = |duty: &Duty| duty.kind == DutyKind::CheckpointProposal && !log.is_drop_in(&duty.attester);
     let attempts = log
         .publishers()
         .into_iter()
         .map(|publisher| log.publisher_state(publisher))
         .flat_map(|state| state.open.into_iter().chain(state.mined.into_iter().flat_map(|mined| mined.attempts)));
     safe(SlotFacts {
-        claimed: log.duties_in_slot(slot).iter().any(|duty| proposal(duty.kind) && !log.is_drop_in(&duty.attester)),
+        claimed: log.duties_in_slot(slot).iter().any(is_ours),
         attempted: attempts.into_iter().any(|attempt| attempt.request.slot == slot),
         landed: archiver.view().borrow().tip.slot.is_some_and(|tip| tip >= slot),
     })
@@ -48,9 +48,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slot_is_in_the_way_from_its_first_claim_to_its_recorded_attempt() {
+    fn a_slot_is_in_the_way_from_the_claim_of_its_checkpoint_to_its_recorded_attempt() {
         let facts = |claimed, attempted, landed| SlotFacts { claimed, attempted, landed };
-        assert!(safe(facts(false, false, false)), "nothing is begun");
+        assert!(safe(facts(false, false, false)), "before a block, or between two");
         assert!(!safe(facts(true, false, false)));
         assert!(safe(facts(true, true, false)));
         assert!(safe(facts(true, false, true)), "another replica's attempt landed");

@@ -72,7 +72,7 @@ pub struct BlockPayload {
     pub archive: Fr,
     /// The transactions, in order.
     pub tx_hashes: Vec<Fr>,
-    /// Whether the checkpoint ends with it.
+    /// Whether it is claimed with its checkpoint, and travels in that proposal. Where the last sub-slot stays empty, no block does.
     pub is_last: bool,
     /// The checkpoint's number.
     pub checkpoint: CheckpointNumber,

@@ -17,7 +17,7 @@ pub struct SlotFacts {
     pub slot_end: Duration,
     /// The proposer of the slot is one of our attesters.
     pub ours: bool,
-    /// Enough transactions wait for a block, or it needs none.
+    /// Enough transactions wait for a first block, or it needs none.
     pub has_enough: bool,
     /// The log binds a block or checkpoint proposal for the slot.
     pub claimed: bool,

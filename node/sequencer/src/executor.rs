@@ -1,46 +1,62 @@
-//! The slot's block: filled from the pool, or repeated from its hashes. Either way its effects are on the disk before anybody counts on them.
+//! A slot's blocks: filled from the pool, or repeated from their hashes. Either way their effects are on the disk before anybody counts
+//! on them.
 
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ollin_archiver::ArchiverHandle;
 use ollin_execution::{Block, Left};
 use ollin_mempool::Mempool;
-use ollin_protocol::blob::decode_checkpoint;
-use ollin_protocol::chain::BlockContent;
-use ollin_protocol::payload::CheckpointPayload;
+use ollin_protocol::blob::{BlobCommitment, decode_blob_input};
+use ollin_protocol::chain::{BlockContent, ChainError};
+use ollin_protocol::payload::BlockPayload;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::{BlockNumber, ReplicaId, Slot};
-use ollin_world_state::{SealError, Tree};
+use ollin_world_state::SealError;
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 
+use crate::budget::Budget;
+use crate::claims::Claims;
+use crate::fill::fill;
 use crate::outcome::{Pass, Retry};
-use crate::proposal::{self, AbandonReason, L1Inputs, Proposal, Recipients};
+use crate::pace::SubSlot;
+use crate::progress::{Made, Progress};
+use crate::proposal::{AbandonReason, BuildError, L1Inputs, Proposal, Recipients};
+use crate::readiness::Ready;
 
-/// What a permutation is taken to cost, with the reads around it, on a slow core.
-const HASH: Duration = Duration::from_micros(30);
+/// Forks that stay in memory: that of the claimed blocks, and those of drafts on top of it. Any other is made again from the disk.
+const FORKS: usize = 4;
 
 /// Executes blocks, for the sequencer and for rehearsals. Clones are the same one.
 #[derive(Clone)]
 pub struct Executor {
     pub(crate) archiver: ArchiverHandle,
     mempool: Mempool,
-    policy: BlockPolicy,
-    /// Held while a block is repeated: who wants the same one meanwhile finds its effects afterwards.
+    /// Of one slot, the newest first. Sequencer and rehearsals share them, so that a successor goes on where it has rehearsed.
+    forks: Arc<parking_lot::Mutex<VecDeque<Progress>>>,
+    /// Held while blocks are repeated: who wants the same ones meanwhile finds their fork afterwards.
     repeating: Arc<Mutex<()>>,
     last: watch::Sender<Option<ExecutedBlock>>,
 }
 
-/// How a proposer fills a block.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BlockPolicy {
-    /// With fewer transactions the slot gets no checkpoint.
-    pub min_transactions: usize,
-    /// No more are taken.
-    pub max_transactions: usize,
-    /// For executing and hashing. Another replica needs as long again before the block is claimed.
-    pub time: Duration,
+/// Claims whose every byte an execution here has given.
+#[derive(Clone, Debug)]
+pub(crate) struct Executed {
+    pub(crate) claims: Claims,
+    /// Once the checkpoint is closed.
+    pub(crate) proposal: Option<Proposal>,
+}
+
+/// A block to build.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Order {
+    pub(crate) slot: Slot,
+    /// Count only for the first block of a checkpoint.
+    pub(crate) recipients: Recipients,
+    pub(crate) sub_slot: SubSlot,
+    pub(crate) budget: Budget,
 }
 
 /// A block with transactions that was executed here.
@@ -60,10 +76,28 @@ pub struct ExecutedBlock {
     pub rehearsed_by: Option<ReplicaId>,
 }
 
+/// What a claimed block is made again of.
+enum Source {
+    Effects(BlockContent),
+    Bodies(Vec<Tx>),
+}
+
+impl Executed {
+    /// What every replica comes to that executes the same on the same view of L1.
+    pub(crate) fn ready(&self) -> Ready {
+        // What `encode_blob_input` made reads back.
+        let commitments = self.proposal.as_ref().and_then(|proposal| decode_blob_input(&proposal.blob_input).ok());
+        let blob_hashes = commitments.iter().flatten().map(BlobCommitment::versioned_hash).collect();
+        let last = self.claims.blocks.last().map(|last| (last.header.global_variables.slot, last.archive));
+        let (slot, archive) = last.unwrap_or_default();
+        Ready { slot, archive, blob_hashes }
+    }
+}
+
 impl Executor {
     /// An executor on the archiver's state.
-    pub fn new(archiver: ArchiverHandle, mempool: Mempool, policy: BlockPolicy) -> Self {
-        Self { archiver, mempool, policy, repeating: Arc::default(), last: watch::Sender::default() }
+    pub fn new(archiver: ArchiverHandle, mempool: Mempool) -> Self {
+        Self { archiver, mempool, forks: Arc::default(), repeating: Arc::default(), last: watch::Sender::default() }
     }
 
     /// The last block with transactions that this process has executed.
@@ -72,18 +106,13 @@ impl Executor {
     }
 
     /// Whether as many transactions wait as a block needs, whatever gas will cost.
-    pub(crate) fn has_enough(&self) -> bool {
-        self.policy.min_transactions == 0 || self.mempool.pool().eligible(0).len() >= self.policy.min_transactions
+    pub(crate) fn has_enough(&self, earlier: &Claims, budget: &Budget) -> bool {
+        budget.least == 0 || self.waiting(&earlier.blocks, 0).len() >= budget.least
     }
 
-    /// How much longer than for an empty block another replica may need for this one.
-    pub(crate) fn allowance(&self, proposal: &Proposal) -> Duration {
-        if proposal.checkpoint.last_block.tx_hashes.is_empty() { Duration::ZERO } else { self.policy.time.saturating_mul(2) }
-    }
-
-    /// Whether the slot is safer with an empty block than with this one, which no other replica has executed though one is alive.
-    pub(crate) fn should_leave(&self, unrehearsed: &Proposal) -> bool {
-        self.policy.min_transactions == 0 && !unrehearsed.checkpoint.last_block.tx_hashes.is_empty() && !self.mempool.is_alone()
+    /// Whether no other full replica was heard a moment ago.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.mempool.is_alone()
     }
 
     pub(crate) fn note_rehearsal(&self, slot: Slot, replica: ReplicaId) {
@@ -94,134 +123,173 @@ impl Executor {
         });
     }
 
-    /// Builds the checkpoint of a slot from the best transactions.
-    pub(crate) async fn build(&self, slot: Slot, recipients: Recipients, inputs: L1Inputs) -> Result<Proposal, Pass> {
-        let this = self.clone();
+    /// Builds the block that follows `earlier` from the best transactions, and in the last sub-slot closes the checkpoint.
+    pub(crate) async fn build(&self, earlier: &[BlockPayload], order: Order, inputs: L1Inputs) -> Result<Executed, Pass> {
+        let (this, earlier) = (self.clone(), self.progress(earlier, &inputs).await?);
         // Not on the runtime's threads, which the log's heartbeats share.
         let built = spawn_blocking(move || {
-            let block = match this.fill(slot, &inputs) {
-                Ok(block) => block,
-                // A pool that fails must not cost the slot.
-                Err(Retry::Pool(error)) if this.policy.min_transactions == 0 => {
-                    tracing::warn!(%slot, %error, "the block stays empty");
-                    inputs.empty_block()
-                }
-                Err(retry) => return Err(retry.into()),
-            };
-            this.keep(proposal::build(slot, recipients, &inputs, &block).map_err(Pass::concluded)?)
+            let begin = || Progress::begin(order.slot, order.recipients, &inputs, this.archiver.state());
+            let earlier = earlier.map_or_else(begin, Ok)?;
+            let made = this.fill(&earlier, &order.budget, inputs.fee_per_l2_gas)?;
+            let progress = this.keep(earlier.with_built(made, order.sub_slot)?)?;
+            if order.sub_slot.is_last() { this.closed(progress, &inputs) } else { Ok(open(&progress)) }
         });
         built.await?
     }
 
-    /// Makes a drafted or claimed checkpoint again (rule R16): from the effects that an execution here has left, else from the bodies.
-    pub(crate) async fn repeat(&self, claimed: CheckpointPayload, inputs: L1Inputs) -> Result<Proposal, Pass> {
-        let turn = Arc::clone(&self.repeating).lock_owned().await;
-        if let Some(block) = self.known(&claimed, &inputs)? {
-            return spawn_blocking(move || proposal::reexecute(claimed, &inputs, &block)).await?.map_err(Pass::concluded);
-        }
-        proposal::check_inputs(&claimed, &inputs).map_err(Pass::concluded)?;
-        let hashes: Vec<TxHash> = claimed.last_block.tx_hashes.iter().copied().map(TxHash::new).collect();
-        let (this, bodies) = (self.clone(), self.mempool.bodies(&hashes).await?);
-        let repeated = spawn_blocking(move || {
-            let _turn = turn;
-            let block = this.execute(claimed.header.slot, &inputs, &bodies)?;
-            this.keep(proposal::reexecute(claimed, &inputs, &block).map_err(Pass::concluded)?)
+    /// Closes a checkpoint that gets no further block.
+    pub(crate) async fn close(&self, blocks: &[BlockPayload], inputs: L1Inputs) -> Result<Executed, Pass> {
+        let (this, progress) = (self.clone(), self.progress(blocks, &inputs).await?.ok_or_else(no_block)?);
+        spawn_blocking(move || this.closed(progress, &inputs)).await?
+    }
+
+    /// Makes drafted or claimed blocks again, and their checkpoint if they have one (rule R16).
+    pub(crate) async fn repeat(&self, claims: Claims, inputs: L1Inputs) -> Result<Executed, Pass> {
+        let (this, progress) = (self.clone(), self.progress(&claims.blocks, &inputs).await?.ok_or_else(no_block)?);
+        let Some(checkpoint) = claims.checkpoint.clone() else { return Ok(open(&progress)) };
+        let closed = spawn_blocking(move || {
+            let proposal = progress.assembly.close_as(checkpoint, &inputs).map_err(Pass::concluded)?;
+            this.keep_closed(claims.blocks, proposal)
         });
-        repeated.await?
+        closed.await?
     }
 
-    /// The block's content, where that needs no execution.
-    fn known(&self, claimed: &CheckpointPayload, inputs: &L1Inputs) -> Result<Option<BlockContent>, Retry> {
-        if claimed.last_block.tx_hashes.is_empty() {
-            return Ok(Some(inputs.empty_block()));
+    /// How many of these blocks, from the first on, have their fork here.
+    pub(crate) fn held(&self, blocks: &[BlockPayload]) -> usize {
+        self.fork(blocks).map_or(0, |progress| progress.blocks().len())
+    }
+
+    /// Shows claimed blocks to wallets and to the pool, as far as they are executed here.
+    pub(crate) fn show(&self, blocks: &[BlockPayload]) -> Result<(), Retry> {
+        self.fork(blocks).map_or(Ok(()), |progress| Ok(self.archiver.propose(progress.proposed)?))
+    }
+
+    /// The state after `blocks`: from memory, else from the effects that an execution here has left, else from the bodies. `None`
+    /// without blocks.
+    async fn progress(&self, blocks: &[BlockPayload], inputs: &L1Inputs) -> Result<Option<Progress>, Pass> {
+        let Some(first) = blocks.first() else { return Ok(None) };
+        inputs.check(blocks).map_err(Pass::concluded)?;
+        // Before the lock: a draft that was never claimed may still be running.
+        if let Some(whole) = self.fork(blocks).filter(|progress| progress.blocks().len() == blocks.len()) {
+            return Ok(Some(whole));
         }
-        let fields = self.archiver.executed(&claimed.header)?;
-        Ok(fields.and_then(|fields| decode_checkpoint(&fields).ok()?.blocks.pop()?.try_into().ok()))
+        let turn = Arc::new(Arc::clone(&self.repeating).lock_owned().await);
+        let begin = || Progress::begin(first.header.global_variables.slot, Recipients::of(first), inputs, self.archiver.state());
+        let mut progress = self.fork(blocks).map_or_else(begin, Ok)?;
+        for claimed in blocks.iter().skip(progress.blocks().len()) {
+            let (this, turn, source, claimed) = (self.clone(), Arc::clone(&turn), self.source(claimed).await?, claimed.clone());
+            let repeated = spawn_blocking(move || {
+                let _turn = turn;
+                let made = match source {
+                    Source::Effects(content) => progress.restore(content)?,
+                    Source::Bodies(bodies) => this.execute(&progress, &bodies)?,
+                };
+                this.keep(progress.with_repeated(made, &claimed)?)
+            });
+            progress = repeated.await??;
+        }
+        Ok(Some(progress))
     }
 
-    fn fill(&self, slot: Slot, inputs: &L1Inputs) -> Result<BlockContent, Retry> {
+    /// The longest fork that `blocks` begin with.
+    fn fork(&self, blocks: &[BlockPayload]) -> Option<Progress> {
+        self.forks.lock().iter().filter(|fork| blocks.starts_with(fork.blocks())).max_by_key(|fork| fork.blocks().len()).cloned()
+    }
+
+    async fn source(&self, claimed: &BlockPayload) -> Result<Source, Retry> {
+        if let Some(content) = self.archiver.executed_block(&claimed.header)? {
+            return Ok(Source::Effects(content));
+        }
+        let hashes: Vec<TxHash> = claimed.tx_hashes.iter().copied().map(TxHash::new).collect();
+        Ok(Source::Bodies(self.mempool.bodies(&hashes).await?))
+    }
+
+    /// The best first. The pool may not have heard yet of the blocks that were just claimed.
+    fn waiting(&self, earlier: &[BlockPayload], fee_per_l2_gas: u128) -> Vec<TxHash> {
+        let taken: BTreeSet<_> = earlier.iter().flat_map(|block| &block.tx_hashes).collect();
+        self.mempool.pool().eligible(fee_per_l2_gas).into_iter().filter(|hash| !taken.contains(&hash.get())).collect()
+    }
+
+    fn fill(&self, earlier: &Progress, budget: &Budget, fee_per_l2_gas: u128) -> Result<Made, Retry> {
         let pool = self.mempool.pool();
         // What the parent holds must not be tried again, and fail.
-        pool.follow()?;
-        let (started, mut block) = (Instant::now(), self.begin(inputs)?);
-        let (mut included, mut failed, mut is_full) = (Vec::new(), Vec::new(), false);
-        for tx in pool.eligible(inputs.fee_per_l2_gas).into_iter().filter_map(|hash| pool.body(hash)) {
-            let ahead = HASH.saturating_mul(u32::try_from(block.hashes_ahead()).unwrap_or(u32::MAX));
-            let deadline = started + self.policy.time.saturating_sub(ahead);
-            // What fails takes time too, and pays nothing for it.
-            let is_late = Instant::now() >= deadline && included.len() + failed.len() > 0;
-            if is_late || included.len() >= self.policy.max_transactions {
-                is_full = !included.is_empty();
-                break;
+        let best = match pool.follow() {
+            Ok(()) => self.waiting(earlier.blocks(), fee_per_l2_gas),
+            // A pool that fails must not cost the slot.
+            Err(error) if budget.least == 0 => {
+                tracing::warn!(slot = %earlier.slot, %error, "the block stays empty");
+                Vec::new()
             }
-            // Only gas bounds the first: one that is slower than a whole block would else stand before all others for ever.
-            match block.offer(&tx, (!included.is_empty()).then_some(deadline)) {
-                Ok(()) => included.push(tx),
-                Err(Left::Invalid(reasons)) if !reasons.is_skipped() => failed.push((tx.hash, reasons.to_string())),
-                Err(Left::Invalid(_)) => {}
-                Err(Left::Failed(failure)) => failed.push((tx.hash, failure.to_string())),
-                Err(Left::NoRoom | Left::NoTime) => is_full = !included.is_empty(),
-                Err(Left::State(error)) => return Err(Retry::State(error.into())),
-            }
-        }
-        self.mempool.fail(failed);
-        if included.len() < self.policy.min_transactions && !is_full {
-            return Err(Retry::TooFewTransactions);
-        }
-        self.seal(slot, block, &included, started)
+            Err(error) => return Err(error.into()),
+        };
+        let (started, mut block) = (Instant::now(), earlier.next_block(pool.runtime()));
+        let filled = fill(&mut block, best, |hash| pool.body(hash), budget).map_err(SealError::from)?;
+        let is_enough = filled.is_enough(budget);
+        self.mempool.fail(filled.failed);
+        if is_enough { self.seal(earlier.slot, block, &filled.included, started) } else { Err(Retry::TooFewTransactions) }
     }
 
-    fn execute(&self, slot: Slot, inputs: &L1Inputs, bodies: &[Tx]) -> Result<BlockContent, Pass> {
-        let (started, mut block) = (Instant::now(), self.begin(inputs)?);
+    fn execute(&self, earlier: &Progress, bodies: &[Tx]) -> Result<Made, Pass> {
+        let (started, mut block) = (Instant::now(), earlier.next_block(self.mempool.pool().runtime()));
         for tx in bodies {
             match block.add(tx) {
                 Ok(()) => {}
-                Err(Left::State(error)) => return Err(Retry::State(error.into()).into()),
+                Err(Left::State(error)) => return Err(SealError::from(error).into()),
                 Err(left) => return Err(Pass::concluded(AbandonReason::Execution(format!("transaction {}: {left}", tx.hash)))),
             }
         }
-        Ok(self.seal(slot, block, bodies, started)?)
+        Ok(self.seal(earlier.slot, block, bodies, started)?)
     }
 
-    fn begin(&self, inputs: &L1Inputs) -> Result<Block, Retry> {
-        let tip = self.archiver.state().tip().map_err(|error| Retry::State(error.into()))?;
-        // The archiver may have moved since the inputs were read.
-        if tip.state().archive != inputs.parent.archive() {
-            return Err(Retry::NotSynced);
-        }
-        let mut fork = tip.fork();
-        fork.begin_checkpoint(&inputs.messages).map_err(|_| SealError::Full(Tree::L1ToL2Message))?;
-        Ok(Block::new(fork, inputs.conditions(), self.mempool.pool().runtime()))
-    }
-
-    fn seal(&self, slot: Slot, block: Block, bodies: &[Tx], started: Instant) -> Result<BlockContent, Retry> {
+    fn seal(&self, slot: Slot, block: Block, bodies: &[Tx], started: Instant) -> Result<Made, Retry> {
         if bodies.is_empty() {
-            return Ok(block.seal()?.0);
+            return Ok(block.seal()?);
         }
         if let Err(error) = self.mempool.pool().protect(slot, bodies) {
             tracing::warn!(%slot, %error, "the bodies of the block are not all kept");
         }
         let (number, execution) = (block.number(), started.elapsed());
-        let content = block.seal()?.0;
+        let made = block.seal()?;
         let hashing = started.elapsed().saturating_sub(execution);
         metrics::histogram!("ollin_block_execution_seconds").record(execution);
         metrics::histogram!("ollin_block_hashing_seconds").record(hashing);
-        self.last.send_replace(Some(ExecutedBlock {
-            slot,
-            number,
-            transactions: bodies.len(),
-            execution,
-            hashing,
-            rehearsed_by: None,
-        }));
-        Ok(content)
+        let transactions = bodies.len();
+        tracing::info!(%slot, %number, transactions, took_ms = (execution + hashing).as_millis(), "block executed");
+        self.last.send_replace(Some(ExecutedBlock { slot, number, transactions, execution, hashing, rehearsed_by: None }));
+        Ok(made)
     }
 
-    /// The blobs of an empty block follow from its header.
-    fn keep(&self, proposal: Proposal) -> Result<Proposal, Pass> {
-        if !proposal.checkpoint.last_block.tx_hashes.is_empty() {
-            self.archiver.keep_executed(&proposal.checkpoint.header, &proposal.blob_fields)?;
+    /// Keeps the newest block on disk, unless it follows from its header, and the fork in memory.
+    fn keep(&self, progress: Progress) -> Result<Progress, Pass> {
+        if let Some(block) = progress.proposed.last().filter(|block| !block.effects.is_empty()) {
+            self.archiver.keep_executed_block(block)?;
         }
-        Ok(proposal)
+        let mut forks = self.forks.lock();
+        forks.retain(|fork| fork.slot == progress.slot);
+        forks.truncate(FORKS - 1);
+        forks.push_front(progress.clone());
+        Ok(progress)
     }
+
+    fn closed(&self, progress: Progress, inputs: &L1Inputs) -> Result<Executed, Pass> {
+        self.keep_closed(progress.blocks().to_vec(), progress.assembly.close(inputs).map_err(Pass::concluded)?)
+    }
+
+    /// The publisher takes the blobs from the disk. Those of an empty checkpoint follow from its header.
+    fn keep_closed(&self, blocks: Vec<BlockPayload>, proposal: Proposal) -> Result<Executed, Pass> {
+        let claims = Claims { blocks, checkpoint: Some(proposal.checkpoint.clone()) };
+        let header = &proposal.checkpoint.header;
+        if claims.transactions() > 0 && self.archiver.executed(header)?.is_none() {
+            self.archiver.keep_executed(header, &proposal.blob_fields)?;
+        }
+        Ok(Executed { claims, proposal: Some(proposal) })
+    }
+}
+
+fn open(progress: &Progress) -> Executed {
+    Executed { claims: Claims { blocks: progress.blocks().to_vec(), checkpoint: None }, proposal: None }
+}
+
+fn no_block() -> Pass {
+    Pass::concluded(BuildError::from(ChainError::NoBlock))
 }

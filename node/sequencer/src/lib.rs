@@ -5,27 +5,34 @@
 //! claim is the publisher's business.
 //!
 //! - [`decide`]: whether to start, finish or leave a slot. Pure.
-//! - [`proposal`]: building the checkpoint of a slot and re-executing a claimed one. Pure.
+//! - `pace`: which sub-slot it is. Pure.
+//! - [`claims`]: the blocks and the checkpoint that a slot goes on with. Pure.
+//! - [`proposal`]: the payloads of executed blocks, and their comparison with claimed ones. Pure.
 //! - [`bundle`]: admission of attestations and the bundle for L1. Pure.
-//! - [`Executor`]: fills the block from the pool, or repeats it, and keeps its effects on disk.
-//! - [`Sequencer`]: the loop that reads L1, claims, signs.
+//! - [`Executor`]: fills a block from the pool, or repeats it, and keeps its effects on disk.
+//! - [`Sequencer`]: the loop that reads L1, builds, claims, signs.
 //! - [`Readiness`]: has another replica execute what is about to be claimed.
-//! - [`Rehearsal`]: executes what another replica is about to claim.
-//!
-//! A checkpoint has one block.
+//! - [`Rehearsal`]: executes what another replica is about to claim, and shows what is claimed.
 
+mod budget;
 pub mod bundle;
+pub mod claims;
 pub mod decide;
 mod executor;
+mod fill;
 mod l1_view;
 mod outcome;
+mod pace;
+mod progress;
 pub mod proposal;
 mod readiness;
 mod rehearsal;
 mod report;
 mod sequencer;
+mod signing;
 
-pub use executor::{BlockPolicy, ExecutedBlock, Executor};
+pub use budget::BlockPolicy;
+pub use executor::{ExecutedBlock, Executor};
 pub use outcome::SlotOutcome;
 pub use readiness::{Protection, Readiness, Ready};
 pub use rehearsal::Rehearsal;

@@ -55,7 +55,9 @@ pub(crate) enum Retry {
     Pool(#[from] ollin_mempool::PoolError),
     #[error("fewer transactions wait than SEQ_MIN_TX_PER_BLOCK, and SEQ_BUILD_CHECKPOINT_IF_EMPTY is off")]
     TooFewTransactions,
-    #[error("leadership is about to go over: the next leader starts the slot")]
+    #[error("the checkpoint is open for the next block")]
+    NextBlock,
+    #[error("leadership is about to go over: the next leader begins the block")]
     HandingOver,
     #[error("another payload is bound, and is adopted if it is one for this slot: {0}")]
     Adopt(Box<Refusal>),

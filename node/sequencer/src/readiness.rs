@@ -1,5 +1,5 @@
-//! Ready before risk (safety rule R17): before a checkpoint is claimed, another full replica has executed its draft on its own view of
-//! L1, and could finish the slot.
+//! Ready before risk (safety rule R17): before a block or a checkpoint is claimed, another full replica has executed its draft on its
+//! own view of L1, and could finish the slot.
 //!
 //! Nothing is bound, signed or gossiped by this. The other end is [`crate::Rehearsal`].
 
@@ -9,12 +9,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
+use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use ollin_consensus::{Link, MemberKind, MemberView, SigningLog};
-use ollin_guard::{Duty, DutyKind};
 use ollin_link::{Audience, Question, Service};
 use ollin_planted::{Fault, planted};
+use ollin_protocol::chain::MAX_BLOCKS_PER_CHECKPOINT;
 use ollin_protocol::field::Fr;
 use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
 use ollin_protocol::units::{ReplicaId, Slot};
@@ -22,21 +23,25 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-/// A [`Draft`], answered by a `Result<Ready, NotReady>`. A leader sends one a slot.
+use crate::claims::Claims;
+
+/// A proposer and a checkpoint of one block, which every release reads. Answered by a `Result<Ready, NotReady>`.
 pub(crate) const DRAFTS: Service = Service { number: 4, version: 1, audience: Audience::FullMembers, queue: 4 };
+/// Any other [`Draft`], with the same answer. A leader sends one a block.
+const BLOCK_DRAFTS: Service = Service { version: 2, ..DRAFTS };
 
 /// The latest slots whose protection is remembered.
 const SLOTS: usize = 32;
 /// Characters of another replica's reason that are kept.
 const REASON_CHARS: usize = 300;
 
-/// A checkpoint that is about to be claimed.
+/// A block or a checkpoint that is about to be claimed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Draft {
     /// The attester whose turn the slot is.
     pub(crate) proposer: Address,
-    /// What is to be claimed.
-    pub(crate) checkpoint: CheckpointPayload,
+    /// With the blocks before it: the replica that is asked may not have applied their claims yet.
+    pub(crate) claims: Claims,
 }
 
 /// What the execution of a draft came to.
@@ -44,9 +49,9 @@ pub(crate) struct Draft {
 pub struct Ready {
     /// The slot.
     pub slot: Slot,
-    /// Archive root after the checkpoint.
+    /// Archive root after the last block.
     pub archive: Fr,
-    /// Versioned hashes of its blobs, in order.
+    /// Versioned hashes of the checkpoint's blobs, in order; none while it is open.
     pub blob_hashes: Vec<B256>,
 }
 
@@ -67,12 +72,12 @@ pub(crate) enum NotReady {
     },
 }
 
-/// Whether another replica could finish a slot when its checkpoint was claimed.
+/// Whether another replica could finish a slot at each of its claims.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protection {
-    /// One had executed the checkpoint.
+    /// One had executed every draft.
     Ready,
-    /// None had in time.
+    /// For one of them none had in time.
     Unprotected,
 }
 
@@ -100,7 +105,19 @@ pub struct Readiness {
 impl Draft {
     /// `None` for what the protocol could not carry.
     pub(crate) fn decode(message: &[u8]) -> Option<Self> {
-        DRAFTS.decode::<Self>(message).filter(|draft| DutyPayload::Checkpoint(draft.checkpoint.clone()).check().is_ok())
+        let single = |(proposer, checkpoint): (Address, CheckpointPayload)| Self { proposer, claims: Claims::single(checkpoint) };
+        let draft = DRAFTS.decode(message).map(single).or_else(|| BLOCK_DRAFTS.decode(message))?;
+        let Claims { blocks, checkpoint } = draft.claims.clone();
+        let fits = (1..=MAX_BLOCKS_PER_CHECKPOINT).contains(&blocks.len());
+        let mut payloads = blocks.into_iter().map(DutyPayload::Block).chain(checkpoint.map(DutyPayload::Checkpoint));
+        (fits && payloads.all(|payload| payload.check().is_ok())).then_some(draft)
+    }
+
+    fn encode(&self) -> Bytes {
+        match (&self.claims.blocks[..], &self.claims.checkpoint) {
+            ([only], Some(checkpoint)) if *only == checkpoint.last_block => DRAFTS.encode(&(self.proposer, checkpoint)),
+            _ => BLOCK_DRAFTS.encode(self),
+        }
     }
 }
 
@@ -113,6 +130,12 @@ impl Readiness {
 
     fn note(&self, slot: Slot, protection: Protection) {
         let mut slots = self.slots.lock();
+        if slots.get(&slot) == Some(&Protection::Unprotected) {
+            return;
+        }
+        if protection == Protection::Unprotected {
+            metrics::counter!("ollin_slots_unprotected_total").increment(1);
+        }
         slots.insert(slot, protection);
         while slots.len() > SLOTS {
             slots.pop_first();
@@ -125,17 +148,14 @@ impl Readiness {
     }
 
     /// Has the other full replicas execute a draft, until one comes to `own`, what this replica came to, and for `wait` at most. The
-    /// checkpoint may be claimed then, whatever the outcome: see [`Self::protection`].
-    ///
-    /// Tells who was ready. Returns at once if the checkpoint is bound, whoever bound it, or its slot's draft was sent before.
-    pub(crate) async fn make_ready(&self, draft: Draft, own: &Ready, wait: Duration) -> Option<ReplicaId> {
-        let slot = draft.checkpoint.header.slot;
-        let duty = Duty { attester: draft.proposer, slot, kind: DutyKind::CheckpointProposal };
-        if self.protection(slot).is_some() || self.log.bound(&duty).is_some() || planted(Fault::ReadyNotAwaited) {
+    /// draft may be claimed then, whatever the outcome: see [`Self::protection`]. Tells who was ready.
+    pub(crate) async fn make_ready(&self, draft: &Draft, own: &Ready, wait: Duration) -> Option<ReplicaId> {
+        let slot = own.slot;
+        if planted(Fault::ReadyNotAwaited) {
             return None;
         }
         let started = Instant::now();
-        let ready = self.first_ready(&draft, own, wait).await;
+        let ready = self.first_ready(draft, own, wait).await;
         let protection = match &ready {
             Ok(replica) => {
                 metrics::histogram!("ollin_ready_seconds").record(started.elapsed());
@@ -143,7 +163,6 @@ impl Readiness {
                 Protection::Ready
             }
             Err(reasons) => {
-                metrics::counter!("ollin_slots_unprotected_total").increment(1);
                 tracing::warn!(%slot, %reasons, "the slot is begun unprotected: no other replica is known to be able to finish it");
                 Protection::Unprotected
             }
@@ -154,7 +173,7 @@ impl Readiness {
 
     /// The first other replica that comes to the same.
     async fn first_ready(&self, draft: &Draft, own: &Ready, wait: Duration) -> Result<ReplicaId, Unprotected> {
-        let message = DRAFTS.encode(draft);
+        let message = draft.encode();
         let mut asked: FuturesUnordered<_> =
             self.successors().map(|member| self.executed_by(member.id, &message, wait)).collect();
         let mut lacks = Vec::new();

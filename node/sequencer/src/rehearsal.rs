@@ -1,23 +1,24 @@
-//! Executing what another replica is about to claim (rule R17), by the very code that executes it once it is claimed (rule R16).
+//! Executing what another replica is about to claim (rule R17), by the very code that executes it once it is claimed (rule R16), and
+//! showing what is claimed.
 
 use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_clock::slot_to_build;
-use ollin_consensus::{DutyKind, SigningLog};
+use ollin_consensus::{Duty, DutyKind, SigningLog};
 use ollin_l1::L1;
 use ollin_link::Question;
-use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
 use ollin_protocol::schedule::Schedule;
-use ollin_protocol::units::Slot;
+use ollin_protocol::units::{BlockIndex, Slot};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::executor::Executor;
+use crate::claims::Claims;
+use crate::executor::{Executed, Executor};
 use crate::l1_view::L1View;
 use crate::outcome::{Pass, Retry};
-use crate::proposal::{L1Inputs, Proposal};
+use crate::proposal::L1Inputs;
 use crate::readiness::{DRAFTS, Draft, NotReady, Ready};
 
 /// How long a replica may take to read L1 as far as the leader has.
@@ -26,8 +27,6 @@ const READ: Duration = Duration::from_millis(250);
 const EXECUTE: Duration = Duration::from_millis(200);
 /// Pause between looks at an L1 that is behind.
 const LOOK: Duration = Duration::from_millis(50);
-/// Pause between looks at what the log binds.
-const CLAIMS: Duration = Duration::from_millis(100);
 /// The most that a leader waits, however far away the others are.
 const PATIENCE: Duration = Duration::from_millis(600);
 
@@ -73,35 +72,56 @@ async fn answer_drafts(mut drafts: mpsc::Receiver<Question>, view: &L1View, exec
     }
 }
 
-/// Executes a block that was claimed without this replica. The leader waits for one follower, and either may succeed it, also when
-/// nothing is left to do but to publish the blobs.
+/// Shows every block whose claim is applied here, and first executes one that was claimed without this replica: the leader waits for one
+/// follower, and either may succeed it, also when nothing is left to do but to publish the blobs.
+///
+/// Blocks without transactions are not shown. A wallet would anchor in them, gain nothing, and lose its transaction with their slot.
 async fn follow_claims(log: &SigningLog, view: &L1View, executor: &Executor) {
-    let mut done = None;
+    let (mut applied, mut seen, mut done) = (log.applied(), view.archiver.view(), Claims::default());
     loop {
-        tokio::time::sleep(CLAIMS).await;
-        let landed = view.archiver.view().borrow().tip.slot;
-        let slot = slot_to_build(&view.l1.schedule());
-        let Some(draft) = slot.filter(|_| slot != done && slot > landed).and_then(|slot| claimed(log, slot)) else { continue };
-        let CheckpointPayload { header, last_block, .. } = &draft.checkpoint;
-        let is_known = last_block.tx_hashes.is_empty() || matches!(view.archiver.executed(header), Ok(Some(_)));
-        if is_known || rehearse(view, executor, draft).await.is_ok() {
-            done = slot;
-        } else {
-            tokio::time::sleep(READ).await;
+        let (landed, shown) = {
+            let seen = seen.borrow_and_update();
+            (seen.tip.slot, seen.tips.proposed.block)
+        };
+        let slot = slot_to_build(&view.l1.schedule()).filter(|slot| Some(*slot) > landed);
+        if let Some(draft) = slot.and_then(|slot| claimed(log, slot)).filter(|draft| draft.claims.transactions() > 0) {
+            if draft.claims != done
+                && !is_executed(executor, &draft.claims)
+                && rehearse(view, executor, draft.clone()).await.is_err()
+            {
+                tokio::time::sleep(READ).await;
+                continue;
+            }
+            done = draft.claims;
+            if done.blocks.last().is_some_and(|last| last.header.global_variables.block_number != shown)
+                && let Err(error) = executor.show(&done.blocks)
+            {
+                tracing::debug!(%error, "claimed blocks are not shown");
+            }
+        }
+        tokio::select! {
+            changed = applied.changed() => if changed.is_err() { return },
+            changed = seen.changed() => if changed.is_err() { return },
         }
     }
 }
 
 fn claimed(log: &SigningLog, slot: Slot) -> Option<Draft> {
-    let duty = log.duties_in_slot(slot).into_iter().find(|duty| duty.kind == DutyKind::CheckpointProposal)?;
-    let DutyPayload::Checkpoint(checkpoint) = log.bound(&duty)?.payload? else { return None };
-    Some(Draft { proposer: duty.attester, checkpoint })
+    let first = DutyKind::BlockProposal { index: BlockIndex::new(0) };
+    let duty = log.duties_in_slot(slot).into_iter().find(|duty| duty.kind == first)?;
+    Some(Draft { proposer: duty.attester, claims: Claims::bound(|kind| log.bound(&Duty { kind, ..duty }))? })
+}
+
+fn is_executed(executor: &Executor, claims: &Claims) -> bool {
+    let has_blobs = |header| matches!(executor.archiver.executed(header), Ok(Some(_)));
+    executor.held(&claims.blocks) == claims.blocks.len()
+        && claims.checkpoint.as_ref().is_none_or(|closed| has_blobs(&closed.header))
 }
 
 /// What this replica would do as successor.
-async fn rehearse(view: &L1View, executor: &Executor, Draft { proposer, checkpoint }: Draft) -> Result<Ready, NotReady> {
-    let slot = checkpoint.header.slot;
-    let repeated = async { executor.repeat(checkpoint, inputs(view, slot, proposer).await?).await };
+async fn rehearse(view: &L1View, executor: &Executor, Draft { proposer, claims }: Draft) -> Result<Ready, NotReady> {
+    let slot = claims.blocks.first().map(|first| first.header.global_variables.slot).unwrap_or_default();
+    let repeated = async { executor.repeat(claims, inputs(view, slot, proposer).await?).await };
     readiness(repeated.await).inspect_err(|refusal| tracing::debug!(%slot, %refusal, "not ready to finish the leader's slot"))
 }
 
@@ -121,9 +141,9 @@ async fn inputs(view: &L1View, slot: Slot, proposer: Address) -> Result<L1Inputs
     }
 }
 
-fn readiness(repeated: Result<Proposal, Pass>) -> Result<Ready, NotReady> {
+fn readiness(repeated: Result<Executed, Pass>) -> Result<Ready, NotReady> {
     match repeated {
-        Ok(proposal) => Ok(proposal.ready()),
+        Ok(executed) => Ok(executed.ready()),
         Err(Pass::Again(retry)) => Err(NotReady::Unable { reason: retry.to_string() }),
         Err(Pass::Concluded(outcome)) => Err(NotReady::GivesUp { reason: outcome.to_string() }),
     }
@@ -134,19 +154,20 @@ mod tests {
     use super::*;
     use crate::proposal::tests::{drafted, inputs, reexecute};
 
-    fn rehearse(draft: CheckpointPayload, inputs: &L1Inputs) -> Result<Ready, NotReady> {
-        readiness(reexecute(draft, inputs).map_err(Pass::concluded))
+    fn rehearse(claims: &Claims, inputs: &L1Inputs) -> Result<Ready, NotReady> {
+        let executed = |proposal| Executed { claims: claims.clone(), proposal: Some(proposal) };
+        readiness(reexecute(claims.clone(), inputs).map(executed).map_err(Pass::concluded))
     }
 
     #[test]
     fn a_replica_is_ready_for_what_it_would_finish_and_for_nothing_else() {
-        let drafted = drafted(1);
+        let drafted = Executed { claims: Claims::single(drafted(1).checkpoint), proposal: Some(drafted(1)) };
         let elsewhere = L1Inputs { fee_per_l2_gas: 11, ..inputs() };
-        let refused = rehearse(drafted.checkpoint.clone(), &elsewhere);
+        let refused = rehearse(&drafted.claims, &elsewhere);
         let says_why = matches!(&refused, Err(NotReady::GivesUp { reason }) if reason.contains("now 11"));
         assert!(says_why, "on another view of L1 it would give the slot up: {refused:?}");
         assert_eq!(drafted.ready().blob_hashes.len(), 1);
-        assert_eq!(rehearse(drafted.checkpoint.clone(), &inputs()), Ok(drafted.ready()));
+        assert_eq!(rehearse(&drafted.claims, &inputs()), Ok(drafted.ready()));
     }
 
     #[test]

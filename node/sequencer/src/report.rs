@@ -64,7 +64,7 @@ impl SlotReport {
             // Adopted, it is a step that is merely taken again; if it cannot be, this is what the slot was lost for.
             Retry::Adopt(conflict) => Hindrance::Refused(Refusal::clone(conflict)),
             Retry::Signer(_) => Hindrance::SignerFailed,
-            Retry::Unanswered => return None,
+            Retry::Unanswered | Retry::NextBlock => return None,
         };
         Some(Self { slot, hindrance, detail: retry.to_string() })
     }

@@ -1,34 +1,33 @@
 //! The loop that works slots: reads L1 and the log, decides, claims, signs.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_clock::{Horizon, since_build_start, slot_to_build};
-use ollin_consensus::{ClaimRequest, Grant, Role, SigningLog, failpoint};
-use ollin_guard::{Duty, DutyKind, Refusal};
-use ollin_keystore::{Keystore, SignError};
+use ollin_consensus::{Role, SigningLog, failpoint};
+use ollin_guard::{Duty, DutyKind};
+use ollin_keystore::Keystore;
 use ollin_l1::L1;
-use ollin_protocol::attestations::required_signatures;
-use ollin_protocol::payload::{AttestationPayload, DutyPayload};
+use ollin_protocol::payload::BlockPayload;
 use ollin_protocol::schedule::{Schedule, Timetable};
-use ollin_protocol::signature::Signature;
-use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
+use ollin_protocol::units::{BlockIndex, Slot};
 use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use crate::bundle;
+use crate::budget::{BlockPolicy, Budget};
+use crate::claims::{Asked, Claims};
 use crate::decide::{Decision, LeaveReason, SlotFacts, WaitReason, decide};
-use crate::executor::Executor;
+use crate::executor::{Executed, Executor, Order};
 use crate::l1_view::L1View;
 use crate::outcome::{Pass, Retry, SlotOutcome};
-use crate::proposal::{self, L1Inputs, Origin, Proposal, Recipients};
+use crate::pace::{Pace, SubSlot, pace, start_deadline};
+use crate::proposal::{L1Inputs, Recipients};
 use crate::readiness::{Draft, Readiness};
 use crate::rehearsal::patience;
 use crate::report::SlotReport;
+use crate::signing::Signing;
 
 /// Pause between looks at a slot when nothing else wakes the loop.
 const TICK: Duration = Duration::from_millis(50);
@@ -40,31 +39,37 @@ const REFUSED: Duration = Duration::from_millis(300);
 pub struct SequencerConfig {
     /// Official deadlines within a slot.
     pub timetable: Timetable,
+    /// How blocks are filled.
+    pub policy: BlockPolicy,
     /// How long one claim may take before its outcome counts as unknown.
     pub claim_timeout: Duration,
 }
 
 /// Works the slots of our attesters while this replica is active.
 pub struct Sequencer {
-    log: SigningLog,
-    keystore: Arc<Keystore>,
+    signing: Signing,
     view: L1View,
     executor: Executor,
     readiness: Readiness,
     config: SequencerConfig,
     schedule: Schedule,
     reports: mpsc::Sender<SlotReport>,
-    /// A proposal whose claim has an unknown outcome: the same root must be claimed again, never another one.
-    draft: Option<(Slot, Proposal)>,
-    /// The last block that was built here was left for an empty one.
+    /// The last block that was built here was left unclaimed.
     has_left_block: bool,
     turn: Option<Turn>,
+    work: Work,
 }
 
-/// Attestations to one checkpoint, all under one root.
-struct Attestations {
-    root: SigningRoot,
-    signatures: BTreeMap<Address, Signature>,
+/// What this process has done in one slot. A successor needs none of it.
+#[derive(Debug, Default)]
+struct Work {
+    slot: Slot,
+    /// If its outcome is unknown, the same root must be claimed again, never another one.
+    asked: Option<Asked>,
+    /// Blocks that were signed here, from the first on.
+    signed: usize,
+    /// Sub-slots before this one get no further block.
+    first_free: u64,
 }
 
 /// Whose turn a slot is.
@@ -88,23 +93,22 @@ impl Sequencer {
     ) -> Self {
         let schedule = l1.schedule();
         Self {
-            log,
-            keystore,
+            signing: Signing { log, keystore, claim_timeout: config.claim_timeout },
             view: L1View { l1, archiver: executor.archiver.clone() },
             executor,
             readiness,
             config,
             schedule,
             reports,
-            draft: None,
             has_left_block: false,
             turn: None,
+            work: Work::default(),
         }
     }
 
     /// Works until `shutdown`. A step that was begun ends by itself: every wait in it has a deadline.
     pub async fn run(mut self, horizon: Horizon, shutdown: CancellationToken) {
-        let mut role = self.log.role();
+        let mut role = self.signing.log.role();
         let mut view = self.view.archiver.view();
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -159,23 +163,17 @@ impl Sequencer {
 
     async fn work(&mut self, slot: Slot) -> Result<SlotOutcome, Pass> {
         let turn = self.turn(slot).await?;
-        let ours = turn.proposer.filter(|address| self.builds_for(address));
-        let facts = self.facts(slot, ours);
-        match (decide(&facts), ours) {
+        if self.work.slot != slot {
+            self.work = Work { slot, ..Work::default() };
+        }
+        let ours = turn.proposer.filter(|address| self.signing.builds_for(address));
+        match (decide(&self.facts(slot, ours)), ours) {
             (Decision::Leave(reason), _) => Ok(SlotOutcome::Left(reason)),
             (Decision::Wait(WaitReason::NotSynced), _) => Err(Retry::NotSynced.into()),
             (Decision::Wait(WaitReason::Transactions), _) => Err(Retry::TooFewTransactions.into()),
-            (Decision::Start, Some(_)) if !self.log.leadership().starts() => Err(Retry::HandingOver.into()),
-            (Decision::Start | Decision::Finish, Some(proposer)) => {
-                self.finish(slot, proposer, &turn.committee, facts.claimed).await
-            }
+            (Decision::Start | Decision::Finish, Some(proposer)) => self.step(proposer, &turn.committee).await,
             (Decision::Start | Decision::Finish, None) => Ok(SlotOutcome::Left(LeaveReason::NotOurs)),
         }
-    }
-
-    /// The key of a drop-in attester may be here for the signer port; its duties are built by official nodes (rule R26).
-    fn builds_for(&self, attester: &Address) -> bool {
-        self.keystore.holds(attester) && !self.log.is_drop_in(attester)
     }
 
     /// Committee and proposer, asked once a slot and not before L1 is read up to it: earlier the seed may still change.
@@ -193,15 +191,17 @@ impl Sequencer {
     }
 
     fn facts(&self, slot: Slot, ours: Option<Address>) -> SlotFacts {
-        let view = self.view.archiver.view().borrow().clone();
-        let bound = |kind| ours.is_some_and(|attester| self.log.bound(&Duty { attester, slot, kind }).is_some());
+        let (view, nothing) = (self.view.archiver.view().borrow().clone(), Claims::default());
+        let bound = |kind| ours.is_some_and(|attester| self.signing.log.bound(&Duty { attester, slot, kind }).is_some());
+        // By the last sub-slot's needs: until then a slot that lacks transactions only waits.
+        let last_chance = self.budget(&nothing, SubSlot::latest(&self.config.timetable));
         SlotFacts {
             slot,
             elapsed: since_build_start(&self.schedule, slot),
-            initialize_deadline: self.config.timetable.initialize_deadline,
+            initialize_deadline: start_deadline(&self.config.timetable),
             slot_end: Duration::from_secs(self.schedule.slot_duration),
             ours: ours.is_some(),
-            has_enough: self.executor.has_enough(),
+            has_enough: self.executor.has_enough(&nothing, &last_chance),
             claimed: bound(DutyKind::CheckpointProposal) || bound(DutyKind::BlockProposal { index: BlockIndex::new(0) }),
             bundle_claimed: bound(DutyKind::AttestationsAndSigners),
             tip_slot: view.tip.slot,
@@ -209,176 +209,133 @@ impl Sequencer {
         }
     }
 
-    /// From wherever the log is to the bundle's claim.
-    async fn finish(&mut self, slot: Slot, proposer: Address, committee: &[Address], claimed: bool) -> Result<SlotOutcome, Pass> {
-        let inputs = self.view.inputs(slot, proposer).await?;
-        let proposal = self.proposal(slot, proposer, inputs).await?;
-        if !claimed {
+    /// From wherever the log is to the signature of one more block, or to the bundle's claim.
+    async fn step(&mut self, proposer: Address, committee: &[Address]) -> Result<SlotOutcome, Pass> {
+        let slot = self.work.slot;
+        let Some(bound) = Claims::bound(|kind| self.signing.log.bound(&Duty { attester: proposer, slot, kind })) else {
+            return Ok(SlotOutcome::Left(LeaveReason::Landed));
+        };
+        let (is_first, after) = (bound.is_empty(), bound.blocks.len());
+        let claims = bound.or_asked(self.work.asked.as_ref());
+        let is_signed = claims.checkpoint.is_none() && claims.blocks.len() <= self.work.signed;
+        let executed = if is_signed { self.extend(proposer, &claims).await? } else { self.resume(proposer, &claims).await? };
+        if executed.claims != claims {
+            self.work.asked = Some(Asked { after, claims: executed.claims.clone() });
+        }
+        if is_first {
             failpoint::reach("before-first-claim", slot).await;
         }
-        let proposer_signature = self.claim_proposal(slot, proposer, &proposal).await?;
-        let attestations = self.attest(slot, committee, &proposal, (proposer, proposer_signature)).await?;
-        self.claim_bundle(slot, proposer, committee, &proposal, &attestations).await?;
-        self.draft = None;
+        // One after the other: none is claimed while the claim of the one before is unknown (rule R14).
+        for block in executed.claims.blocks.iter().skip(self.work.signed) {
+            if !block.is_last || executed.proposal.is_none() {
+                self.signing.propose_block(proposer, block).await?;
+                self.work.signed += 1;
+            }
+        }
+        self.signing.conclude(proposer, committee, &executed.proposal.ok_or(Retry::NextBlock)?).await?;
         Ok(SlotOutcome::BundleClaimed)
     }
 
-    /// The slot's proposal: the bound one re-executed, else the one whose claim is unknown, else a new one.
-    async fn proposal(&mut self, slot: Slot, proposer: Address, inputs: L1Inputs) -> Result<Proposal, Pass> {
-        let duty = Duty { attester: proposer, slot, kind: DutyKind::CheckpointProposal };
-        match proposal::origin(slot, self.log.bound(&duty), self.draft.as_ref()) {
-            Origin::Bound(Some(claimed)) => return self.executor.repeat(claimed, inputs).await,
-            Origin::Bound(None) => return Err(Pass::concluded(SlotOutcome::Left(LeaveReason::Landed))),
-            Origin::Draft(proposal) => return Ok(proposal),
-            Origin::New => {}
+    /// Executes what is claimed, or may be, before it is signed (rule R16). If the bodies of a block are not to be had by the time that
+    /// the checkpoint must close, it ends before that block.
+    async fn resume(&self, proposer: Address, claims: &Claims) -> Result<Executed, Pass> {
+        let inputs = self.view.inputs(self.work.slot, proposer).await?;
+        let repeated = self.executor.repeat(claims.clone(), inputs.clone()).await;
+        let Err(Pass::Again(Retry::Pool(error))) = &repeated else { return repeated };
+        let held = self.executor.held(&claims.blocks);
+        if claims.checkpoint.is_some() || held == 0 || self.pace(claims) != Pace::Over {
+            return repeated;
         }
-        let Some(entry) = self.keystore.attester(&proposer) else {
+        tracing::warn!(slot = %self.work.slot, index = held, %error, "the checkpoint ends before a block that cannot be rebuilt");
+        self.close(proposer, &claims.blocks[..held], inputs).await
+    }
+
+    /// The next block, or the checkpoint once no sub-slot is left.
+    async fn extend(&mut self, proposer: Address, earlier: &Claims) -> Result<Executed, Pass> {
+        let slot = self.work.slot;
+        let sub_slot = match self.pace(earlier) {
+            Pace::Wait => return Err(Retry::NextBlock.into()),
+            Pace::Build(sub_slot) => sub_slot,
+            // `decide` has found that there is still time to start.
+            Pace::Over if earlier.is_empty() => SubSlot::latest(&self.config.timetable),
+            Pace::Over => return self.close(proposer, &earlier.blocks, self.view.inputs(slot, proposer).await?).await,
+        };
+        let budget = self.budget(earlier, sub_slot);
+        if !self.executor.has_enough(earlier, &budget) {
+            return Err(self.too_few(earlier).into());
+        }
+        if !self.signing.log.leadership().starts() {
+            return Err(Retry::HandingOver.into());
+        }
+        let Some(entry) = self.signing.keystore.attester(&proposer) else {
             return Err(Pass::concluded(SlotOutcome::Left(LeaveReason::NotOurs)));
         };
         let recipients = Recipients { coinbase: entry.coinbase, fee_recipient: entry.fee_recipient };
-        let built = self.rehearsed(slot, proposer, recipients, inputs).await?;
-        self.draft = Some((slot, built.clone()));
-        Ok(built)
+        let inputs = self.view.inputs(slot, proposer).await?;
+        let built = self.rehearsed(proposer, earlier, Order { slot, recipients, sub_slot, budget }, inputs).await;
+        // One try a sub-slot, as by official nodes.
+        if matches!(built, Ok(_) | Err(Pass::Again(Retry::TooFewTransactions | Retry::NextBlock))) {
+            self.work.first_free = sub_slot.number.saturating_add(1);
+        }
+        if let Err(Pass::Again(Retry::TooFewTransactions)) = built { Err(self.too_few(earlier).into()) } else { built }
     }
 
-    /// Ready before risk (rule R17): builds, and has another replica execute it. A block that none could is left for the empty one,
-    /// which any successor can finish, and its transactions stay pending. Not twice in a row: slow followers must not stop them for good.
-    async fn rehearsed(
-        &mut self,
-        slot: Slot,
-        proposer: Address,
-        recipients: Recipients,
-        inputs: L1Inputs,
-    ) -> Result<Proposal, Pass> {
-        let built = self.executor.build(slot, recipients, inputs.clone()).await?;
-        let wait = patience(&self.schedule, self.readiness.round_trip()) + self.executor.allowance(&built);
-        let ready =
-            self.readiness.make_ready(Draft { proposer, checkpoint: built.checkpoint.clone() }, &built.ready(), wait).await;
-        if let Some(replica) = ready {
-            self.executor.note_rehearsal(slot, replica);
-        }
-        self.has_left_block = ready.is_none() && !self.has_left_block && self.executor.should_leave(&built);
+    /// Ready before risk (rule R17): builds, and has another replica execute it. A block that none could is left, if the slot can do
+    /// without it, and its transactions stay pending. Not twice in a row: slow followers must not stop them for good.
+    async fn rehearsed(&mut self, proposer: Address, earlier: &Claims, order: Order, inputs: L1Inputs) -> Result<Executed, Pass> {
+        let (slot, index) = (order.slot, BlockIndex::new(earlier.blocks.len() as u64));
+        let built = self.executor.build(&earlier.blocks, order, inputs.clone()).await?;
+        failpoint::reach_in("block-built", slot, index).await;
+        let is_ready = self.make_ready(proposer, &built, order.budget.time).await;
+        failpoint::reach_in("block-rehearsed", slot, index).await;
+        let is_only_chance = earlier.is_empty() && order.sub_slot.is_last();
+        let can_be_left = built.claims.transactions() > 0 && (!is_only_chance || order.budget.least == 0);
+        self.has_left_block = !is_ready && !self.has_left_block && can_be_left && !self.executor.is_alone();
         if !self.has_left_block {
             return Ok(built);
         }
-        tracing::warn!(%slot, "no other replica has executed the block: its transactions wait for the next slot");
-        spawn_blocking(move || proposal::build(slot, recipients, &inputs, &inputs.empty_block())).await?.map_err(Pass::concluded)
-    }
-
-    /// Claims block and checkpoint in one entry, then signs both. Returns the checkpoint's signature.
-    async fn claim_proposal(&self, slot: Slot, attester: Address, proposal: &Proposal) -> Result<Signature, Pass> {
-        let checkpoint = &proposal.checkpoint;
-        let block = Duty { attester, slot, kind: DutyKind::BlockProposal { index: checkpoint.last_block.index } };
-        let whole = Duty { attester, slot, kind: DutyKind::CheckpointProposal };
-        let requests = vec![
-            ClaimRequest { duties: vec![block], payload: DutyPayload::Block(checkpoint.last_block.clone()) },
-            ClaimRequest { duties: vec![whole], payload: DutyPayload::Checkpoint(checkpoint.clone()) },
-        ];
-        let mut grants = self.claim(slot, requests).await?.into_iter();
-        failpoint::reach("claim-committed", slot).await;
-        let (Some(block), Some(checkpoint)) = (grants.next(), grants.next()) else {
-            return Err(Retry::Unanswered.into());
-        };
-        self.sign(block).await?;
-        failpoint::reach("block-signed", slot).await;
-        let signature = self.sign(checkpoint).await?.1;
-        failpoint::reach("checkpoint-claimed", slot).await;
-        Ok(signature)
-    }
-
-    /// Claims and signs the attestations of all our attesters in the committee: one entry, one payload.
-    async fn attest(
-        &self,
-        slot: Slot,
-        committee: &[Address],
-        proposal: &Proposal,
-        (proposer, proposer_signature): (Address, Signature),
-    ) -> Result<Attestations, Pass> {
-        let ours = committee.iter().copied().filter(|member| self.builds_for(member));
-        let duties: Vec<Duty> = ours.map(|attester| Duty { attester, slot, kind: DutyKind::Attestation }).collect();
-        let checkpoint = &proposal.checkpoint;
-        let payload = DutyPayload::Attestation(AttestationPayload {
-            header: checkpoint.header,
-            archive: checkpoint.archive,
-            fee_asset_price_modifier: checkpoint.fee_asset_price_modifier,
-            proposer_signature,
-        });
-        let root = payload.signing_root();
-        let grants = self.claim_attestations(slot, ClaimRequest { duties, payload }).await?;
-        let signed = self.keystore.sign_all(grants, self.deadline()).await;
-        for error in signed.iter().filter_map(|one| one.as_ref().err()) {
-            tracing::warn!(%slot, %error, "an attestation is not signed");
+        tracing::warn!(%slot, %index, "no other replica has executed the block: its transactions wait for the next one");
+        if !is_only_chance {
+            return Err(Retry::NextBlock.into());
         }
-        let signatures = bundle::gather(signed, proposer, required_signatures(committee.len())).map_err(unsigned)?;
-        Ok(Attestations { root, signatures })
+        // Any successor can finish an empty one.
+        self.executor.build(&[], Order { budget: Budget { most: 0, ..order.budget }, ..order }, inputs).await
     }
 
-    async fn claim_bundle(
-        &self,
-        slot: Slot,
-        proposer: Address,
-        committee: &[Address],
-        proposal: &Proposal,
-        attestations: &Attestations,
-    ) -> Result<(), Pass> {
-        let bundle = bundle::assemble(proposal, &attestations.root, committee, proposer, &attestations.signatures)
-            .map_err(Pass::concluded)?;
-        let duty = Duty { attester: proposer, slot, kind: DutyKind::AttestationsAndSigners };
-        // The publisher claims it again to sign it: the grant made here is not needed.
-        self.claim(slot, vec![ClaimRequest { duties: vec![duty], payload: DutyPayload::Bundle(bundle) }]).await?;
-        Ok(())
+    /// The checkpoint over blocks that are claimed. A successor needs its blobs, so that it is rehearsed too.
+    async fn close(&self, proposer: Address, blocks: &[BlockPayload], inputs: L1Inputs) -> Result<Executed, Pass> {
+        let closed = self.executor.close(blocks, inputs).await?;
+        self.make_ready(proposer, &closed, SubSlot::latest(&self.config.timetable).time).await;
+        failpoint::reach_in("block-rehearsed", self.work.slot, BlockIndex::new(blocks.len() as u64)).await;
+        Ok(closed)
     }
 
-    /// Claims attestations. What the log refuses to one attester (not bound yet, released, frozen, below its own floor) costs that one's
-    /// signature and no other's: whether enough are left is decided when the bundle is assembled.
-    async fn claim_attestations(&self, slot: Slot, request: ClaimRequest) -> Result<Vec<Grant>, Pass> {
-        let (mut granted, mut refused) = (Vec::new(), None);
-        for verdict in self.log.claim(vec![request], self.deadline()).await? {
-            match verdict {
-                Ok(grant) => granted.push(grant),
-                Err(conflict @ Refusal::Conflict { .. }) => return Err(Retry::Adopt(Box::new(conflict)).into()),
-                Err(refusal) => {
-                    tracing::warn!(%slot, %refusal, "an attestation is not granted");
-                    refused = refused.or(Some(refusal));
-                }
-            }
+    /// Whether another replica has come to the same. For transactions it gets twice the `time` that they had here.
+    async fn make_ready(&self, proposer: Address, executed: &Executed, time: Duration) -> bool {
+        let allowance = if executed.claims.transactions() == 0 { Duration::ZERO } else { time.saturating_mul(2) };
+        let wait = patience(&self.schedule, self.readiness.round_trip()) + allowance;
+        let ready =
+            self.readiness.make_ready(&Draft { proposer, claims: executed.claims.clone() }, &executed.ready(), wait).await;
+        ready.inspect(|replica| self.executor.note_rehearsal(self.work.slot, *replica)).is_some()
+    }
+
+    /// The log does not tell in which sub-slot a block was built, only that it was in none before its index.
+    fn pace(&self, earlier: &Claims) -> Pace {
+        if earlier.blocks.last().is_some_and(|block| block.is_last) {
+            return Pace::Over;
         }
-        match refused.filter(|_| granted.is_empty()) {
-            Some(refusal) => Err(Pass::concluded(SlotOutcome::Refused(refusal))),
-            None => Ok(granted),
-        }
+        let first_free = self.work.first_free.max(earlier.blocks.len() as u64);
+        pace(&self.config.timetable, since_build_start(&self.schedule, self.work.slot), first_free)
     }
 
-    /// Claims, and turns refusals into the next step: adopt a bound payload, or leave the slot.
-    async fn claim(&self, slot: Slot, requests: Vec<ClaimRequest>) -> Result<Vec<Grant>, Pass> {
-        let verdicts = self.log.claim(requests, self.deadline()).await?;
-        verdicts
-            .into_iter()
-            .map(|verdict| match verdict {
-                Ok(grant) => Ok(grant),
-                Err(conflict @ Refusal::Conflict { .. }) => {
-                    tracing::warn!(%slot, "another payload is bound for the duty: adopting it");
-                    Err(Retry::Adopt(Box::new(conflict)).into())
-                }
-                Err(refusal) => Err(Pass::concluded(SlotOutcome::Refused(refusal))),
-            })
-            .collect()
+    fn budget(&self, earlier: &Claims, sub_slot: SubSlot) -> Budget {
+        self.config.policy.budget(earlier, sub_slot, self.view.l1.constants().mana_limit)
     }
 
-    async fn sign(&self, grant: Grant) -> Result<(Address, Signature), Pass> {
-        let signed = self.keystore.sign(grant, self.deadline()).await.map_err(unsigned)?;
-        Ok((signed.duty.attester, signed.signature))
+    /// A want of transactions hinders only a slot that gets no checkpoint without them.
+    const fn too_few(&self, earlier: &Claims) -> Retry {
+        if earlier.is_empty() && !self.config.policy.builds_if_empty { Retry::TooFewTransactions } else { Retry::NextBlock }
     }
-
-    /// Of one claim or signature.
-    fn deadline(&self) -> Instant {
-        Instant::now() + self.config.claim_timeout
-    }
-}
-
-/// A remote signer that did not answer is asked again while the slot lasts; whatever else went wrong stays so.
-fn unsigned(error: SignError) -> Pass {
-    if error.may_pass() { Retry::Signer(error).into() } else { Pass::concluded(error) }
 }
 
 fn report(slot: Slot, outcome: &SlotOutcome) {

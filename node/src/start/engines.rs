@@ -13,7 +13,7 @@ use ollin_keystore::{OutletRecord, UnboundKeystore};
 use ollin_l1::L1;
 use ollin_lead::{Chain, LeadHandle, signers};
 use ollin_publisher::{Publisher, PublisherConfig};
-use ollin_sequencer::{Readiness, Rehearsal, Sequencer, SequencerConfig};
+use ollin_sequencer::{BlockPolicy, Readiness, Rehearsal, Sequencer, SequencerConfig};
 use tokio_util::sync::CancellationToken;
 
 use super::rollup::Reached;
@@ -85,7 +85,15 @@ impl Engines<'_> {
         let (transactions, exchange) = Transactions::open(l1, archiver, log, config)?;
         spawn(tasks, "exchange of transactions", ok(exchange.run(shutdown.clone())));
         let (executor, keystore) = (transactions.executor.clone(), || Arc::clone(&chain.keystore));
-        let engine = SequencerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, claim_timeout: CLAIM_TIMEOUT };
+        let policy = BlockPolicy {
+            min_transactions: usize::try_from(config.sequencer.min_txs_per_block).unwrap_or(usize::MAX),
+            builds_if_empty: config.sequencer.build_checkpoint_if_empty,
+            max_per_block: config.sequencer.max_txs_per_block,
+            max_per_checkpoint: config.sequencer.max_txs_per_checkpoint,
+            allocation_percent: config.sequencer.block_allocation_percent,
+        };
+        let engine =
+            SequencerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, policy, claim_timeout: CLAIM_TIMEOUT };
         let (readiness, drafts) = Readiness::open(log.clone());
         let sequencer =
             Sequencer::new(log.clone(), keystore(), l1.clone(), executor.clone(), readiness.clone(), engine, reports.sequencer);

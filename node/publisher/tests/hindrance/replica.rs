@@ -107,11 +107,17 @@ impl Replica {
         let timetable = Timetable::new(&l1.schedule(), Duration::from_secs(1), Duration::ZERO, None).unwrap();
         let whole = Duration::from_secs(l1.schedule().slot_duration);
         let initialize_deadline = if manner.always_late { Duration::ZERO } else { whole };
-        let config =
-            SequencerConfig { timetable: Timetable { initialize_deadline, ..timetable }, claim_timeout: Duration::from_secs(2) };
+        let policy = BlockPolicy {
+            min_transactions: 1,
+            builds_if_empty: manner.build_if_empty,
+            max_per_block: None,
+            max_per_checkpoint: None,
+            allocation_percent: 100,
+        };
+        let timetable = Timetable { initialize_deadline, ..timetable };
+        let config = SequencerConfig { timetable, policy, claim_timeout: Duration::from_secs(2) };
         let pool = Pool::open(&directory.path().join("pool"), l1.clone(), view.clone(), PoolConfig::default()).unwrap();
-        let policy = BlockPolicy { min_transactions: usize::from(!manner.build_if_empty), max_transactions: 1, time: whole };
-        let executor = Executor::new(view.clone(), Exchange::connect(pool, &log).0, policy);
+        let executor = Executor::new(view.clone(), Exchange::connect(pool, &log).0);
         let engine = Sequencer::new(
             log.clone(),
             Arc::clone(&keystore),

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use futures::future::join_all;
 use ollin_consensus::certificates::{self, NewReplica};
-use ollin_consensus::{Binding, ClaimRequest, ConsensusConfig, Timers};
+use ollin_consensus::{Binding, ConsensusConfig, Timers};
 use ollin_protocol::header::{BlockHeader, CheckpointHeader};
 use ollin_protocol::payload::BlockPayload;
 use ollin_protocol::units::{BlockIndex, CheckpointNumber};
@@ -13,6 +13,7 @@ use tokio::sync::mpsc::Receiver;
 use tokio::task::JoinHandle;
 
 use super::*;
+use crate::proposal::tests::several;
 
 /// Far longer than any answer here takes.
 const WAIT: Duration = Duration::from_secs(60);
@@ -62,7 +63,7 @@ impl Cluster {
 fn begin(leader: &Readiness, slot: u64) -> JoinHandle<()> {
     let (leader, (draft, own)) = (leader.clone(), drafted(slot));
     tokio::spawn(async move {
-        leader.make_ready(draft, &own, WAIT).await;
+        leader.make_ready(&draft, &own, WAIT).await;
     })
 }
 
@@ -87,7 +88,15 @@ fn drafted(slot: u64) -> (Draft, Ready) {
     };
     let header = CheckpointHeader { slot, ..CheckpointHeader::default() };
     let checkpoint = CheckpointPayload { header, archive, fee_asset_price_modifier: 0, block_count: 2, last_block, checkpoint };
-    (Draft { proposer: PROPOSER, checkpoint }, Ready { slot, archive, blob_hashes: vec![B256::repeat_byte(1)] })
+    (
+        Draft { proposer: PROPOSER, claims: Claims::single(checkpoint) },
+        Ready { slot, archive, blob_hashes: vec![B256::repeat_byte(1)] },
+    )
+}
+
+/// Two blocks of slot 9, without their checkpoint.
+fn open_draft() -> Draft {
+    Draft { proposer: PROPOSER, claims: Claims { checkpoint: None, ..several(1, 2) } }
 }
 
 /// The next draft, which must come before `begun` ends.
@@ -112,19 +121,6 @@ async fn a_checkpoint_is_not_claimed_before_another_replica_has_executed_it() {
     answer(other, &Ok(own.clone()));
     begun.await.unwrap();
     assert_eq!(leader.protection(own.slot), Some(Protection::Ready));
-
-    // Not a second time for one slot; and a successor that finds a checkpoint bound loses no time.
-    leader.make_ready(draft, &own, WAIT).await;
-    let (bound, own) = drafted(11);
-    let duties = vec![Duty { attester: PROPOSER, slot: own.slot, kind: DutyKind::CheckpointProposal }];
-    let request = ClaimRequest { duties, payload: DutyPayload::Checkpoint(bound.checkpoint.clone()) };
-    leader.log.claim(vec![request], Instant::now() + WAIT).await.unwrap();
-    tokio::select! {
-        biased;
-        _ = first.recv() => panic!("a bound checkpoint needs nobody"),
-        _ = leader.make_ready(bound, &own, WAIT) => {}
-    }
-    assert_eq!(leader.protection(own.slot), None);
     cluster.shutdown().await;
 }
 
@@ -148,17 +144,46 @@ async fn a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprot
     cluster.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn each_block_is_rehearsed_and_one_that_was_not_leaves_its_slot_unprotected() {
+    let cluster = Cluster::created().await;
+    let (leader, [mut first, second]) = cluster.leader_and_drafts();
+    drop(second);
+    let (own, refusal) = (drafted(9).1, NotReady::Unable { reason: "L1 is not read".to_owned() });
+    let rounds = [
+        (Ok(own.clone()), Protection::Ready),
+        (Err(refusal), Protection::Unprotected),
+        (Ok(own.clone()), Protection::Unprotected),
+    ];
+    for (said, protection) in rounds {
+        let (asking, own) = (leader.clone(), own.clone());
+        let mut begun = tokio::spawn(async move { _ = asking.make_ready(&open_draft(), &own, WAIT).await });
+        let question = asked(&mut first, &mut begun).await;
+        assert_eq!(Draft::decode(&question.bytes), Some(open_draft()));
+        answer(question, &said);
+        begun.await.unwrap();
+        assert_eq!(leader.protection(Slot::new(9)), Some(protection));
+    }
+    cluster.shutdown().await;
+}
+
+#[test]
+fn a_checkpoint_of_one_block_is_drafted_as_earlier_releases_read_it() {
+    let (draft, _) = drafted(9);
+    assert_eq!(DRAFTS.decode(&draft.encode()), draft.claims.checkpoint.map(|checkpoint| (PROPOSER, checkpoint)));
+}
+
 mod fuzz {
     use super::*;
 
     #[test]
     fn drafts_that_are_accepted_are_read_as_they_are_written() {
         let (draft, ready) = drafted(9);
-        let seeds = [DRAFTS.encode(&draft), DRAFTS.encode(&Ok::<_, NotReady>(ready))];
+        let seeds = [draft.encode(), open_draft().encode(), DRAFTS.encode(&Ok::<_, NotReady>(ready))];
         ollin_fuzz::Fuzz::new("draft").seeds(seeds.map(Vec::from)).run(|bytes| {
             drop(DRAFTS.decode::<Result<Ready, NotReady>>(bytes));
             let Some(draft) = Draft::decode(bytes) else { return };
-            assert_eq!(Draft::decode(&DRAFTS.encode(&draft)), Some(draft));
+            assert_eq!(Draft::decode(&draft.encode()), Some(draft));
         });
     }
 }

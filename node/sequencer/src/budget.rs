@@ -1,0 +1,96 @@
+//! How many transactions a block needs and takes.
+//!
+//! Source: npm @aztec/sequencer-client 4.1.2, `src/client/sequencer-client.ts`, `src/sequencer/checkpoint_proposal_job.ts`.
+
+use std::time::Duration;
+
+use ollin_execution::Room;
+
+use crate::claims::Claims;
+use crate::pace::SubSlot;
+
+/// How a proposer fills blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BlockPolicy {
+    /// With fewer transactions a sub-slot gets no block.
+    pub min_transactions: usize,
+    /// A slot that has no block by its last sub-slot gets one all the same.
+    pub builds_if_empty: bool,
+    /// The most transactions of a block.
+    pub max_per_block: Option<usize>,
+    /// The most of a checkpoint.
+    pub max_per_checkpoint: Option<usize>,
+    /// What a block may take, in percent of an even share of its checkpoint.
+    pub allocation_percent: u64,
+}
+
+/// What one block is filled by.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Budget {
+    /// With fewer transactions it is not made, unless it is full.
+    pub(crate) least: usize,
+    pub(crate) most: usize,
+    /// Its part of the checkpoint's gas.
+    pub(crate) share: Room,
+    /// For executing and hashing.
+    pub(crate) time: Duration,
+}
+
+impl BlockPolicy {
+    /// Of the block that follows `earlier`.
+    pub(crate) fn budget(&self, earlier: &Claims, sub_slot: SubSlot, mana_limit: u128) -> Budget {
+        let part = |whole: usize| {
+            let part = (whole as u128 * u128::from(self.allocation_percent)).div_ceil(u128::from(sub_slot.count.max(1)) * 100);
+            usize::try_from(part).unwrap_or(usize::MAX)
+        };
+        let left = self.max_per_checkpoint.map(|whole| whole.saturating_sub(earlier.transactions()));
+        let most = self.max_per_block.or(self.max_per_checkpoint.map(part)).into_iter().chain(left).min().unwrap_or(usize::MAX);
+        let least = if !earlier.is_empty() {
+            // Only the first block of a checkpoint may be empty.
+            self.min_transactions.min(most).max(1)
+        } else if sub_slot.is_last() && self.builds_if_empty {
+            0
+        } else {
+            self.min_transactions.min(most)
+        };
+        let share = Room::of_checkpoint(mana_limit).share(sub_slot.count, self.allocation_percent);
+        Budget { least, most, share, time: sub_slot.time }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proposal::tests::several;
+
+    const MAINNET: BlockPolicy = BlockPolicy {
+        min_transactions: 1,
+        builds_if_empty: true,
+        max_per_block: None,
+        max_per_checkpoint: Some(72),
+        allocation_percent: 120,
+    };
+
+    /// After so many blocks of one transaction each.
+    fn bounds(policy: BlockPolicy, blocks: usize, number: u64, count: u64) -> (usize, usize) {
+        let earlier = Claims { blocks: several(1, 3).blocks[..blocks].to_vec(), checkpoint: None };
+        let budget = policy.budget(&earlier, SubSlot { number, count, time: Duration::ZERO }, 1);
+        (budget.least, budget.most)
+    }
+
+    #[test]
+    fn a_block_takes_its_share_of_the_checkpoint_and_no_more_than_is_left() {
+        assert_eq!(bounds(MAINNET, 0, 0, 4), (1, 22));
+        assert_eq!(bounds(BlockPolicy { max_per_block: Some(30), ..MAINNET }, 0, 0, 4), (1, 30));
+        assert_eq!(bounds(BlockPolicy { max_per_block: Some(100), ..MAINNET }, 3, 3, 4), (1, 69));
+        assert_eq!(bounds(BlockPolicy { max_per_checkpoint: Some(3), ..MAINNET }, 3, 3, 4), (1, 0));
+        assert_eq!(bounds(MAINNET, 0, 0, 1), (0, 72));
+    }
+
+    #[test]
+    fn only_a_first_block_is_empty_and_at_the_last_moment_unless_none_are_asked_for() {
+        assert_eq!([2, 3].map(|number| bounds(MAINNET, 0, number, 4).0), [1, 0]);
+        assert_eq!(bounds(BlockPolicy { builds_if_empty: false, ..MAINNET }, 0, 3, 4).0, 1);
+        assert_eq!([0, 1].map(|blocks| bounds(BlockPolicy { min_transactions: 0, ..MAINNET }, blocks, 1, 4).0), [0, 1]);
+    }
+}

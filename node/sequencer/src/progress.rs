@@ -1,0 +1,98 @@
+//! A checkpoint as far as it is executed here: its payloads, and the fork that its next block stands on.
+
+use std::sync::Arc;
+
+use ollin_archiver::{Proposed, ProposedBlock, StoredBlock};
+use ollin_execution::{Block, Conditions, Room, Runtime};
+use ollin_protocol::chain::{BlockContent, BuiltBlock};
+use ollin_protocol::payload::BlockPayload;
+use ollin_protocol::tx::TxHash;
+use ollin_protocol::units::Slot;
+use ollin_world_state::{ApplyError, Fork, SealError, Sealed, Tree, WorldState};
+
+use crate::outcome::{Pass, Retry};
+use crate::pace::SubSlot;
+use crate::proposal::{AbandonReason, Assembly, BuildError, L1Inputs, Recipients};
+
+/// A block's content, and the trees after it.
+pub(crate) type Made = (BlockContent, Sealed);
+
+/// The first blocks of a checkpoint, none at first.
+#[derive(Clone, Debug)]
+pub(crate) struct Progress {
+    pub(crate) slot: Slot,
+    pub(crate) assembly: Assembly,
+    pub(crate) proposed: Proposed,
+    /// Of the next block.
+    fork: Fork,
+    conditions: Conditions,
+    room: Room,
+}
+
+impl Progress {
+    /// Begins the checkpoint of `slot` on the state that `inputs` name.
+    pub(crate) fn begin(slot: Slot, recipients: Recipients, inputs: &L1Inputs, state: &WorldState) -> Result<Self, Pass> {
+        let tip = state.tip().map_err(SealError::from)?;
+        // The archiver may have moved since the inputs were read.
+        if tip.state().archive != inputs.parent.archive() {
+            return Err(Retry::NotSynced.into());
+        }
+        let assembly = Assembly::begin(slot, recipients, inputs).map_err(|error| Pass::concluded(BuildError::from(error)))?;
+        let mut fork = tip.fork();
+        fork.begin_checkpoint(&inputs.messages).map_err(|_| SealError::Full(Tree::L1ToL2Message))?;
+        let (conditions, room) = (inputs.conditions(), Room::of_checkpoint(inputs.mana_limit));
+        Ok(Self { slot, assembly, proposed: Proposed::default(), fork, conditions, room })
+    }
+
+    pub(crate) fn blocks(&self) -> &[BlockPayload] {
+        self.assembly.blocks()
+    }
+
+    /// The next block, with what the earlier ones have published and have left of the checkpoint.
+    pub(crate) fn next_block(&self, runtime: Arc<Runtime>) -> Block {
+        let mut block = Block::new(self.fork.clone(), self.conditions, runtime).knowing(Arc::clone(self.proposed.published()));
+        block.confine(self.room);
+        block
+    }
+
+    /// The next block from the effects that an earlier execution has left.
+    pub(crate) fn restore(&self, content: BlockContent) -> Result<Made, Pass> {
+        let mut fork = self.fork.clone();
+        match content.effects.iter().try_for_each(|effect| fork.apply(effect)) {
+            Ok(()) => {}
+            Err(ApplyError::Read(error)) => return Err(SealError::from(error).into()),
+            Err(error) => return Err(Pass::concluded(AbandonReason::execution(error))),
+        }
+        let sealed = fork.seal()?;
+        Ok((BlockContent { state: sealed.state().partial, ..content }, sealed))
+    }
+
+    /// With a block that was built here.
+    pub(crate) fn with_built(mut self, made: Made, sub_slot: SubSlot) -> Result<Self, Pass> {
+        let built = self.assembly.add(&made.0, sub_slot).map_err(|error| Pass::concluded(BuildError::from(error)))?;
+        self.with(built, made)
+    }
+
+    /// With a claimed block, if its execution here has given every byte of it.
+    pub(crate) fn with_repeated(mut self, made: Made, claimed: &BlockPayload) -> Result<Self, Pass> {
+        let built = self.assembly.repeat(claimed, &made.0).map_err(Pass::concluded)?;
+        self.with(built, made)
+    }
+
+    fn with(mut self, built: BuiltBlock, (content, sealed): Made) -> Result<Self, Pass> {
+        let payload = self.blocks().last().expect("the assembly has just taken the block");
+        let record = StoredBlock {
+            header: built.header,
+            hash: built.hash,
+            archive: built.archive,
+            checkpoint: payload.checkpoint,
+            index: payload.index,
+            transactions: payload.tx_hashes.iter().copied().map(TxHash::new).collect(),
+        };
+        let state = sealed.close(built.hash)?;
+        (self.fork, self.room) = (state.fork(), self.room.after(&content.effects, content.mana));
+        self.conditions.block = record.number().saturating_add(1);
+        self.proposed.push(ProposedBlock { record, effects: content.effects, state });
+        Ok(self)
+    }
+}
