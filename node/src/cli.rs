@@ -1,10 +1,13 @@
 //! The command line.
 
+use std::any::TypeId;
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand};
+use clap::builder::{PathBufValueParser, StringValueParser, TypedValueParser};
+use clap::{Arg, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use ollin_config::{Modules, SettingFlags, StartRequest};
 use ollin_consensus::{FRAME_VERSION, Supported};
+use ollin_text::unquoted;
 
 /// A highly available sequencer for Aztec: several replicas, one identity.
 #[derive(Debug, Parser)]
@@ -13,6 +16,30 @@ pub(crate) struct Cli {
     /// What to do.
     #[command(subcommand)]
     pub(crate) command: Command,
+}
+
+impl Cli {
+    /// This process's command line and variables.
+    pub(crate) fn read() -> Result<Self, clap::Error> {
+        Self::from_arg_matches(&with_settings(Self::command()).try_get_matches()?)
+    }
+}
+
+fn with_settings(command: clap::Command) -> clap::Command {
+    command.mut_args(as_setting).mut_subcommands(with_settings)
+}
+
+/// An argument that has a variable is read as `start` reads its settings: without quotes, and an empty variable counts as none. The help
+/// shows no value, which may be a key.
+fn as_setting(argument: Arg) -> Arg {
+    let Some(name) = argument.get_env() else { return argument };
+    let is_empty = std::env::var(name).is_ok_and(|value| unquoted(&value).is_empty());
+    let argument = if is_empty { argument.env(None) } else { argument.hide_env_values(true) };
+    if argument.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
+        argument.value_parser(PathBufValueParser::new().map(|path| path.to_str().map(unquoted).map_or(path, PathBuf::from)))
+    } else {
+        argument.value_parser(StringValueParser::new().map(|text| unquoted(&text)))
+    }
 }
 
 /// With what decides whether two programs work in one cluster.
@@ -79,13 +106,23 @@ impl StartArgs {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
 
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn every_variable_is_a_path_or_a_text_as_its_reader_takes_for_granted() {
+        let mut commands = vec![Cli::command()];
+        while let Some(command) = commands.pop() {
+            for argument in command.get_arguments().filter(|argument| argument.get_env().is_some()) {
+                let read = argument.get_value_parser().type_id();
+                assert!(read == TypeId::of::<PathBuf>() || read == TypeId::of::<String>(), "{}", argument.get_id());
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
     }
 
     #[test]

@@ -13,7 +13,6 @@ mod transactions;
 use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
-use clap::Parser;
 use cli::{Cli, Command};
 use ollin_command::refusal;
 use ollin_config::NodeConfig;
@@ -22,7 +21,7 @@ use ollin_text::secret;
 fn main() -> ExitCode {
     // One crypto provider for every TLS of the process; another part may have installed it.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let cli = match Cli::try_parse() {
+    let cli = match Cli::read() {
         Ok(cli) => cli,
         Err(error) => return misunderstood(&error),
     };
@@ -39,7 +38,7 @@ fn main() -> ExitCode {
 /// is left.
 fn misunderstood(error: &clap::Error) -> ExitCode {
     if error.use_stderr() {
-        eprint!("{}", secret::hide(&error.to_string()));
+        eprint!("{}", secret::hide_arguments(&error.to_string()));
     } else {
         // Nobody is left to be told.
         let _ = error.print();

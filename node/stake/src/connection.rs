@@ -26,7 +26,7 @@ const REGISTRIES: [(u64, Address); 3] = [
     (31_337, address!("610178da211fef7d417bc0e6fed39f05609ad788")),
 ];
 
-// Texts that are parsed later: clap would repeat a URL, with its key, in an error, and an empty variable counts as none.
+// Texts that are parsed later: clap would repeat a URL, with its key, in an error.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Network")]
 pub(crate) struct ConnectionArgs {
@@ -65,7 +65,7 @@ impl ConnectionArgs {
     pub(crate) async fn connect(&self) -> Result<Rollup, StakeError> {
         const URLS: &str = "--l1-rpc-urls (ETHEREUM_HOSTS)";
         const REGISTRY: &str = "--registry-address (REGISTRY_CONTRACT_ADDRESS)";
-        let url = |text| Url::parse(unquoted(text)).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        let url = |text| Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let rpc_urls: Option<Vec<Url>> = given(&self.l1_rpc_urls).and_then(|text| text.split(',').map(url).collect());
         let rpc_urls = rpc_urls.ok_or_else(|| wrong(URLS, "expected L1 endpoints, each with http:// or https://"))?;
         let registry = given(&self.registry_address).map(input::address).transpose().map_err(|fault| wrong(REGISTRY, fault))?;
@@ -114,12 +114,7 @@ impl ConnectionArgs {
 }
 
 fn given(setting: &Option<String>) -> Option<&str> {
-    setting.as_deref().map(unquoted).filter(|text| !text.is_empty())
-}
-
-/// `docker run --env-file` leaves the quotes of an `.env` in the values.
-fn unquoted(text: &str) -> &str {
-    text.trim().trim_matches(['"', '\''])
+    setting.as_deref().filter(|text| !text.is_empty())
 }
 
 fn wrong(setting: &str, fault: impl std::fmt::Display) -> StakeError {

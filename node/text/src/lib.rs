@@ -32,6 +32,24 @@ pub fn read(path: &Path) -> Result<String> {
     decode(&std::fs::read(path)?).map(str::to_owned)
 }
 
+/// A value without the quotes around it, or around each item of a list: `docker run --env-file`, a compose list and a unit file are no shell.
+/// A path of that very name keeps them.
+pub fn unquoted(text: &str) -> String {
+    fn inner(text: &str) -> &str {
+        let text = text.trim();
+        let within = |quote| text.strip_prefix(quote)?.strip_suffix(quote).filter(|inner| !inner.contains(quote));
+        ['"', '\''].into_iter().find_map(within).map_or(text, str::trim)
+    }
+    let text = text.trim();
+    if !text.contains(['"', '\'']) || Path::new(text).exists() {
+        text.to_owned()
+    } else if inner(text) != text {
+        inner(text).to_owned()
+    } else {
+        text.split(',').map(inner).collect::<Vec<_>>().join(",")
+    }
+}
+
 fn invalid(message: String) -> Error {
     Error::new(ErrorKind::InvalidData, message)
 }
