@@ -42,6 +42,24 @@ fn quotes_around_any_value_are_taken_off() {
 }
 
 #[test]
+fn every_command_takes_quotes_off_and_an_empty_variable_for_none() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = |arguments: &[&str], keys: &str| {
+        let mut command = ollin(arguments);
+        command.current_dir(&directory).env("KEY_STORE_DIRECTORY", keys);
+        command
+    };
+    says(&mut here(&["keys", "new", "--fee-recipient", &format!("0x{:064x}", 1)], ""), 0, "Write these words down");
+    for keys in ["\"keys\"", "'keys'", "", "\"\""] {
+        says(&mut here(&["keys", "check"], keys), 0, "is valid");
+        says(&mut here(&["keys", "list"], keys), 0, "attester");
+    }
+    let mut status = here(&["sequencer", "status"], "\"missing\"");
+    says(status.env("ETHEREUM_HOSTS", "\"http://a.example\",'http://b.example'"), 1, "the keystore missing cannot");
+    says(ollin(&["duties", "import"]).env("OLLIN_FROM_POSTGRES", "\"\""), 2, "<FILE>");
+}
+
+#[test]
 fn what_is_surely_not_meant_is_refused_with_its_cause() {
     for (name, value, cause) in [
         ("DATA_DIRECTORY", "~/data", "no shell has expanded it"),
@@ -83,6 +101,21 @@ fn no_output_repeats_what_looks_like_a_key() {
     for name in ["KEY_STORE_DIRECTORY", "REGISTRY_CONTRACT_ADDRESS", "LOG_LEVEL", "OLLIN_CONFIG"] {
         hides(ollin(&PRINT).env(name, key), 1);
     }
+    for command in [&["keys", "check"][..], &["keys", "list", "--json"], &["sequencer", "status"]] {
+        hides(ollin(command).env("KEY_STORE_DIRECTORY", key), 1);
+    }
+    assert!(!says(ollin(&["sequencer", "--help"]).env("L1_CHAIN_ID", key), 0, "L1_CHAIN_ID").contains("1f1f"));
+}
+
+#[test]
+fn no_output_repeats_a_mnemonic() {
+    let words = "legal winner thank year wave sausage worth useful legal winner thank yellow";
+    let hides = |command: &mut Command, code| assert!(!says(command, code, "looks like a key").contains("winner"));
+    hides(&mut ollin(&["keys", "check", "--json", words]), 1);
+    hides(&mut ollin(&["keys", "new", words]), 2);
+    hides(&mut ollin(&["keys", "new", &format!("--count={words}")]), 2);
+    hides(ollin(&["keys", "list"]).env("KEY_STORE_DIRECTORY", format!("'{words}'")), 1);
+    hides(ollin(&PRINT).env("REGISTRY_CONTRACT_ADDRESS", words), 1);
 }
 
 #[test]
