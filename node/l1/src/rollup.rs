@@ -288,6 +288,14 @@ impl L1 {
     /// [`L1Error`], also where nothing is shown for it: the endpoint lags behind the one that gave the log, or a reorg took it. Whoever passed
     /// over it might never see it again; asked once more, L1 shows both or neither.
     pub async fn logged_transaction(&self, block: L1BlockNumber, hash: B256) -> Result<L1Transaction, L1Error> {
+        Ok(self.logged_with_payer(block, hash).await?.0)
+    }
+
+    /// The same, and who paid for it.
+    ///
+    /// # Errors
+    /// As [`Self::logged_transaction`].
+    pub async fn logged_with_payer(&self, block: L1BlockNumber, hash: B256) -> Result<(L1Transaction, Address), L1Error> {
         const CALL: &str = "eth_getTransactionByHash";
         let found = match answer(CALL, self.provider().get_transaction_by_hash(hash).await) {
             Ok(None) | Err(L1Error::Rpc { .. }) => self.unindexed_transaction(block, hash).await,
@@ -295,7 +303,7 @@ impl L1 {
         };
         let found =
             found.ok_or_else(|| L1Error::Malformed { call: CALL, reason: format!("nothing for {hash}, whose log was shown") })?;
-        Ok(L1Transaction { to: TransactionTrait::to(&found), input: found.input().clone() })
+        Ok((L1Transaction { to: TransactionTrait::to(&found), input: found.input().clone() }, found.inner.signer()))
     }
 
     /// By its place in its block: Geth forgets hashes after 326 days, and a minimal Reth keeps none.

@@ -5,8 +5,8 @@ pub mod abi;
 use std::fmt;
 
 use alloy::eips::BlockId;
-use alloy::network::{TransactionBuilder, TransactionResponse};
-use alloy::primitives::{Address, B256, Bytes, U256};
+use alloy::network::TransactionBuilder;
+use alloy::primitives::{Address, Bytes, U256};
 use alloy::providers::Provider;
 use alloy::rpc::types::TransactionRequest;
 use alloy::sol_types::SolCall;
@@ -184,14 +184,5 @@ impl L1 {
     pub async fn estimate_gas(&self, call: &'static str, from: Address, to: Address, calldata: Bytes) -> Result<u64, L1Error> {
         let request = TransactionRequest::default().with_from(from).with_to(to).with_input(calldata);
         answer(call, self.provider().estimate_gas(request).await)
-    }
-
-    /// Who paid for a transaction, if the endpoint knows it.
-    ///
-    /// # Errors
-    /// [`L1Error`].
-    pub async fn payer(&self, transaction: B256) -> Result<Option<Address>, L1Error> {
-        let found = answer("eth_getTransactionByHash", self.provider().get_transaction_by_hash(transaction).await)?;
-        Ok(found.as_ref().map(TransactionResponse::from))
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use alloy::primitives::{Address, B256};
+use alloy::primitives::Address;
 use futures::{StreamExt, TryStreamExt, stream};
 use ollin_archiver::recover_propose;
 use ollin_l1::{CheckpointProposed, L1, L1Error, L1Head, PastEpoch, Scrutiny};
@@ -28,9 +28,9 @@ pub(crate) struct Performance {
     pub(crate) unread_checkpoints: u64,
     #[serde(skip)]
     pub(crate) members: BTreeMap<Address, Duties>,
-    /// The transaction of each proposer's last checkpoint.
+    /// Who paid for each proposer's last checkpoint.
     #[serde(skip)]
-    pub(crate) last_proposals: BTreeMap<Address, B256>,
+    pub(crate) payers: BTreeMap<Address, Address>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -48,7 +48,7 @@ pub(crate) struct Rate {
 }
 
 struct Checkpoint {
-    transaction: B256,
+    payer: Address,
     call: Option<ProposeCall>,
 }
 
@@ -61,8 +61,8 @@ impl Performance {
         let first = last.saturating_sub(epochs);
         let from_slot = schedule.epoch_start(first);
         let checkpoints = checkpoints(l1, head, from_slot).await?;
-        let (committee, members, last_proposals) = Default::default();
-        let mut performance = Self { from_slot, until_slot, committee, unread_checkpoints: 0, members, last_proposals };
+        let (committee, members, payers) = Default::default();
+        let mut performance = Self { from_slot, until_slot, committee, unread_checkpoints: 0, members, payers };
         for epoch in (first.get()..=last.get()).map(Epoch::new) {
             // While the hatch is open the committee has no duties.
             if l1.escape_hatch_open(head.hash, epoch).await? {
@@ -82,8 +82,8 @@ impl Performance {
         let is_valid = |call: &ProposeCall| call.attestations.validate(&epoch.committee, &call.args.attestation_root()).is_ok();
         let checkpoint = checkpoint.filter(|checkpoint| checkpoint.call.as_ref().is_none_or(is_valid));
         self.count(proposer, |duties| &mut duties.proposals, checkpoint.is_some());
-        let Some(Checkpoint { transaction, call }) = checkpoint else { return };
-        self.last_proposals.insert(proposer, *transaction);
+        let Some(Checkpoint { payer, call }) = checkpoint else { return };
+        self.payers.insert(proposer, *payer);
         let entries = call.as_ref().and_then(|call| call.attestations.unpack(epoch.committee.len()).ok());
         self.unread_checkpoints += u64::from(entries.is_none());
         for (member, entry) in epoch.committee.iter().zip(entries.unwrap_or_default()) {
@@ -111,12 +111,12 @@ async fn checkpoints(l1: &L1, head: &L1Head, first: Slot) -> Result<BTreeMap<Slo
 }
 
 async fn checkpoint(l1: &L1, event: &CheckpointProposed) -> Result<(Slot, Checkpoint), L1Error> {
-    let transaction = l1.logged_transaction(event.l1_block, event.transaction).await?;
+    let (transaction, payer) = l1.logged_with_payer(event.l1_block, event.transaction).await?;
     let call = recover_propose(&transaction, l1.contracts().rollup, event).ok();
     let slot = match &call {
         Some(call) => Some(call.args.header.slot),
         None => l1.block_at(event.l1_block).await?.and_then(|block| l1.schedule().slot_at(block.timestamp)),
     };
     let missing = || L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no block {}", event.l1_block) };
-    Ok((slot.ok_or_else(missing)?, Checkpoint { transaction: event.transaction, call }))
+    Ok((slot.ok_or_else(missing)?, Checkpoint { payer, call }))
 }

@@ -120,11 +120,8 @@ async fn attester(rollup: &Rollup, address: Address, queue: &[Address], past: Op
 /// Those of the keystore; of any other attester, who paid for its last checkpoint.
 async fn publishers(rollup: &Rollup, attester: Address, past: Option<&Performance>) -> Result<Vec<Publisher>, L1Error> {
     let entry = rollup.ours.iter().find(|entry| entry.address == attester);
-    let addresses = match (entry, past.and_then(|past| past.last_proposals.get(&attester))) {
-        (Some(entry), _) => entry.publishers.clone(),
-        (None, Some(transaction)) => Vec::from_iter(rollup.l1.payer(*transaction).await?),
-        (None, None) => Vec::new(),
-    };
+    let payer = past.and_then(|past| past.payers.get(&attester).copied());
+    let addresses = entry.map_or_else(|| Vec::from_iter(payer), |entry| entry.publishers.clone());
     let mut publishers = Vec::new();
     for address in addresses {
         let balance_wei = rollup.l1.balance(address).await?;

@@ -2,6 +2,7 @@
 
 use crate::cluster::{self, ADMIN, Cluster, PUBLIC};
 use crate::host::{RECIPIENT, Ran, address, on_l1, until, whole};
+use crate::relay;
 
 /// The commands of the table, with values for their placeholders.
 struct Rows(Vec<String>);
@@ -58,6 +59,9 @@ async fn the_manuals_table_leads_from_no_keys_over_checkpoints_to_the_stake_paid
     let has_proposed = |ran: &Ran| ran.json()["attesters"][0]["performance"]["proposals"]["done"].as_u64() > Some(0);
     let seen = until("a checkpoint of the new attester", look, has_proposed).await.json()["attesters"][0].take();
     assert_eq!(address(&seen["publishers"][0]["address"]), publisher, "known from L1 alone");
+    let unindexed = stranger.with("ETHEREUM_HOSTS", relay::without(&l1, "eth_getTransactionByHash").await);
+    let seen = unindexed.done(&format!("sequencer status {attester}")).await["attesters"][0].take();
+    assert_eq!(address(&seen["publishers"][0]["address"]), publisher, "also where no transaction is found by its hash");
     let status = in_time(rows.next()).await;
     status.says("validating").says("(100%); committee").says(&format!("{publisher} holds 0.9"));
     let doctor = in_time(rows.next()).await;
