@@ -103,6 +103,9 @@ ailments! {
         Warn FundsLow: "send it ether, and keep it above 0.1 ETH",
         Fail FundsGone: "send one of them at least 0.1 ETH",
     }
+    "stake" {
+        Note StakeUntold: "ask `ollin sequencer status ADDRESS`, or the official tools where it cannot read the rollup",
+    }
     "certificates" {
         Fail ClusterFiles: "copy this replica's folder of `ollin cluster certificates` to OLLIN_CLUSTER_DIRECTORY, for its user to read",
         Fail NotListed: "set OLLIN_REPLICA_ID and OLLIN_WITNESS as cluster.json has them for this host",

@@ -70,6 +70,7 @@ pub async fn examine(settings: &Settings) -> Report {
     if let Some(rollup) = settings.rollup.as_ref().filter(|_| settings.signs_only) {
         let endpoints = endpoint::examine(&rollup.l1, &mut lines).await;
         lines.push(rollup::in_outline(rollup, &endpoints).await);
+        lines.push(Ailment::StakeUntold.found("registration and funds are not examined on a replica that only signs"));
     } else if let Some(rollup) = &settings.rollup {
         let endpoints = endpoint::examine(&rollup.l1, &mut lines).await;
         lines.extend(blob::beacons(&rollup.l1).await);

@@ -100,6 +100,8 @@ pub(super) async fn stake(patient @ Patient { l1, withdrawer, .. }: &Patient) {
     let made = host.done(&format!("keys new --fee-recipient {RECIPIENT} --out new --count 3 --staker-output")).await;
     let [slashed, zombie, leaver] = [0, 1, 2].map(|index| address(&made["attesters"][index]["address"]));
     patient.finds(host, &[Ailment::Unregistered, Ailment::FundsLow, Ailment::FundsGone]).await;
+    host.run("doctor --node").await.says("note  stake").says("registration and funds are not examined");
+    patient.provoked.borrow_mut().insert(Ailment::StakeUntold);
     send(&format!("register --withdrawer {withdrawer} --stay")).await;
     patient.finds(host, &[Ailment::Queued]).await;
     send("flush").await;
