@@ -27,6 +27,8 @@ enum Manner {
     Limits,
     /// With this status and no JSON.
     Status(u16),
+    /// With this status, these header lines, and this `data` in a JSON-RPC error.
+    Refuses { status: u16, headers: &'static str, data: &'static str },
     /// Never.
     Hangs,
 }
@@ -58,7 +60,8 @@ impl Server {
                     std::future::pending::<()>().await;
                 }
                 let (status, body) = respond(manner, &request);
-                let head = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", body.len());
+                let headers = if let Manner::Refuses { headers, .. } = manner { headers } else { "" };
+                let head = format!("HTTP/1.1 {status} X\r\n{headers}content-length: {}\r\nconnection: close\r\n\r\n", body.len());
                 let _ = stream.write_all(format!("{head}{body}").as_bytes()).await;
             }
         });
@@ -101,6 +104,9 @@ fn respond(manner: Manner, request: &str) -> (u16, String) {
         }
         Manner::Limits => (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{{"code":-32005,"message":"limit exceeded"}}}}"#)),
         Manner::Status(status) => (status, "<html>".to_owned()),
+        Manner::Refuses { status, data, .. } => {
+            (status, format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{{"code":-32000,"message":"slow down","data":{data}}}}}"#))
+        }
         Manner::Hangs => (200, String::new()),
     }
 }
@@ -162,6 +168,26 @@ async fn a_failed_endpoint_is_asked_once_and_then_passed_over() {
             assert_eq!(provider.get_chain_id().await.unwrap(), 1, "{manner:?}");
         }
         assert_eq!((bad.asked(), good.asked()), (1, 3), "{manner:?}");
+    }
+}
+
+#[tokio::test]
+async fn an_endpoint_is_left_alone_for_the_pause_that_it_names_up_to_a_limit() {
+    for (status, headers, data, pause_s) in [
+        (429, "", "null", 1),
+        (429, "retry-after: 20\r\n", "null", 20),
+        (429, "retry-after: 86400\r\n", "null", 30),
+        (429, "", r#"{"backoff_seconds":20}"#, 20),
+        (200, "", r#"{"rate":{"backoff_seconds":20}}"#, 20),
+        (402, "", "null", 30),
+    ] {
+        let manner = Manner::Refuses { status, headers, data };
+        let server = Server::start(manner).await;
+        let (pool, provider) = pool(vec![server.url.clone()]);
+        let (before, pause) = (Instant::now(), Duration::from_secs(pause_s));
+        provider.get_chain_id().await.unwrap_err();
+        let is_due = |at| pool.endpoints()[0].health.lock().is_due(at);
+        assert!(!is_due(before + pause - Duration::from_millis(1)) && is_due(Instant::now() + pause), "{manner:?}");
     }
 }
 
