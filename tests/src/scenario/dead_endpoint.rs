@@ -77,7 +77,7 @@ async fn heard(world: &World, leader: u64, id: u64, is_heard: bool) -> Result<()
 }
 
 /// Restarts every replica, one after the other, with other L1 endpoints.
-async fn set_hosts(world: &mut World, hosts: &str) -> Result<()> {
+pub(super) async fn set_hosts(world: &mut World, hosts: &str) -> Result<()> {
     let ids: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).collect();
     for id in ids {
         world.kill(id)?;

@@ -1,5 +1,5 @@
-//! A second holder of the key signs while the cluster is down. It is seen on L1 at the next start, the attester is frozen, and an
-//! operator's answer lets it sign again.
+//! A second holder of the key signs while the cluster is down. It is seen on L1 at the next start, also behind an endpoint without
+//! logs, the attester is frozen, and an operator's answer lets it sign again.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use super::missed::recorded;
 use crate::chain::Landed;
 use crate::clock::now_ms;
 use crate::failpoint::Point;
+use crate::l1_proxy::{L1Proxy, Mode};
 use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::World;
@@ -42,8 +43,14 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let landed = outside(world, &mut outcome).await?;
     outcome.figure("signed outside", format!("slot {}", landed.slot()));
 
+    // Their first endpoint says that there are no logs, as one does that has pruned them.
+    let good = world.facts().rpc_url.to_string();
+    let pruned = L1Proxy::start(&good).await?;
+    pruned.set(Mode::NoLogs);
     for id in &ids {
-        world.replica_mut(*id)?.start()?;
+        let replica = world.replica_mut(*id)?;
+        replica.set("ETHEREUM_HOSTS", format!("http://127.0.0.1:{},{good}", pruned.port()));
+        replica.start()?;
     }
     world.settled(super::SETTLED).await?;
     let mut shown = None;
@@ -90,6 +97,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     outcome.check(format!("the attester signs again: {:?}", next.as_ref().map(Landed::slot)), next.is_ok());
     let look = || async { world.replica(leader).ok()?.status().await?.frozen.is_empty().then_some(()) };
     outcome.check("the status is clear", until("a clear status", FOUND, look).await.is_ok());
+    super::dead_endpoint::set_hosts(world, &good).await?;
     Ok(outcome)
 }
 
