@@ -3,6 +3,7 @@
 use ollin_guard::CommandRejection;
 use ollin_protocol::units::ReplicaId;
 
+use crate::leadership::HandOverRefusal;
 use crate::membership::MemberRefusal;
 use crate::rules::UpgradeRefusal;
 
@@ -36,6 +37,8 @@ pub enum LogError<R> {
 pub type CommandError = LogError<CommandRejection>;
 /// Of a change of the members.
 pub type MemberError = LogError<MemberRefusal>;
+/// Of handing leadership over.
+pub type HandOverError = LogError<HandOverRefusal>;
 /// Of raising the version of the rules.
 pub type UpgradeError = LogError<UpgradeRefusal>;
 
@@ -43,4 +46,9 @@ impl<R> LogError<R> {
     pub(crate) fn unknown(started: std::time::Instant) -> Self {
         Self::Unknown { waited_ms: crate::runtime::elapsed_ms(started) }
     }
+}
+
+/// The end of a sentence about an election.
+pub(crate) fn who_leads(leader: Option<ReplicaId>) -> String {
+    leader.map_or_else(|| "no leader is known".to_owned(), |leader| format!("replica {leader} leads"))
 }

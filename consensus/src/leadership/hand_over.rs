@@ -10,6 +10,7 @@ use openraft::raft::VoteRequest;
 use super::Leadership;
 use crate::incarnation::RaftId;
 use crate::membership::MemberKind;
+use crate::outcome::{HandOverError, who_leads};
 use crate::raft::{Raft, Vote, log_id};
 use crate::runtime;
 
@@ -29,13 +30,7 @@ pub struct HandedOver {
 
 /// Why leadership did not go where it was to go.
 #[derive(Debug, thiserror::Error)]
-pub enum HandOverError {
-    /// Only a leader can.
-    #[error("this replica does not lead (leader: {leader:?})")]
-    NotLeader {
-        /// Who does, as far as it knows.
-        leader: Option<ReplicaId>,
-    },
+pub enum HandOverRefusal {
     /// The successor must be another voter.
     #[error("replica {to} is no other voter of this cluster")]
     NotAVoter {
@@ -49,7 +44,7 @@ pub enum HandOverError {
         to: ReplicaId,
     },
     /// It did not take over. This replica has stepped down, and the voters elect whom they can: itself too.
-    #[error("replica {to} did not take over within {waited_ms} ms; an election was held (leader: {leader:?})")]
+    #[error("replica {to} did not take over within {waited_ms} ms; an election was held, and {}", who_leads(*leader))]
     NotTaken {
         /// Who was to lead.
         to: ReplicaId,
@@ -57,12 +52,6 @@ pub enum HandOverError {
         waited_ms: u64,
         /// Who leads after the election, if anybody is known to.
         leader: Option<ReplicaId>,
-    },
-    /// Raft has stopped.
-    #[error("this replica is halted: {reason}")]
-    Halted {
-        /// Why.
-        reason: String,
     },
 }
 
@@ -96,10 +85,10 @@ impl Leadership {
         let members = self.inner.shared.members();
         let mut voters = metrics.membership_config.voter_ids().filter(|id| *id != own);
         let Some(id) = voters.find(|id| members.get(id).is_some_and(|member| member.name == to)) else {
-            return Err(HandOverError::NotAVoter { to });
+            return Err(HandOverRefusal::NotAVoter { to }.into());
         };
         if members.get(&id).is_some_and(|member| member.kind == MemberKind::Witness) {
-            return Err(HandOverError::Witness { to });
+            return Err(HandOverRefusal::Witness { to }.into());
         }
         let halted = |error: &dyn std::error::Error| HandOverError::Halted { reason: error.to_string() };
         self.inner.raft.trigger().transfer_leader(id).await.map_err(|error| halted(&error))?;
@@ -118,7 +107,7 @@ impl Leadership {
         tracing::warn!(%to, "leadership was not taken over in time: an election is held");
         self.step_down(id, metrics.current_term).await;
         let leader = self.any_leader(REPAIR, metrics.current_term).await.and_then(|id| self.name(id));
-        Err(HandOverError::NotTaken { to, waited_ms: runtime::elapsed_ms(started), leader })
+        Err(HandOverRefusal::NotTaken { to, waited_ms: runtime::elapsed_ms(started), leader }.into())
     }
 
     /// The full voter to hand over to: one that answers, then the preferred one, then by place in the log. `None` if there is no other.

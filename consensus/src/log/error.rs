@@ -14,7 +14,7 @@ use crate::config::ConfigError;
 use crate::directory::DirectoryError;
 use crate::holder::DropInRefusal;
 use crate::incarnation::RaftId;
-use crate::outcome::{CommandError, LogError};
+use crate::outcome::{CommandError, LogError, who_leads};
 use crate::recovery::StartRefusal;
 use crate::rules::{RulesVersion, Supported};
 use crate::store::StoreError;
@@ -290,7 +290,7 @@ pub enum CreateError {
         missing: Vec<ReplicaId>,
     },
     /// The members could not agree on this replica as leader in time. Creation can be asked for again here.
-    #[error("not elected within {waited_ms} ms (leader: {leader:?}): the creation is half done. Give the command again here")]
+    #[error("not elected within {waited_ms} ms, and {}: the creation is half done. Give the command again here", who_leads(*leader))]
     NotElected {
         /// How long it waited.
         waited_ms: u64,

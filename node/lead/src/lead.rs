@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ollin_consensus::{HandOverError, HandedOver, Role, SigningLog, Timers};
+use ollin_consensus::{HandOverError, HandOverRefusal, HandedOver, Role, SigningLog, Timers};
 use ollin_guard::{AttesterState, Usage};
 use ollin_link::Question;
 use ollin_protocol::units::ReplicaId;
@@ -333,13 +333,13 @@ impl Lead {
                     Answer::Done { leader: Some(handed.to), still_leads: false, message }
                 }
                 Err(error) => {
-                    if matches!(error, HandOverError::NotTaken { .. }) {
+                    if matches!(error, HandOverError::Refused(HandOverRefusal::NotTaken { .. })) {
                         // It cost an election: not again in the same slot. Who works no slots loses none by it.
                         let pause_ms = if self.parts.chain.is_some() { self.rules.pause_ms } else { self.rules.fresh_ms };
                         self.declined.insert(to, Instant::now() + Duration::from_millis(pause_ms));
                     }
                     tracing::warn!(%to, because = pending.because, %error, "leadership not handed over");
-                    Answer::Refused { code: "not_taken".to_owned(), message: error.to_string() }
+                    Answer::Refused { code: code(&error).to_owned(), message: error.to_string() }
                 }
             },
             None => Answer::Refused { code: "no_voter".to_owned(), message: "there is no other voter".to_owned() },
@@ -461,6 +461,18 @@ async fn hand_over(log: &SigningLog, to: ReplicaId, cause: Cause) -> Result<Hand
     match cause {
         Cause::Fitness => log.leadership().hand_over_by_fitness(to).await,
         Cause::Order => log.leadership().hand_over(to).await,
+    }
+}
+
+/// The refusal's code in JSON.
+const fn code(error: &HandOverError) -> &'static str {
+    match error {
+        HandOverError::NotLeader { .. } => "not_leader",
+        HandOverError::Unknown { .. } => "unknown",
+        HandOverError::Halted { .. } => "halted",
+        HandOverError::Refused(HandOverRefusal::NotAVoter { .. }) => "not_a_voter",
+        HandOverError::Refused(HandOverRefusal::Witness { .. }) => "witness",
+        HandOverError::Refused(HandOverRefusal::NotTaken { .. }) => "not_taken",
     }
 }
 

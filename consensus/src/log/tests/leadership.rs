@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use super::cluster::{self, Cluster, SECOND, attestation, request};
-use crate::leadership::{HandOverError, Suspicion};
+use crate::leadership::{HandOverRefusal, Suspicion};
 use crate::log::ClaimError;
+use crate::outcome::HandOverError;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn leadership_goes_where_it_is_handed_without_waiting_for_a_lease() {
@@ -22,7 +23,7 @@ async fn leadership_goes_where_it_is_handed_without_waiting_for_a_lease() {
     assert_eq!(leader.leadership().condition().hand_overs.len(), 1, "an order does not count");
     assert!(matches!(again, Err(HandOverError::NotLeader { leader: Some(known) }) if known == to), "{again:?}");
     let itself = successor.leadership().hand_over(to).await;
-    assert!(matches!(itself, Err(HandOverError::NotAVoter { .. })), "{itself:?}");
+    assert!(matches!(itself, Err(HandOverError::Refused(HandOverRefusal::NotAVoter { .. }))), "{itself:?}");
     cluster.shutdown().await;
 }
 
@@ -57,7 +58,9 @@ async fn a_transfer_that_nobody_takes_ends_in_an_election_and_the_cluster_acts_a
     // The third one votes and does not campaign: nobody is left to end the term but the leader that can do nothing in it.
     cluster.logs().iter().filter(|log| log.replica() != leader.replica()).for_each(|log| log.leadership().set_campaigns(false));
     let refused = leader.leadership().hand_over(dead).await;
-    assert!(matches!(refused, Err(HandOverError::NotTaken { to, .. }) if to == dead), "{refused:?}");
+    assert!(matches!(refused, Err(HandOverError::Refused(HandOverRefusal::NotTaken { to, .. })) if to == dead), "{refused:?}");
+    let said = refused.unwrap_err().to_string();
+    assert!(said.ends_with(&format!("replica {} leads", leader.replica())) || said.ends_with("no leader is known"), "{said}");
     let next = cluster.leader().await;
     assert_eq!(next.replica(), leader.replica());
     cluster::claim_one(&next, &attestation(10, 1)).await.unwrap();

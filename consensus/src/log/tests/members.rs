@@ -305,7 +305,7 @@ async fn a_witness_votes_and_stores_but_never_acts() {
     assert!(matches!(cluster::claim_one(&successor, &other).await, Err(Refusal::Conflict { .. })));
     cluster::claim_one(&successor, &ours).await.unwrap();
     let refused = successor.leadership().hand_over(name(4)).await;
-    assert!(matches!(refused, Err(crate::leadership::HandOverError::Witness { .. })), "{refused:?}");
+    assert!(matches!(refused, Err(crate::HandOverError::Refused(crate::HandOverRefusal::Witness { .. }))), "{refused:?}");
     // Made leader, it hands over and grants nothing.
     for round in 0..3 {
         let term = successor.view().term.get();
