@@ -13,10 +13,10 @@ const POLL: Duration = Duration::from_millis(500);
 
 /// Reads the newest block. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct HeadFeed(Source);
+pub struct HeadFeed(pub(crate) Source);
 
 #[derive(Clone, Debug)]
-enum Source {
+pub(crate) enum Source {
     Archiver(watch::Receiver<Arc<ArchiverView>>),
     Poll(watch::Receiver<Option<L1Block>>),
 }

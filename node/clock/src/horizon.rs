@@ -57,3 +57,53 @@ impl Horizon {
         present
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use ollin_consensus::certificates::{self, NewReplica};
+    use ollin_consensus::{ClaimError, ClaimRejection, ClaimRequest, ConsensusConfig, DutyKind};
+    use ollin_l1::L1Block;
+    use ollin_protocol::official::HashForm;
+    use ollin_protocol::payload::{DutyPayload, OpaquePayload};
+    use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
+    use tokio::sync::watch;
+
+    use super::*;
+    use crate::head::Source;
+
+    /// As the log tells it to a claim that is far too early.
+    async fn horizon_of(log: &SigningLog) -> Option<u64> {
+        let (slot, kind) = (Slot::new(u64::MAX), DutyKind::Attestation);
+        let payload = DutyPayload::Opaque(OpaquePayload { slot, kind, hash: Default::default(), form: HashForm::Digest });
+        let refused = log.claim(vec![ClaimRequest { duties: Vec::new(), payload }], Instant::now()).await;
+        let Err(ClaimError::Refused(ClaimRejection::TooEarly { horizon, .. })) = refused else { panic!("{refused:?}") };
+        horizon.map(Slot::get)
+    }
+
+    #[tokio::test]
+    async fn the_horizon_follows_l1_where_no_slot_is_worked_and_nobody_leads() {
+        let directory = tempfile::tempdir().unwrap();
+        let (replica, listen) = (ReplicaId::new(1), TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap());
+        certificates::create(directory.path(), &[NewReplica::full(replica, listen.to_string())]).unwrap();
+        let files = directory.path().join("replica-1");
+        let log = SigningLog::open(ConsensusConfig::new(files.join("store"), files, replica, listen)).await.unwrap();
+        let genesis_time = crate::now().as_secs();
+        let schedule = Schedule { genesis_time, slot_duration: 3600, epoch_duration: 32, ethereum_slot_duration: 12 };
+        let ((head, feed), shutdown) = (watch::channel(None), CancellationToken::new());
+        let task = tokio::spawn(Horizon::new(log.clone(), HeadFeed(Source::Poll(feed)), schedule).run(shutdown.clone()));
+
+        let (mut tick, deadline) = (tokio::time::interval(TICK), Instant::now() + Duration::from_secs(60));
+        for (after_s, expected) in [(0, Some(0)), (3590, Some(1)), (36_000, None), (3591, Some(1))] {
+            let timestamp = genesis_time + after_s;
+            head.send_replace(Some(L1Block { number: L1BlockNumber::new(after_s), hash: Default::default(), timestamp }));
+            while horizon_of(&log).await != expected {
+                assert!(tick.tick().await.into_std() < deadline, "a head {after_s} s after genesis: expected {expected:?}");
+            }
+        }
+        shutdown.cancel();
+        task.await.unwrap();
+        log.shutdown().await;
+    }
+}
