@@ -35,8 +35,8 @@ pub struct Proposed {
 pub struct Latest {
     /// The trees after the newest block, proposed or on L1.
     pub state: View,
-    /// The contracts that only proposed blocks have published.
-    pub published: Arc<Published>,
+    /// The blocks in it that L1 does not hold.
+    pub proposed: Proposed,
 }
 
 impl Proposed {
@@ -75,7 +75,8 @@ impl Proposed {
         self.find(|block| block.number() == number)
     }
 
-    pub(crate) fn place_of(&self, hash: TxHash) -> Option<Place> {
+    /// Where a transaction is among them.
+    pub fn place_of(&self, hash: TxHash) -> Option<Place> {
         self.effects().find(|(_, effect)| effect.tx_hash == hash.get()).map(|(place, _)| place)
     }
 

@@ -162,7 +162,7 @@ impl ArchiverHandle {
     pub fn latest(&self) -> Result<Latest, ReadError> {
         let proposed = self.store.proposed();
         let state = proposed.last().map_or_else(|| self.state().tip(), |last| Ok(last.state.view()))?;
-        Ok(Latest { state, published: Arc::clone(proposed.published()) })
+        Ok(Latest { state, proposed })
     }
 
     /// The trees after a block, proposed or on L1.

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use ollin_archiver::{ArchiverHandle, Latest};
+use ollin_archiver::{ArchiverHandle, Latest, Proposed};
 use ollin_execution::{Block, Conditions, Invalid, Reasons, Runtime, check_provable};
 use ollin_l1::L1;
 use ollin_protocol::field::Fr;
@@ -13,7 +13,7 @@ use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::Slot;
-use ollin_world_state::{Published, Tree, View};
+use ollin_world_state::{Tree, View};
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 
 use crate::entry::Entry;
@@ -43,7 +43,7 @@ type Writer<'a> = RwLockUpgradableReadGuard<'a, Index>;
 /// The chain that the next block will stand on.
 struct Present {
     state: View,
-    published: Arc<Published>,
+    proposed: Proposed,
     slot: Slot,
     conditions: Conditions,
 }
@@ -211,13 +211,18 @@ impl Pool {
 
     fn validate(&self, tx: &Tx, present: &Present) -> Result<Reasons, PoolError> {
         let closed = (!self.config.is_open).then_some(Invalid::NotPermitted);
-        let block = Block::new(present.state.fork(), present.conditions, self.runtime()).knowing(Arc::clone(&present.published));
+        let block = Block::new(present.state.fork(), present.conditions, self.runtime())
+            .knowing(Arc::clone(present.proposed.published()));
         Ok(block.validate(tx)?.and(closed.into_iter().collect()))
     }
 
     /// What the chain has made of a transaction; `None` if it can still be mined.
     fn fate(&self, entry: &Entry, present: &Present) -> Result<Option<Change>, PoolError> {
         let dropped = |reason: Invalid| Ok(Some(Change::Dropped(entry.hash, reason.to_string())));
+        // By the blocks of `present`: one may have gone since, and the transaction would meet its own nullifiers.
+        if let Some(place) = present.proposed.place_of(entry.hash) {
+            return Ok(Some(Change::Mined(entry.hash, place.block)));
+        }
         if let Some(block) = self.archiver.block_of(entry.hash)? {
             // A block that came meanwhile is the next call's, which then knows whether it is still there.
             return Ok((block <= present.state.block()).then_some(Change::Mined(entry.hash, block)));
@@ -240,12 +245,12 @@ impl Pool {
     /// By L1's time and not by the clock, so that all replicas judge alike.
     fn present(&self, gas_fees: GasFees) -> Result<Present, PoolError> {
         let head = self.archiver.view().borrow().synced_at.ok_or(PoolError::NotSynced)?;
-        let (schedule, Latest { state, published }) = (self.l1.schedule(), self.archiver.latest()?);
+        let (schedule, Latest { state, proposed }) = (self.l1.schedule(), self.archiver.latest()?);
         let slot = schedule.slot_of_next_block(head.timestamp).unwrap_or_default();
         let (block, timestamp) = (state.block().saturating_add(1), schedule.slot_start(slot));
         Ok(Present {
             state,
-            published,
+            proposed,
             slot,
             conditions: Conditions { block, timestamp, gas_fees, mana_limit: self.l1.constants().mana_limit },
         })

@@ -30,14 +30,17 @@ impl ChainApi {
     }
 
     fn simulate(&self, params: &Params, slot: Slot, gas_fees: GasFees) -> Outcome {
-        let ((mut tx, payment), Latest { state, published }, rollup) =
+        let ((mut tx, payment), Latest { state, proposed }, rollup) =
             (read(params)?, self.archiver.latest()?, self.l1.constants());
         let (block, timestamp) = (state.block().saturating_add(1), self.l1.schedule().slot_start(slot));
         let [chain_id, version] = [rollup.chain_id, rollup.rollup_version].map(Fr::from_u64);
         // No validator has compared them, and contracts are to read the chain's.
         (tx.data.constants.chain_id, tx.data.constants.rollup_version) = (chain_id, version);
         let conditions = Conditions { block, timestamp, gas_fees, mana_limit: rollup.mana_limit };
-        let executed = match Block::new(state.fork(), conditions, self.runtime.clone()).knowing(published).preview(&tx, payment) {
+        let executed = match Block::new(state.fork(), conditions, self.runtime.clone())
+            .knowing(proposed.published().clone())
+            .preview(&tx, payment)
+        {
             Ok(executed) => executed,
             Err(Left::State(error)) => return Err(error.into()),
             Err(left) => return Err(CallError::Refused(format!("AVM simulation failed: {left}"))),

@@ -1,6 +1,6 @@
 //! Transactions: sent, waiting, mined.
 
-use ollin_archiver::MinedTx;
+use ollin_archiver::{MinedTx, Tips};
 use ollin_execution::Reasons;
 use ollin_mempool::Standing;
 use ollin_protocol::tx::TxHash;
@@ -41,11 +41,12 @@ impl ChainApi {
 
     pub(super) fn get_tx_receipt(&self, params: &Params) -> Outcome {
         let hash: TxHash = params.get(0)?;
+        let view = self.archiver.view().borrow().clone();
         // Until L1 has been read once, the tips are those of genesis, whatever the store holds.
-        let has_tips = self.archiver.view().borrow().synced_at.is_some();
+        let is_among_tips = |mined: &MinedTx| view.synced_at.is_none() || mined.block.number() <= view.tips.proposed.block;
         // The pool first: what leaves it between the two looks is in the chain by then.
         result(match (self.mempool.pool().standing(hash), self.archiver.transaction(hash)?) {
-            (_, Some(mined)) if !has_tips || mined.block.number() <= self.tips().proposed.number => self.receipt(&mined),
+            (_, Some(mined)) if is_among_tips(&mined) => self.receipt(&mined, &view.tips),
             // The store is a moment ahead of the tips, by which the wallet would choose the notes of its next transaction.
             (_, Some(_)) | (Standing::Held, None) => json!({ "txHash": hash, "status": "pending" }),
             (Standing::Dropped(reason), None) => {
@@ -87,8 +88,7 @@ impl ChainApi {
         list(pending.filter_map(|hash| pool.body(hash)).take(limit).map(result))
     }
 
-    fn receipt(&self, MinedTx { block, effect, .. }: &MinedTx) -> Value {
-        let tips = self.archiver.view().borrow().tips;
+    fn receipt(&self, MinedTx { block, effect, .. }: &MinedTx, tips: &Tips) -> Value {
         let reached =
             [("finalized", tips.finalized), ("proven", tips.proven)].into_iter().find(|(_, tip)| block.number() <= tip.block);
         let is_proposed = tips.checkpointed.block < block.number() && block.number() <= tips.proposed.block;
