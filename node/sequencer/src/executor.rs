@@ -160,8 +160,9 @@ impl Executor {
     }
 
     /// Shows claimed blocks to wallets and to the pool, as far as they are executed here.
-    pub(crate) fn show(&self, blocks: &[BlockPayload]) -> Result<(), Retry> {
-        self.fork(blocks).map_or(Ok(()), |progress| Ok(self.archiver.propose(progress.proposed)?))
+    pub(crate) async fn show(&self, blocks: &[BlockPayload]) -> Result<(), Retry> {
+        let (archiver, Some(progress)) = (self.archiver.clone(), self.fork(blocks)) else { return Ok(()) };
+        Ok(spawn_blocking(move || archiver.propose(progress.proposed)).await??)
     }
 
     /// The state after `blocks`: from memory, else from the effects that an execution here has left, else from the bodies. `None`

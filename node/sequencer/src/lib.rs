@@ -27,6 +27,7 @@ mod progress;
 pub mod proposal;
 mod readiness;
 mod rehearsal;
+mod release;
 mod report;
 mod sequencer;
 mod signing;

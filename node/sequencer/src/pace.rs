@@ -56,10 +56,11 @@ pub(crate) fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) ->
     }
 }
 
-/// The latest moment to begin a checkpoint: never before its last sub-slot has had its chance.
+/// The latest moment to begin a checkpoint. An idle slot waits for its last sub-slot, and a failover then must not cost it: so it may
+/// still begin in the time that the timetable leaves behind that one.
 pub(crate) fn start_deadline(timetable: &Timetable) -> Duration {
-    let last = timetable.block_deadline(timetable.maximum_blocks.saturating_sub(1)).unwrap_or_default();
-    timetable.initialize_deadline.max(last.saturating_sub(least(timetable)))
+    let latest = timetable.block_duration.map(|_| timetable.assemble_deadline.saturating_sub(least(timetable)));
+    timetable.initialize_deadline.max(latest.unwrap_or_default())
 }
 
 /// What must be left of a sub-slot for a block to be begun. The official minimum, unless that would leave a short one no moment at all.
@@ -98,12 +99,12 @@ mod tests {
     }
 
     #[test]
-    fn the_last_sub_slot_begins_before_it_is_too_late_to_start() {
+    fn an_idle_slot_has_seconds_to_begin_in_once_its_last_sub_slot_has_come() {
         for block_s in 1..=15 {
             let timetable = mainnet(Some(block_s));
-            let moments = (0..72_000).step_by(100).map(Duration::from_millis).take_while(|at| *at < start_deadline(&timetable));
             let is_last = |at: &Duration| matches!(pace(&timetable, *at, 0), Pace::Build(sub_slot) if sub_slot.is_last());
-            assert!(moments.filter(is_last).count() >= 5, "blocks of {block_s} s");
+            let from = (0..72_000).step_by(100).map(Duration::from_millis).find(is_last).unwrap();
+            assert!(start_deadline(&timetable) - from >= Duration::from_secs(2 * block_s - 1), "blocks of {block_s} s");
         }
     }
 }

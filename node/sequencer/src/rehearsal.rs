@@ -20,6 +20,7 @@ use crate::l1_view::L1View;
 use crate::outcome::{Pass, Retry};
 use crate::proposal::L1Inputs;
 use crate::readiness::{DRAFTS, Draft, NotReady, Ready};
+use crate::release::has_earlier_release;
 
 /// How long a replica may take to read L1 as far as the leader has.
 const READ: Duration = Duration::from_millis(250);
@@ -94,7 +95,8 @@ async fn follow_claims(log: &SigningLog, view: &L1View, executor: &Executor) {
             }
             done = draft.claims;
             if done.blocks.last().is_some_and(|last| last.header.global_variables.block_number != shown)
-                && let Err(error) = executor.show(&done.blocks)
+                && !has_earlier_release(log)
+                && let Err(error) = executor.show(&done.blocks).await
             {
                 tracing::debug!(%error, "claimed blocks are not shown");
             }

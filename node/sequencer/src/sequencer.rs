@@ -26,6 +26,7 @@ use crate::pace::{Pace, SubSlot, pace, start_deadline};
 use crate::proposal::{L1Inputs, Recipients};
 use crate::readiness::{Draft, Readiness};
 use crate::rehearsal::patience;
+use crate::release::has_earlier_release;
 use crate::report::SlotReport;
 use crate::signing::Signing;
 
@@ -70,6 +71,8 @@ struct Work {
     signed: usize,
     /// Sub-slots before this one get no further block.
     first_free: u64,
+    /// The slot has one block, whatever is configured.
+    is_single: bool,
 }
 
 /// Whose turn a slot is.
@@ -164,7 +167,7 @@ impl Sequencer {
     async fn work(&mut self, slot: Slot) -> Result<SlotOutcome, Pass> {
         let turn = self.turn(slot).await?;
         if self.work.slot != slot {
-            self.work = Work { slot, ..Work::default() };
+            self.work = Work { slot, is_single: has_earlier_release(&self.signing.log), ..Work::default() };
         }
         let ours = turn.proposer.filter(|address| self.signing.builds_for(address));
         match (decide(&self.facts(slot, ours)), ours) {
@@ -194,11 +197,11 @@ impl Sequencer {
         let (view, nothing) = (self.view.archiver.view().borrow().clone(), Claims::default());
         let bound = |kind| ours.is_some_and(|attester| self.signing.log.bound(&Duty { attester, slot, kind }).is_some());
         // By the last sub-slot's needs: until then a slot that lacks transactions only waits.
-        let last_chance = self.budget(&nothing, SubSlot::latest(&self.config.timetable));
+        let last_chance = self.budget(&nothing, SubSlot::latest(&self.timetable()));
         SlotFacts {
             slot,
             elapsed: since_build_start(&self.schedule, slot),
-            initialize_deadline: start_deadline(&self.config.timetable),
+            initialize_deadline: start_deadline(&self.timetable()),
             slot_end: Duration::from_secs(self.schedule.slot_duration),
             ours: ours.is_some(),
             has_enough: self.executor.has_enough(&nothing, &last_chance),
@@ -212,17 +215,18 @@ impl Sequencer {
     /// From wherever the log is to the signature of one more block, or to the bundle's claim.
     async fn step(&mut self, proposer: Address, committee: &[Address]) -> Result<SlotOutcome, Pass> {
         let slot = self.work.slot;
-        let Some(bound) = Claims::bound(|kind| self.signing.log.bound(&Duty { attester: proposer, slot, kind })) else {
-            return Ok(SlotOutcome::Left(LeaveReason::Landed));
-        };
-        let (is_first, after) = (bound.is_empty(), bound.blocks.len());
-        let claims = bound.or_asked(self.work.asked.as_ref());
+        let Some(bound) = self.bound(proposer) else { return Ok(SlotOutcome::Left(LeaveReason::Landed)) };
+        let claims = bound.clone().or_asked(self.work.asked.as_ref());
         let is_signed = claims.checkpoint.is_none() && claims.blocks.len() <= self.work.signed;
         let executed = if is_signed { self.extend(proposer, &claims).await? } else { self.resume(proposer, &claims).await? };
-        if executed.claims != claims {
-            self.work.asked = Some(Asked { after, claims: executed.claims.clone() });
+        // Executing takes seconds, in which another replica may have led and gone on.
+        if self.bound(proposer).as_ref() != Some(&bound) {
+            return Err(Retry::NextBlock.into());
         }
-        if is_first {
+        if executed.claims != claims {
+            self.work.asked = Some(Asked { after: bound.blocks.len(), claims: executed.claims.clone() });
+        }
+        if bound.is_empty() {
             failpoint::reach("before-first-claim", slot).await;
         }
         // One after the other: none is claimed while the claim of the one before is unknown (rule R14).
@@ -236,14 +240,15 @@ impl Sequencer {
         Ok(SlotOutcome::BundleClaimed)
     }
 
-    /// Executes what is claimed, or may be, before it is signed (rule R16). If the bodies of a block are not to be had by the time that
-    /// the checkpoint must close, it ends before that block.
+    /// Executes what is claimed, or may be, before it is signed (rule R16). If the bodies of a block are not to be had by the official
+    /// deadline for beginning, the checkpoint ends before that block.
     async fn resume(&self, proposer: Address, claims: &Claims) -> Result<Executed, Pass> {
         let inputs = self.view.inputs(self.work.slot, proposer).await?;
         let repeated = self.executor.repeat(claims.clone(), inputs.clone()).await;
         let Err(Pass::Again(Retry::Pool(error))) = &repeated else { return repeated };
         let held = self.executor.held(&claims.blocks);
-        if claims.checkpoint.is_some() || held == 0 || self.pace(claims) != Pace::Over {
+        let has_time = since_build_start(&self.schedule, self.work.slot) < self.config.timetable.initialize_deadline;
+        if claims.checkpoint.is_some() || held == 0 || has_time {
             return repeated;
         }
         tracing::warn!(slot = %self.work.slot, index = held, %error, "the checkpoint ends before a block that cannot be rebuilt");
@@ -257,7 +262,7 @@ impl Sequencer {
             Pace::Wait => return Err(Retry::NextBlock.into()),
             Pace::Build(sub_slot) => sub_slot,
             // `decide` has found that there is still time to start.
-            Pace::Over if earlier.is_empty() => SubSlot::latest(&self.config.timetable),
+            Pace::Over if earlier.is_empty() => SubSlot::latest(&self.timetable()),
             Pace::Over => return self.close(proposer, &earlier.blocks, self.view.inputs(slot, proposer).await?).await,
         };
         let budget = self.budget(earlier, sub_slot);
@@ -272,7 +277,13 @@ impl Sequencer {
         };
         let recipients = Recipients { coinbase: entry.coinbase, fee_recipient: entry.fee_recipient };
         let inputs = self.view.inputs(slot, proposer).await?;
-        let built = self.rehearsed(proposer, earlier, Order { slot, recipients, sub_slot, budget }, inputs).await;
+        let built = match self.rehearsed(proposer, earlier, Order { slot, recipients, sub_slot, budget }, inputs).await {
+            Err(Pass::Concluded(outcome)) if matches!(*outcome, SlotOutcome::NotBuilt(_)) && !earlier.is_empty() => {
+                tracing::warn!(%slot, reason = %outcome, "the checkpoint goes on without this block");
+                Err(Retry::NextBlock.into())
+            }
+            built => built,
+        };
         // One try a sub-slot, as by official nodes.
         if matches!(built, Ok(_) | Err(Pass::Again(Retry::TooFewTransactions | Retry::NextBlock))) {
             self.work.first_free = sub_slot.number.saturating_add(1);
@@ -286,7 +297,7 @@ impl Sequencer {
         let (slot, index) = (order.slot, BlockIndex::new(earlier.blocks.len() as u64));
         let built = self.executor.build(&earlier.blocks, order, inputs.clone()).await?;
         failpoint::reach_in("block-built", slot, index).await;
-        let is_ready = self.make_ready(proposer, &built, order.budget.time).await;
+        let is_ready = self.make_ready(proposer, &built, order.sub_slot.time).await;
         failpoint::reach_in("block-rehearsed", slot, index).await;
         let is_only_chance = earlier.is_empty() && order.sub_slot.is_last();
         let can_be_left = built.claims.transactions() > 0 && (!is_only_chance || order.budget.least == 0);
@@ -305,7 +316,7 @@ impl Sequencer {
     /// The checkpoint over blocks that are claimed. A successor needs its blobs, so that it is rehearsed too.
     async fn close(&self, proposer: Address, blocks: &[BlockPayload], inputs: L1Inputs) -> Result<Executed, Pass> {
         let closed = self.executor.close(blocks, inputs).await?;
-        self.make_ready(proposer, &closed, SubSlot::latest(&self.config.timetable).time).await;
+        self.make_ready(proposer, &closed, SubSlot::latest(&self.timetable()).time).await;
         failpoint::reach_in("block-rehearsed", self.work.slot, BlockIndex::new(blocks.len() as u64)).await;
         Ok(closed)
     }
@@ -325,11 +336,22 @@ impl Sequencer {
             return Pace::Over;
         }
         let first_free = self.work.first_free.max(earlier.blocks.len() as u64);
-        pace(&self.config.timetable, since_build_start(&self.schedule, self.work.slot), first_free)
+        pace(&self.timetable(), since_build_start(&self.schedule, self.work.slot), first_free)
     }
 
     fn budget(&self, earlier: &Claims, sub_slot: SubSlot) -> Budget {
-        self.config.policy.budget(earlier, sub_slot, self.view.l1.constants().mana_limit)
+        // Followers that were too slow for the last block get a smaller one.
+        let time = if self.has_left_block { sub_slot.time / 2 } else { sub_slot.time };
+        Budget { time, ..self.config.policy.budget(earlier, sub_slot, self.view.l1.constants().mana_limit) }
+    }
+
+    fn timetable(&self) -> Timetable {
+        let configured = self.config.timetable;
+        if self.work.is_single { Timetable { block_duration: None, maximum_blocks: 1, ..configured } } else { configured }
+    }
+
+    fn bound(&self, proposer: Address) -> Option<Claims> {
+        Claims::bound(|kind| self.signing.log.bound(&Duty { attester: proposer, slot: self.work.slot, kind }))
     }
 
     /// A want of transactions hinders only a slot that gets no checkpoint without them.

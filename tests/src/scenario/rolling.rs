@@ -50,6 +50,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
 
 async fn exchange(world: &mut World, id: u64) -> Result<()> {
     world.kill(id)?;
+    // An earlier release could neither rehearse nor finish a slot of several blocks: none may be begun while one is left.
+    world.replica_mut(id)?.set("SEQ_BLOCK_DURATION_MS", "2000");
     world.replica_mut(id)?.set_program(program("ollin")?);
     world.restart(id).await
 }
