@@ -79,7 +79,7 @@ impl NodeConfig {
     /// # Errors
     /// [`ConfigError`] with every fault found.
     pub fn load(request: &StartRequest, environment: &Environment) -> Result<Self, ConfigError> {
-        let environment = &environment.iter().map(|(name, value)| (name.clone(), slip::unquoted(value))).collect();
+        let environment = &environment.iter().map(|(name, value)| (name.clone(), ollin_text::unquoted(value))).collect();
         let mut faults = Vec::new();
         faults.extend(request.modules.check());
         let layers = Layers::gather(request, environment, &mut faults);
@@ -101,6 +101,9 @@ impl NodeConfig {
         } else {
             L1Config::read(&mut reader, modules).map(Some)
         };
+        if modules.sequencer && reader.is_set("l1.rollup_address") {
+            notes.push("ROLLUP_CONTRACT_ADDRESS is set and ignored: with --sequencer the registry names the rollup".to_owned());
+        }
         let sequencer = SequencerConfig::read(&mut reader, l1.as_ref().and_then(Option::as_ref));
         let pool = section::pool(&mut reader, &mut notes);
         let publishing = PublishingConfig::read(&mut reader, l1.as_ref().and_then(Option::as_ref));

@@ -113,6 +113,8 @@ pub struct L1Config {
     pub registry: Address,
     /// The rollup's version; `None` follows the registry.
     pub rollup_version: Option<u64>,
+    /// On a replica that only signs: the rollup itself, which prevails over the version.
+    pub rollup_address: Option<Address>,
     /// Seconds between L1 blocks.
     pub slot_duration_s: u64,
     /// Who was funded when the rollup was deployed.
@@ -154,6 +156,7 @@ impl L1Config {
         network::check(reader, modules, chain_id);
         let registry = reader.required("l1.registry_address", parse::address);
         let rollup_version = reader.required("l1.rollup_version", parse::rollup_version);
+        let rollup_address = if modules.sequencer { None } else { reader.optional("l1.rollup_address", parse::address) };
         let slot_duration_s = reader.required("l1.slot_duration_s", parse::number(1, DAY_S));
         let test_accounts = reader.required("genesis.test_accounts", parse::switch);
         let sponsored_fpc = reader.required("genesis.sponsored_fpc", parse::switch);
@@ -166,6 +169,7 @@ impl L1Config {
             chain_id: chain_id?,
             registry: registry?,
             rollup_version: rollup_version?,
+            rollup_address,
             slot_duration_s: slot_duration_s?,
             genesis: GenesisSettings { test_accounts: test_accounts?, sponsored_fpc: sponsored_fpc?, prefund_addresses },
         })

@@ -132,6 +132,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     text("l1.rollup_version", "ROLLUP_VERSION", "Rollup version, until the cluster is bound; `canonical` follows the registry")
         .flag("rollup-version")
         .default("canonical"),
+    text("l1.rollup_address", "ROLLUP_CONTRACT_ADDRESS", "Without --sequencer: a rollup that the registry need not list yet"),
     text("l1.slot_duration_s", "ETHEREUM_SLOT_DURATION", "Seconds between L1 blocks").number().default("12"),
     text("genesis.test_accounts", "TEST_ACCOUNTS", "The genesis funds the three test accounts").switch().default("false"),
     text("genesis.sponsored_fpc", "SPONSORED_FPC", "The genesis funds the sponsored fee payer").switch().default("false"),

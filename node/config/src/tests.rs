@@ -83,6 +83,15 @@ fn a_witness_needs_no_l1_and_any_other_replica_does() {
     assert!(faults(&full).iter().any(|fault| fault.contains("ETHEREUM_HOSTS")));
 }
 
+#[test]
+fn only_a_replica_that_builds_nothing_names_its_rollup_by_address() {
+    let environment = with(&[("ROLLUP_CONTRACT_ADDRESS", REGISTRY)]);
+    let builds = NodeConfig::load(&request(), &environment).unwrap();
+    assert_eq!((builds.l1.unwrap().rollup_address, builds.notes.concat().contains("ROLLUP_CONTRACT_ADDRESS")), (None, true));
+    let signs = StartRequest { modules: Modules { node: true, archiver: false, sequencer: false }, ..StartRequest::default() };
+    assert_eq!(NodeConfig::load(&signs, &environment).unwrap().l1.unwrap().rollup_address, REGISTRY.parse().ok());
+}
+
 fn only_fault(changes: &[(&str, &str)]) -> String {
     let found = faults(&with(changes));
     assert_eq!(found.len(), 1, "{changes:?}: {found:?}");

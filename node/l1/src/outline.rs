@@ -51,6 +51,14 @@ impl Outline {
     /// # Errors
     /// As [`crate::L1::connect`], and [`L1Error::OtherRollup`].
     pub async fn connect(config: L1Config, bound: Option<RollupId>) -> Result<Self, L1Error> {
+        Self::connect_to(config, bound, None).await
+    }
+
+    /// The same, where a rollup may be `named` by its address: the registry lists none before it makes it canonical.
+    ///
+    /// # Errors
+    /// As [`Self::connect`].
+    pub async fn connect_to(config: L1Config, bound: Option<RollupId>, named: Option<Address>) -> Result<Self, L1Error> {
         // Another part of the process may have installed a provider: either will do.
         let _ = rustls::crypto::ring::default_provider().install_default();
         if config.rpc_urls.is_empty() {
@@ -61,7 +69,7 @@ impl Outline {
         probe_due(&pool).await;
         let reader = Reader::new(pool.clone());
         require_synced(pool.best_head())?;
-        let rollup = registry::find(&reader, &config, bound).await?;
+        let rollup = registry::find(&reader, &config, bound, named).await?;
         let (schedule, vk_tree_root, protocol_contracts_hash) = futures::try_join!(
             schedule(&reader, rollup.address, config.ethereum_slot_duration),
             stored(&reader, rollup.address, 3),

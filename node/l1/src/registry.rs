@@ -1,4 +1,4 @@
-//! Which rollup of the registry is meant.
+//! Which rollup is meant.
 //!
 //! Source: npm @aztec/ethereum 4.1.2, `src/contracts/registry.ts`.
 
@@ -18,10 +18,20 @@ pub struct RollupId {
     pub address: Address,
 }
 
-/// The `bound` rollup, if the registry lists it; without one, the rollup that the settings name.
-pub(crate) async fn find(reader: &Reader, config: &L1Config, bound: Option<RollupId>) -> Result<RollupId, L1Error> {
+/// The `bound` rollup, if it is the `named` one or the registry lists it; without one, the `named` one, or else that of `config`.
+pub(crate) async fn find(
+    reader: &Reader,
+    config: &L1Config,
+    bound: Option<RollupId>,
+    named: Option<Address>,
+) -> Result<RollupId, L1Error> {
     let (registry, chain_id) = (config.registry, reader.chain_id().await?);
     reader.require_code("the registry of rollups", registry, chain_id).await?;
+    let named = named.map(|address| RollupId { chain_id, address });
+    if let Some(named) = named.filter(|named| bound.is_none_or(|bound| bound == *named)) {
+        reader.require_code("the rollup of ROLLUP_CONTRACT_ADDRESS", named.address, chain_id).await?;
+        return Ok(named);
+    }
     let address = match (bound, config.rollup_version) {
         (Some(bound), _) if bound.chain_id == chain_id && lists(reader, config, bound).await? => return Ok(bound),
         (Some(RollupId { chain_id: bound_chain_id, address: bound }), _) => {

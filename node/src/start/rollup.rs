@@ -112,7 +112,8 @@ impl Search {
                  or make a new cluster in another DATA_DIRECTORY"
             );
         }
-        let outline = Outline::connect(self.config.client(), log.and_then(bound)).await.context("L1")?;
+        let outline =
+            Outline::connect_to(self.config.client(), log.and_then(bound), self.config.rollup_address).await.context("L1")?;
         let (slot_s, l1_slot_s) = (outline.schedule().slot_duration, self.config.slot_duration_s);
         if !slot_s.is_multiple_of(l1_slot_s) {
             bail!(

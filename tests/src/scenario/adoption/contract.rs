@@ -4,6 +4,7 @@ use alloy::primitives::{Address, Bytes, U256, hex, keccak256};
 use anyhow::Result;
 use serde_json::{Value, json};
 
+use super::stage::Stage;
 use crate::rpc::Rpc;
 
 /// Bytes of the code for one getter.
@@ -21,6 +22,17 @@ pub(super) async fn deploy(l1: &Rpc, address: Address, getters: &[(&str, U256)])
     }
     // PUSH0 PUSH0 REVERT
     l1.call::<Value>("anvil_setCode", json!([address, code + "5f5ffd"])).await.map(drop)
+}
+
+/// Puts a rollup of four getters at `address`, with slots as long as the site's.
+pub(super) async fn deploy_rollup(stage: &Stage<'_>, address: Address, genesis_time: u64) -> Result<()> {
+    let getters = [
+        ("getVersion()", 6),
+        ("getGenesisTime()", genesis_time),
+        ("getSlotDuration()", stage.site.facts().slot_duration),
+        ("getEpochDuration()", 32),
+    ];
+    deploy(&stage.l1, address, &getters.map(|(signature, number)| (signature, U256::from(number)))).await
 }
 
 /// The data of a call.

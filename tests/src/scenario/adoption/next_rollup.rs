@@ -5,10 +5,10 @@ use anyhow::Result;
 use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
-use super::contract::{call, deploy};
+use super::contract::{call, deploy, deploy_rollup};
 use super::stage::{Stage, lists};
 use crate::child::run;
-use crate::drop_in::{Client, Cluster, Kind, PATIENCE, attester};
+use crate::drop_in::{Client, Cluster, Kind, PATIENCE, Rollup, attester};
 use crate::wait::until;
 
 const NEXT: Address = Address::repeat_byte(0x66);
@@ -17,7 +17,13 @@ const OTHER_REGISTRY: Address = Address::repeat_byte(0x77);
 
 /// `cluster` signs for attester 1 on the rollup of before. From here on the stage's rollup is the next one.
 pub(super) async fn becomes_canonical(stage: &mut Stage<'_>, cluster: &mut Cluster) -> Result<()> {
+    let second = created_before(stage).await?;
     register(stage).await?;
+    let mut node = Client::new(second.access("node-1", &[1]), Family::V5, Rollup { address: NEXT, ..stage.rollup })?;
+    stage.signed(&mut node, &attester(1), Kind::Attestation).await?;
+    stage.outcome.check("a cluster that was created, and restarted, before its rollup became canonical signs for it", true);
+    drop(second);
+
     cluster.restart(2).await?;
     let status = cluster.shows(2, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
     let mut node = Client::new(cluster.access("node-2", &[2]), Family::V4, stage.rollup)?;
@@ -48,16 +54,21 @@ pub(super) async fn becomes_canonical(stage: &mut Stage<'_>, cluster: &mut Clust
     Ok(())
 }
 
-/// Adds a rollup of four getters to the real registry, as its owner.
+/// The cluster for the next rollup, which is deployed and in no registry yet.
+async fn created_before(stage: &mut Stage<'_>) -> Result<Cluster> {
+    let mut cluster = stage.lay_out_for("next", NEXT).await?;
+    let what = "a replica whose ROLLUP_CONTRACT_ADDRESS has no contract";
+    stage.does_not_start(cluster.replica(1), "ROLLUP_CONTRACT_ADDRESS", what).await?;
+    deploy_rollup(stage, NEXT, stage.site.facts().genesis_time).await?;
+    cluster.start().await?;
+    cluster.create(Family::V5, &[attester(1)]).await?;
+    cluster.restart(1).await?;
+    Ok(cluster)
+}
+
+/// Adds the next rollup to the real registry, as its owner. That makes it canonical.
 async fn register(Stage { l1, site, .. }: &Stage<'_>) -> Result<()> {
     let facts = site.facts();
-    let getters = [
-        ("getVersion()", 6),
-        ("getGenesisTime()", facts.genesis_time),
-        ("getSlotDuration()", facts.slot_duration),
-        ("getEpochDuration()", 32),
-    ];
-    deploy(l1, NEXT, &getters.map(|(signature, number)| (signature, U256::from(number)))).await?;
     let ask = async |getter| {
         l1.call("eth_call", json!([{"to": facts.registry, "data": call(getter, &[])}, "latest"])).await.map(Address::from_word)
     };

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use alloy::primitives::Address;
 use anyhow::{Result, ensure};
 use ollin_dev_l1::Account;
 use ollin_protocol::official::Family;
@@ -42,6 +43,13 @@ impl<'a> Stage<'a> {
     pub(super) async fn lay_out(&self, name: &str, keys: &[Account]) -> Result<Cluster> {
         let mut cluster = Cluster::lay_out(self.site, name, keys).await?;
         cluster.replicas.iter_mut().for_each(on_testnet);
+        Ok(cluster)
+    }
+
+    /// The same without keys, for a rollup that the registry need not list.
+    pub(super) async fn lay_out_for(&self, name: &str, rollup: Address) -> Result<Cluster> {
+        let mut cluster = self.lay_out(name, &[]).await?;
+        cluster.replicas.iter_mut().for_each(|replica| replica.set("ROLLUP_CONTRACT_ADDRESS", rollup.to_string()));
         Ok(cluster)
     }
 
