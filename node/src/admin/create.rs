@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use ollin_consensus::{Binding, ClusterView, CreateError, Phase, Usage, in_full};
 use ollin_drop_in::{PortsConfig, database_name};
-use ollin_evidence::listen::{Before, Hearing};
+use ollin_evidence::listen::{Before, Hearing, UNHEARD};
 use ollin_guard::interchange::{Doubt, Interchange};
 use ollin_protocol::official::Family;
 use ollin_rpc::view::DutiesImported;
@@ -20,11 +20,14 @@ use super::sources::Sources;
 const ANSWER_DEADLINE: Duration = Duration::from_secs(20);
 /// Pause between asking them.
 const ANSWER_EVERY: Duration = Duration::from_millis(500);
+/// The words of an import's `--accept` that concern the creation after it.
+const OF_CREATION: [&str; 2] = [UNHEARD, "at_work"];
 
 /// An import against which nothing speaks, and of which nothing is written yet.
 pub(super) struct Import {
     file: Interchange,
     accepted: BTreeSet<Doubt>,
+    accepted_of_creation: Vec<String>,
     binding: Binding,
     family: Option<Family>,
 }
@@ -106,7 +109,9 @@ impl Sources {
         drop_in: Option<DropInOrder>,
     ) -> Result<Import, CommandRefused> {
         let file = Interchange::parse(file.as_bytes()).map_err(|error| refused("file", in_full(&error)))?;
-        let accepted = accept.iter().map(|word| Doubt::from_str(word)).collect::<Result<BTreeSet<_>, _>>();
+        let (accepted_of_creation, doubts): (Vec<_>, _) =
+            accept.iter().cloned().partition(|word| OF_CREATION.contains(&word.as_str()));
+        let accepted = doubts.iter().map(|word| Doubt::from_str(word)).collect::<Result<BTreeSet<_>, _>>();
         let accepted = accepted.map_err(|error| refused("accept", error.to_string()))?;
         let binding = match drop_in {
             Some(_) => self.binding(file.attesters().keys().map(|attester| (*attester, Usage::DropIn)))?,
@@ -125,7 +130,18 @@ impl Sources {
         if family.is_some() {
             self.require_creatable().await?;
         }
-        Ok(Import { file, accepted, binding, family })
+        Ok(Import { file, accepted, accepted_of_creation, binding, family })
+    }
+
+    /// Finds what the creation would hold against the import. For a dry run only: after the lock, a refusal keeps nobody signing.
+    pub(super) async fn judge_creation(&self, import: &Import) -> Result<(), CommandRefused> {
+        let Import { file, accepted_of_creation: accept, binding, family, .. } = import;
+        let begun = self.begun_slot(family.map_or(Usage::Native, |_| Usage::DropIn)).await?;
+        if family.is_some() {
+            self.require_recent(file.stop_line(), begun, accept)?;
+        }
+        let before = Before::Imported(file.duties().clone());
+        Hearing { binding, before, accept, slots: None }.hold(self.chain()?.l1.as_ref(), begun).await
     }
 
     /// Official nodes sign nothing between import and creation, which needs L1, the clock and a quorum; and afterwards a port.

@@ -25,7 +25,9 @@ pub(crate) async fn answer(sources: &Sources, request: DutiesRequest) -> Result<
         DutiesRequest::Export { attesters } => sources.export(&attesters).map(DutiesAnswer::Exported),
         DutiesRequest::Import { file, accept, drop_in, dry_run } => {
             let import = sources.judge_import(&file, &accept, drop_in).await?;
-            if !dry_run {
+            if dry_run {
+                sources.judge_creation(&import).await?;
+            } else {
                 sources.import(&import).await?;
             }
             Ok(DutiesAnswer::Imported(import.summary(sources.log.view().cluster_id)))

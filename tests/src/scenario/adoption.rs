@@ -27,5 +27,6 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
     drop(cluster);
     migration::of_5(&mut stage).await?;
     clock::play(&mut stage).await?;
+    migration::of_long_ago(&mut stage).await?;
     Ok(stage.outcome)
 }

@@ -1,9 +1,12 @@
 //! The move from PostgreSQL on a public chain, with the keys staying on the nodes; and imports that must leave the old nodes alone.
 
+use alloy::primitives::Address;
 use anyhow::{Context, Result, ensure};
+use ollin_dev_l1::Account;
 use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
+use super::contract::deploy_rollup;
 use super::stage::{SEPOLIA, Stage, done, lists, ollin, verdict};
 use crate::child::run;
 use crate::drop_in::{Client, Cluster, Duty, HOST_NAME, Kind, PATIENCE, Verdict, attester};
@@ -37,6 +40,9 @@ pub(super) async fn of_4(stage: &mut Stage<'_>) -> Result<Cluster> {
     ] {
         stage.refuses(&cluster, &line, code, what).await?;
     }
+    let (behind, import_behind) = stage.old_node("behind", Family::V4).await?;
+    let (validator, line) = (&stage.site.facts().validators[0], format!("{import_behind} --drop-in"));
+    stays_unlocked(stage, &cluster, (behind, validator), (&line, "at_work")).await?;
     let stranger = ollin(&cluster, &import.replace("four/cluster", "own/cluster")).await?;
     stage.outcome.check(
         "a server with another authority's certificate is not used",
@@ -71,6 +77,32 @@ pub(super) async fn of_5(stage: &mut Stage<'_>) -> Result<()> {
     stage.outcome.check("a replica whose ROLLUP_VERSION names another rollup goes by the binding", true);
     cluster.shows(1, "a watermark", |status| status["watermark"].is_u64()).await?;
     stage.outcome.check("the watermark rises without a publisher", true);
+    Ok(())
+}
+
+/// A rollup that is two days old, and a table that ends in its first slots.
+pub(super) async fn of_long_ago(stage: &mut Stage<'_>) -> Result<()> {
+    stage.rollup.address = Address::repeat_byte(0x88);
+    deploy_rollup(stage, stage.rollup.address, stage.site.facts().genesis_time - 2 * 86_400).await?;
+    let mut cluster = stage.lay_out_for("long-ago", stage.rollup.address).await?;
+    cluster.start().await?;
+    done(&cluster, "cluster upgrade").await?;
+    let (old, import) = stage.old_node("long_ago", Family::V5).await?;
+    let import = import.replace("verify-full", "no-verify") + " --drop-in --family 5/6";
+    stays_unlocked(stage, &cluster, (old, &attester(1)), (&import, "unheard")).await
+}
+
+/// The table of `old` ends in slot 1, for which `create` would refuse it with `code`.
+async fn stays_unlocked(
+    stage: &mut Stage<'_>,
+    cluster: &Cluster,
+    (mut old, key): (Client, &Account),
+    (import, code): (&str, &str),
+) -> Result<()> {
+    old.sign(&Duty::new(key, 1, Kind::Attestation)).await?;
+    stage.refuses(cluster, import, code, "an import of a table that `create` would refuse").await?;
+    let verdict = old.sign(&Duty::new(key, 1, Kind::Checkpoint)).await;
+    stage.outcome.check(format!("its node signs on: {verdict:?}"), matches!(verdict, Ok(Verdict::Signed)));
     Ok(())
 }
 
