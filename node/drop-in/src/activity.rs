@@ -1,6 +1,6 @@
 //! What happened at the ports, for status, log and metrics. An official node logs a refusal at `verbose` only, so it is said aloud here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -55,6 +55,8 @@ pub struct Refusals {
 struct Book {
     closed_because: Option<String>,
     nodes: BTreeMap<String, Instant>,
+    /// The first [`NODES`] that asked: a series of a metric cannot be taken back.
+    measured: BTreeSet<String>,
     refusals: BTreeMap<&'static str, Tally>,
     early: Option<(Duration, Instant)>,
 }
@@ -94,8 +96,14 @@ impl Activity {
         }
     }
 
-    pub(crate) fn heard(&self, node: String) {
-        let nodes = &mut self.0.lock().nodes;
+    pub(crate) fn heard(&self, node: String, present: Option<Duration>) {
+        let Book { nodes, measured, .. } = &mut *self.0.lock();
+        if measured.len() < NODES {
+            measured.insert(node.clone());
+        }
+        if let Some(present) = present.filter(|_| measured.contains(&node)) {
+            metrics::gauge!("ollin_official_last_asked_seconds", "node" => node.clone()).set(present);
+        }
         nodes.insert(node, Instant::now());
         if nodes.len() > NODES {
             let oldest = nodes.values().min().copied();
@@ -130,7 +138,7 @@ impl Activity {
 impl Default for Book {
     fn default() -> Self {
         let closed_because = Some("this replica is starting".to_owned());
-        Self { closed_because, nodes: BTreeMap::new(), refusals: BTreeMap::new(), early: None }
+        Self { closed_because, nodes: BTreeMap::new(), measured: BTreeSet::new(), refusals: BTreeMap::new(), early: None }
     }
 }
 

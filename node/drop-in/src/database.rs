@@ -13,6 +13,7 @@ mod wire;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Instant;
 
 use crate::desk::Desk;
 use crate::listener::{Access, Arrival};
@@ -52,6 +53,7 @@ impl Client<'_> {
     async fn converse(&self, wire: &mut Wire) -> Result<(), Ended> {
         let mut session = Session::default();
         loop {
+            *self.desk.last_used.lock() = Instant::now();
             let message = wire.receive().await?;
             let outcome = match session.step(message, self.desk.log.require_family(), &mut wire.outbox) {
                 Ok(Next::Read) => continue,

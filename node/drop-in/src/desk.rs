@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_consensus::{DropIn, Duty, DutyRecord, Grant, HoldError, SigningLog, Token, Unready, UnrecordedSignature};
+use ollin_consensus::{DropIn, Duty, DutyRecord, Grant, HoldError, NodeId, SigningLog, Token, Unready, UnrecordedSignature};
 use ollin_keystore::Keystore;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::signature::Signature;
@@ -60,6 +60,8 @@ pub(crate) struct Desk {
     pub(crate) activity: Activity,
     /// Told on every tick in which a signer's call would fail here.
     pub(crate) cannot_sign: Notify,
+    /// When a connection of the database port last became idle.
+    pub(crate) last_used: Mutex<Instant>,
     stop: CancellationToken,
     chain: OnceLock<Chain>,
     led: Mutex<Option<Instant>>,
@@ -100,6 +102,7 @@ impl Desk {
             log,
             activity,
             cannot_sign: Notify::new(),
+            last_used: Mutex::new(Instant::now()),
             stop,
             chain: OnceLock::new(),
             led: Mutex::default(),
@@ -154,6 +157,11 @@ impl Desk {
     /// The present in milliseconds, for holders' times, which no rule rests on.
     pub(crate) fn now_ms(&self) -> u64 {
         (self.parts.present)().and_then(|present| present.as_millis().try_into().ok()).unwrap_or_default()
+    }
+
+    /// Notes that a node has asked.
+    pub(crate) fn hear(&self, node: &NodeId) {
+        self.activity.heard(node.to_string(), (self.parts.present)());
     }
 
     /// Whether a node may use the signature that it shows. For keys that are not here, this is the outlet (safety rule R4).

@@ -2,7 +2,7 @@
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -16,8 +16,11 @@ use crate::listener::{Access, Listener};
 use crate::secrets::Secrets;
 use crate::{database, signer};
 
-/// How long a replica that stops waits for its clients, whose pools close a connection 10 s after its last use.
-pub const DRAIN: Duration = Duration::from_secs(11);
+/// How long a replica that stops waits after the last statement: its clients' pools close a connection 10 s after its last use.
+const IDLE: Duration = Duration::from_secs(11);
+/// How long it waits in all: a connection may be used once more just before it would be closed. With the 8 s that the other parts get to
+/// stop, this stays below the 30 s of the unit and the compose files.
+pub const DRAIN: Duration = Duration::from_secs(21);
 /// Pause between two looks at whether this replica can serve.
 const TICK: Duration = Duration::from_millis(50);
 /// Pause between two readings of the secrets.
@@ -72,7 +75,9 @@ impl Ports {
 
     async fn serve_and_drain(&mut self, desk: &Arc<Desk>, stop: &CancellationToken) {
         self.serve_until(desk, |_| stop.is_cancelled()).await;
-        if timeout(DRAIN, self.serve_until(desk, JoinSet::is_empty)).await.is_err() {
+        let stopped = Instant::now();
+        let is_over = |connections: &JoinSet<()>| connections.is_empty() || stopped.max(*desk.last_used.lock()).elapsed() >= IDLE;
+        if timeout(DRAIN, self.serve_until(desk, is_over)).await.is_err() || !self.connections.is_empty() {
             tracing::warn!(count = self.connections.len(), "connections of official nodes are still open, and are severed");
         }
         self.connections.shutdown().await;

@@ -5,11 +5,15 @@ mod connections;
 mod probe;
 mod statements;
 
+use std::time::Duration;
+
 use anyhow::Result;
 use ollin_protocol::official::Family;
 
 use self::probe::Probe;
+use super::metrics::series;
 use crate::child::run;
+use crate::clock::now_ms;
 use crate::drop_in::page::Section;
 use crate::drop_in::wire::Connection;
 use crate::drop_in::{Access, Cluster, Duty, Kind, PATIENCE, Site, attester, statement, token};
@@ -39,20 +43,42 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
     for (cluster, family, floor) in [(&later, Family::V5, floors.1), (&earlier, Family::V4, floors.0)] {
         let mut probe = Probe::new(site, cluster, family, &mut outcome)?;
         site.reach(floor + 1 - probe.slots_ahead()).await?;
+        let begun = Duration::from_millis(now_ms());
         statements::play(&mut probe).await?;
         calls::play(&mut probe).await?;
         statements::by_psql(&mut probe).await?;
+        measured(&mut probe, begun).await?;
     }
-    for (cluster, family) in [(earlier, Family::V4), (later, Family::V5)] {
+    for (cluster, family) in [(&mut earlier, Family::V4), (&mut later, Family::V5)] {
         closed_while_signing(site, cluster, family, &mut outcome).await?;
     }
-    first_rules(site, &mut outcome).await?;
+    drop(later);
+    let (served, ()) = tokio::try_join!(connections::served_after_sigterm(&earlier), first_rules(site, &mut outcome))?;
+    let fits = (Duration::from_secs(20)..Duration::from_secs(30)).contains(&served);
+    outcome.check(format!("a replica that stops keeps a connection in use for two idle time-outs: {served:.1?}"), fits);
     for row in Section::read("Errors")?.rows() {
         let error = row[0].split('`').nth(1).unwrap_or(&row[0]);
         let was_seen = outcome.checks.iter().any(|check| check.passed && check.what.contains(error));
         outcome.check(format!("the manual's error '{error}' was seen"), was_seen);
     }
     Ok(outcome)
+}
+
+/// The metrics of the asked replica, after the statements and calls that have `begun` then.
+async fn measured(probe: &mut Probe<'_>, begun: Duration) -> Result<()> {
+    let metrics = probe.cluster.replica(probe::ASKED).public().text("/metrics").await?;
+    for (name, labels, least) in [
+        ("ollin_ports_open", "", 1.0),
+        ("ollin_official_inserts_total", r#"{answer="granted"}"#, 1.0),
+        ("ollin_official_inserts_total", r#"{answer="refused"}"#, 1.0),
+        ("ollin_official_refusals_total", r#"{reason="unbound"}"#, 1.0),
+        ("ollin_official_signatures_total", "", 1.0),
+        ("ollin_official_last_asked_seconds", r#"{node="node-1"}"#, begun.as_secs_f64()),
+    ] {
+        let value = series(&metrics, name).find(|(found, _)| *found == labels).map(|(_, value)| value);
+        probe.check(format!("{name}{labels} is {value:?}"), value >= Some(least));
+    }
+    Ok(())
 }
 
 async fn unprotected_start(cluster: &Cluster, outcome: &mut Outcome) -> Result<()> {
@@ -79,15 +105,15 @@ async fn before_creation(cluster: &Cluster, outcome: &mut Outcome) -> Result<()>
 }
 
 /// A power cut of all replicas closes the slot between a node's insert and its update. 4.x ignores `UPDATE 0`, so it gets an error.
-async fn closed_while_signing(site: &Site, mut cluster: Cluster, family: Family, outcome: &mut Outcome) -> Result<()> {
-    let mut probe = Probe::new(site, &cluster, family, outcome)?;
+async fn closed_while_signing(site: &Site, cluster: &mut Cluster, family: Family, outcome: &mut Outcome) -> Result<()> {
+    let mut probe = Probe::new(site, cluster, family, outcome)?;
     let (duty, token) = (probe.duty(0, Kind::Block(8)), token());
     probe.node.insist(&duty, &token).await?;
     (1..=3).try_for_each(|id| cluster.power_off(id))?;
     cluster.start().await?;
     cluster.serving().await?;
     cluster.shows(probe::ASKED, "a closing", |status| status["closed"].as_u64() >= Some(duty.slot)).await?;
-    let mut probe = Probe::new(site, &cluster, family, outcome)?;
+    let mut probe = Probe::new(site, cluster, family, outcome)?;
     let answer = probe.node.update(&duty, &probe.node.own_signature(&duty)?, &token).await;
     match family {
         Family::V4 => probe.refused("an update in a closed slot", &answer, &["55000"]),

@@ -42,7 +42,7 @@ pub(super) async fn execute(desk: &Desk, portal: &Portal) -> Result<Answer, SqlE
         Statement::DeleteOtherRollups => require_rollup(desk, parameters.rollup()?).map(|()| NOTHING_DELETED)?,
         Statement::DeleteStuck => {
             // It comes every two slots, duties or not: a sign of life.
-            desk.activity.heard(parameters.node()?.to_string());
+            desk.hear(&parameters.node()?);
             NOTHING_DELETED
         }
         Statement::DeleteOld => NOTHING_DELETED,

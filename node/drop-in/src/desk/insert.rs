@@ -42,7 +42,7 @@ pub(crate) enum Inserted {
 impl Desk {
     /// An error is what may pass: no leader, no quorum, a slot beyond the horizon.
     pub(crate) async fn insert(&self, insert: &Insert) -> Result<Inserted, HoldError> {
-        self.activity.heard(insert.node.to_string());
+        self.hear(&insert.node);
         let inserted = self.decide(insert).await?;
         let answer = match &inserted {
             Inserted::Granted => "granted",

@@ -3,11 +3,13 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use nix::sys::signal::Signal;
 use serde_json::json;
+use tokio::sync::Mutex;
 
 use super::probe::{ASKED, Probe};
 use crate::drop_in::wire::{Connection, SqlError, frame};
-use crate::drop_in::{Access, Client, PATIENCE, statement};
+use crate::drop_in::{Access, Client, Cluster, PATIENCE, statement};
 use crate::wait::until;
 
 /// The replica without secrets and certificate.
@@ -28,6 +30,18 @@ pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
     new_secret(probe).await?;
     probe.check("a connection that was idle all the while still works", idle.query(statement::VERSION, &[]).await.is_ok());
     Ok(())
+}
+
+/// How long a replica that is told to stop keeps a connection on which statements go on.
+pub(super) async fn served_after_sigterm(cluster: &Cluster) -> Result<Duration> {
+    let connection = Mutex::new(Connection::open(&cluster.access("node-1", &[ASKED])).await?);
+    let stopped = Instant::now();
+    cluster.signal(ASKED, Signal::SIGTERM)?;
+    let severed = || async {
+        let answer = connection.lock().await.query(statement::VERSION, &[]).await;
+        (answer.is_err() && SqlError::of(&answer).is_none()).then(|| stopped.elapsed())
+    };
+    Ok(until("the end of the connection", PATIENCE, severed).await?)
 }
 
 /// Without passwords, each of which costs an unoptimised client a third of a second.
