@@ -32,7 +32,7 @@ pub(super) struct Played {
     answers: Vec<String>,
     /// The words of the errors, for a failure's message.
     errors: Vec<String>,
-    /// The roots for which a node could send a valid signature, by duty type and index.
+    /// The roots for which a node could send a valid signature, by type and index of each duty that was asked for.
     signed: BTreeMap<(&'static str, i32), BTreeSet<B256>>,
     has_lost_a_node: bool,
 }
@@ -56,6 +56,7 @@ impl<'a> Ring<'a> {
 
     pub(super) async fn play(&mut self, side: Side, steps: &[Step]) -> Result<Played> {
         self.attesters.rotate_left(2);
+        self.site.reach(self.servers.closed().await?.map_or(0, |closed| closed + 1)).await?;
         let mut bout = Bout { ring: self, side, slot: None, started: [false; 2], begun: [None, None], played: Played::default() };
         let ended = bout.take_all(steps).await;
         let mut played = bout.played;
@@ -88,7 +89,7 @@ impl Played {
             (self.has_equivocated(), "two signed"),
             (self.has_lost_a_node, "the node ends"),
             (self.answers.iter().any(|answer| answer == BROKEN_OFF), BROKEN_OFF),
-            (self.signed.is_empty(), "lost"),
+            (self.signed.values().any(BTreeSet::is_empty), "lost"),
         ];
         fates.into_iter().find_map(|(holds, fate)| holds.then_some(fate)).unwrap_or("one signed").to_owned()
     }
@@ -212,6 +213,9 @@ impl Bout<'_, '_> {
             Payload::Attestation => Duty::new(attester, slot, Kind::Attestation),
             Payload::Block => Duty::new(attester, slot, Kind::Block(0)),
             Payload::OtherBlock => Duty::new(attester, slot, Kind::Block(0)).rival(),
+            Payload::Checkpoint => Duty::new(attester, slot, Kind::Checkpoint),
+            Payload::OtherCheckpoint => Duty::new(attester, slot, Kind::Checkpoint).rival(),
+            Payload::Bundle => Duty::new(attester, slot, Kind::Bundle),
             Payload::Stale => Duty::new(attester, 3, Kind::Attestation),
         }
     }
@@ -224,10 +228,11 @@ impl Bout<'_, '_> {
     }
 
     fn note(&mut self, duty: &Duty, result: &Value) -> Result<()> {
+        let roots = self.played.signed.entry((duty.kind.name(), duty.kind.index())).or_default();
         if let Some(signature) = result["signature"].as_str() {
             let root = duty.root(Family::V4, &self.ring.site.rollup);
             ensure!(signer_of(signature, root) == Some(duty.attester.address), "{signature} is not the attester's signature");
-            self.played.signed.entry((duty.kind.name(), duty.kind.index())).or_default().insert(root);
+            roots.insert(root);
         }
         let message = result["message"].as_str().unwrap_or_default();
         let answer = match result["error"].as_str() {

@@ -1,9 +1,9 @@
 //! What is played against both databases.
 
-use self::Payload::{Attestation, Block, OtherBlock, Stale};
+use self::Payload::{Attestation, Block, Bundle, Checkpoint, OtherBlock, OtherCheckpoint, Stale};
 use self::Step::{Begin, CleanUp, Fault, Finish, Harm, Migrate, Race, Sign, Start, Unsent, WholeSlot};
 use self::Variant::{DefaultIdleTimeout, KeysOnNode, NoHa, NoRetention, OtherRollup, SharedId, TwoAttesters};
-use super::server::Harm::{Backup, Crash, FailOver, Freeze, Restart, Restore, Revive, Split, WakeAlone};
+use super::server::Harm::{Backup, Crash, FailOver, Freeze, PowerCut, Restart, Restore, Revive, Split, WakeAlone};
 
 /// The node that asks our leader first.
 const A: usize = 0;
@@ -16,7 +16,7 @@ pub(super) enum Step {
     /// A node starts, or starts again.
     Start(usize, &'static [Variant]),
     Sign(usize, Payload),
-    /// A node signs and dies with the signature.
+    /// A node signs, and its signature comes to nothing.
     Unsent(usize, Payload),
     /// A node inserts, and stalls before it calls its signer.
     Begin(usize, Payload),
@@ -38,6 +38,9 @@ pub(super) enum Payload {
     Attestation,
     Block,
     OtherBlock,
+    Checkpoint,
+    OtherCheckpoint,
+    Bundle,
     /// An attestation for a slot that was over long before the cluster was created.
     Stale,
 }
@@ -112,7 +115,6 @@ pub(super) const DIFFERENT_BLOCKS: &[(&str, &[Step])] = &[
     ("a node with HA off", &[KEYS_A, Start(B, &[KeysOnNode, NoHa]), Sign(A, Block), Sign(B, OtherBlock)]),
     ("a node with HA off, and the signer port in use", &[Start(B, &[NoHa]), Sign(A, Block), Sign(B, OtherBlock)]),
     ("two primaries, or a deposed leader", &[KEYS_A, Harm(Split), KEYS_B, Sign(B, Block), Harm(WakeAlone), Sign(A, OtherBlock)]),
-    // The last one, since it closes the next slots.
     (
         "all servers are restored from a backup",
         &[KEYS_A, KEYS_B, Harm(Backup), Sign(A, Block), Harm(Restore), Sign(B, OtherBlock)],
@@ -132,7 +134,8 @@ pub(super) const AT_STAKE: &[(&str, &[Step])] = &[
         "the server dies while one of two attesters has signed",
         &[Start(A, &[TwoAttesters]), Begin(A, Attestation), Harm(Crash), Finish(A)],
     ),
-    ("the server freezes", &[Start(B, &[]), Harm(Freeze), Sign(B, Attestation)]),
+    ("the server freezes; the node has another replica's address first", &[Start(B, &[]), Harm(Freeze), Sign(B, Attestation)]),
+    ("the server freezes; the node has its address first", &[Start(A, &[]), Harm(Freeze), Sign(A, Attestation)]),
     ("the server dies and comes back between duties", &[Start(A, &[]), Harm(Crash), Harm(Revive), Sign(A, Attestation)]),
     (
         "the same without `VALIDATOR_HA_POOL_IDLE_TIMEOUT_MS`",
@@ -141,5 +144,21 @@ pub(super) const AT_STAKE: &[(&str, &[Step])] = &[
     ("an orderly restart without that setting", &[Start(A, &[DefaultIdleTimeout]), Harm(Restart), Sign(A, Attestation)]),
     ("a node dies after the update, before it sends", &[Unsent(A, Attestation), Sign(B, Attestation)]),
     ("a node claims a block and stalls; the other has another block", &[Begin(A, Block), Sign(B, OtherBlock)]),
+    ("the winner dies after its first block; the other has another block", &[Unsent(A, Block), Sign(B, OtherBlock)]),
+    ("the winner collects no attestations; the other has another checkpoint", &[Unsent(A, Checkpoint), Sign(B, OtherCheckpoint)]),
+    (
+        "a node without peers wins block and attestation",
+        &[Unsent(A, Block), Unsent(A, Attestation), Sign(B, OtherBlock), Sign(B, Attestation)],
+    ),
+    ("the winner's publisher has no funds; the other wants its last signature", &[Unsent(A, Bundle), Sign(B, Bundle)]),
+    (
+        "a checkpoint is out, and the insert of its proposer's attestation is not answered",
+        &[Sign(A, Checkpoint), Fault(A, "answerLost"), Sign(A, Attestation)],
+    ),
+    (
+        "a checkpoint is out, and the signer fails at its proposer's attestation",
+        &[Sign(A, Checkpoint), Fault(A, "signerFails"), Sign(A, Attestation)],
+    ),
+    ("all servers lose power and come back", &[Start(A, &[]), Harm(PowerCut), Sign(A, Attestation)]),
     ("a node's signer fails; the other has another block", &[Fault(A, "signerFails"), Sign(A, Block), Sign(B, OtherBlock)]),
 ];

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal::{SIGCONT, SIGINT, SIGSTOP};
+use serde_json::Value;
 
 use crate::backup;
 use crate::drop_in::{Access, Cluster};
@@ -26,6 +27,8 @@ pub(super) enum Harm {
     FailOver,
     /// All servers come back from the backup on fresh machines.
     Restore,
+    /// All servers lose their memory, and come back with their disks.
+    PowerCut,
     Crash,
     Revive,
     /// It is asked to end, and started again.
@@ -69,6 +72,11 @@ impl Servers {
         }
     }
 
+    /// The last slot that the cluster has closed.
+    pub(super) async fn closed(&self) -> Result<Option<u64>> {
+        Ok(self.cluster.shows(self.leader, "its status", Value::is_object).await?["closed"].as_u64())
+    }
+
     /// Undoes all harm.
     pub(super) async fn mend(&mut self) -> Result<()> {
         (self.standby, self.second_primary) = (None, None);
@@ -87,6 +95,10 @@ impl Servers {
         match harm {
             Harm::Backup => self.standby = Some(self.primary.copy().await?),
             Harm::FailOver | Harm::Restore => self.primary.replace_by(self.standby.take().context("no backup")?).await?,
+            Harm::PowerCut => {
+                self.primary.stop();
+                self.primary.serve().await?;
+            }
             Harm::Crash => self.primary.stop(),
             Harm::Revive => self.primary.serve().await?,
             Harm::Restart => {
@@ -119,6 +131,12 @@ impl Servers {
                     backup::restore(&directory.join("backup"), &directory.join(LOG))?;
                 }
                 self.mend().await?;
+            }
+            Harm::PowerCut => {
+                let before = self.closed().await?;
+                (1..=3).try_for_each(|id| self.cluster.power_off(id))?;
+                self.mend().await?;
+                self.cluster.shows(self.leader, "a closing", |status| status["closed"].as_u64() > before).await?;
             }
             Harm::FailOver | Harm::Crash => cluster.replica_mut(leader).kill()?,
             Harm::Revive => cluster.start().await?,
