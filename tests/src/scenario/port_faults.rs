@@ -7,6 +7,7 @@ use ollin_protocol::official::Family;
 use serde_json::Value;
 use tokio::net::TcpStream;
 
+use super::metrics::series;
 use crate::clock::now_ms;
 use crate::dial::{Dial, Monotonic};
 use crate::drop_in::wire::{Row, SqlError};
@@ -46,15 +47,30 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
     stage.in_time("a leader's death is a wait inside the insert", Stage::leader_killed).await?;
     stage.in_time("an insert a second too early, and the leader dies", Stage::early_and_leader_killed).await?;
 
-    let node = stage.connected().await?;
+    stage.calm().await?;
+    let (slot, node) = (stage.next_slot().await?, stage.opened().await?);
     stage.link.cut();
-    stage.passed_over(node, "hears no leader").await?;
+    stage.closes("hears no leader").await?;
+    stage.passed_over(node, slot, "hears no leader").await;
     stage.link.mend();
 
-    let node = stage.connected().await?;
-    dial.turn(600)?;
-    stage.passed_over(node, "does not know the present").await?;
-    dial.turn(0)?;
+    for role in ["follows", "leads"] {
+        stage.calm().await?;
+        if role == "leads" {
+            stage.crown().await?;
+        }
+        let (slot, node) = (stage.next_slot().await?, stage.opened().await?);
+        dial.turn(600)?;
+        stage.closes("does not know the present").await?;
+        stage.passed_over(node, slot, &format!("{role}, and does not know the present")).await;
+        dial.turn(0)?;
+    }
+
+    stage.calm().await?;
+    stage.crown().await?;
+    let (slot, node) = (stage.next_slot().await?, stage.opened().await?);
+    stage.cluster.replica_mut(VICTIM).kill()?;
+    stage.passed_over(node, slot, "leads, and dies").await;
 
     stage.emptied().await?;
     Ok(stage.outcome)
@@ -114,13 +130,17 @@ impl Stage<'_> {
         for (node, members, state) in [(first, astray, "is recovering"), (second, members, "is halted")] {
             std::fs::write(&file, members)?;
             self.cluster.start().await?;
-            self.passed_over(node, state).await?;
+            self.closes(state).await?;
+            self.past_closing().await?;
+            let slot = self.next_slot().await?;
+            self.passed_over(node, slot, state).await;
             self.cluster.power_off(VICTIM)?;
         }
         Ok(())
     }
 
-    async fn passed_over(&mut self, mut node: Client, state: &str) -> Result<()> {
+    /// Waits until the victim shows `state`, and has closed its ports.
+    async fn closes(&mut self, state: &str) -> Result<()> {
         self.cluster
             .shows(VICTIM, state, |status| status["official_nodes"]["closed_because"].to_string().contains(state))
             .await?;
@@ -128,16 +148,46 @@ impl Stage<'_> {
         for port in [access.database_port].into_iter().chain(access.signer_port) {
             until("a closed port", PATIENCE, || async { TcpStream::connect((access.hosts[0], port)).await.err() }).await?;
         }
-        self.past_closing().await?;
-        let verdict = node.sign(&self.next_block()).await;
-        let what = format!("the replica at the first address {state}, and closes its ports: by the next one {verdict:?}");
-        self.outcome.check(what, matches!(verdict, Ok(Verdict::Signed)));
+        let metrics = self.cluster.replica(VICTIM).public().text("/metrics").await?;
+        let says_closed = series(&metrics, "ollin_ports_open").any(|(_, open)| open < 1.0);
+        self.outcome.check(format!("a replica that {state} closes its ports, and ollin_ports_open is 0"), says_closed);
         Ok(())
     }
 
-    /// A node with open connections to both ports of the victim.
+    /// One duty, with no more tries than an official node has.
+    async fn passed_over(&mut self, mut node: Client, slot: u64, state: &str) {
+        let verdict = node.sign(&self.next_block()).await;
+        let (what, now) = (format!("the replica at the first address {state}"), self.site.clock.slot_now());
+        self.outcome.check(format!("{what}: by the next one {verdict:?}"), matches!(verdict, Ok(Verdict::Signed)));
+        self.outcome.goal(format!("{what} in slot {slot}: the node has signed in the same one ({now})"), now == slot);
+    }
+
+    /// Waits until the next slot begins, and returns it.
+    async fn next_slot(&self) -> Result<u64> {
+        let slot = self.site.clock.slot_now() + 1;
+        self.site.reach(slot).await.map(|()| slot)
+    }
+
+    /// Makes the victim the leader.
+    async fn crown(&self) -> Result<()> {
+        let look = || async {
+            let leader = self.cluster.leader().await.ok()?;
+            if leader != VICTIM {
+                self.cluster.ollin(leader, &["cluster", "transfer", "--to", &VICTIM.to_string()]).await.ok()?;
+            }
+            (leader == VICTIM).then_some(())
+        };
+        Ok(until("the victim as the leader", PATIENCE, look).await?)
+    }
+
+    /// As [`Self::opened`], while the victim follows.
     async fn connected(&mut self) -> Result<Client> {
         self.calm().await?;
+        self.opened().await
+    }
+
+    /// A node with open connections to both ports of the victim.
+    async fn opened(&mut self) -> Result<Client> {
         let mut node = self.node(&Cluster::order(VICTIM))?;
         let verdict = node.sign(&self.next_block()).await?;
         ensure!(verdict == Verdict::Signed, "a calm cluster: {verdict:?}");
