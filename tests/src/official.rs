@@ -136,7 +136,9 @@ impl Official {
         waited.map_err(|fault| anyhow::Error::new(fault).context(self.child.tail(15)))
     }
 
-    /// What it would vote to slash.
+    /// The offences that it has seen. Duplicate proposals and attestations are listed although their penalty is 0 by default.
+    ///
+    /// Source: npm @aztec/validator-client 4.1.2, `src/validator.ts`; @aztec/slasher, `src/slash_offenses_collector.ts`.
     ///
     /// # Errors
     /// When it does not answer.
