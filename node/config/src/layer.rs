@@ -8,7 +8,6 @@ use crate::fault::Fault;
 use crate::origin::Origin;
 use crate::request::{Environment, StartRequest};
 use crate::setting::{SETTINGS, Setting};
-use crate::slip;
 
 /// A configuration file larger than this is not one.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -33,7 +32,7 @@ impl Layers {
         let from_file = file.map(|path| read_file(path, faults)).unwrap_or_default();
         let strongest = |setting: &'static Setting| {
             let flag = setting.flag.and_then(|flag| {
-                let text = slip::unquoted(request.flags.get(setting.key)?);
+                let text = ollin_text::unquoted(request.flags.get(setting.key)?);
                 Some(Sourced { text, origin: Origin::Flag(flag) })
             });
             let environment = || {

@@ -12,23 +12,6 @@ pub fn environment() -> Environment {
     std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())).collect()
 }
 
-/// A value without the quotes around it, or around each item of a list.
-pub(crate) fn unquoted(text: &str) -> String {
-    fn inner(text: &str) -> &str {
-        let text = text.trim();
-        let within = |quote| text.strip_prefix(quote)?.strip_suffix(quote).filter(|inner| !inner.contains(quote));
-        ['"', '\''].into_iter().find_map(within).map_or(text, str::trim)
-    }
-    let text = text.trim();
-    if !text.contains(['"', '\'']) || is_in_use(text) {
-        text.to_owned()
-    } else if inner(text) != text {
-        inner(text).to_owned()
-    } else {
-        text.split(',').map(inner).collect::<Vec<_>>().join(",")
-    }
-}
-
 /// Refuses what no setting means.
 pub(crate) fn check(text: &str) -> Result<(), Expected> {
     if text.contains(char::REPLACEMENT_CHARACTER) {
