@@ -142,7 +142,7 @@ async fn import(arguments: &ImportArgs) -> Result<ExitCode, Refusal> {
 
 fn import_order(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<String>, Option<DropInOrder>) {
     let drop_in = DropInOrder { family: arguments.family, schema_version, after_of: None };
-    (arguments.accept.iter().map(ToString::to_string).collect(), arguments.drop_in.then_some(drop_in))
+    (arguments.accept.clone(), arguments.drop_in.then_some(drop_in))
 }
 
 /// The official signers' table as an interchange file, after their rights were taken away. That stays so whatever comes next: the command

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use alloy_primitives::Address;
 use clap::{Args, Subcommand};
-use ollin_guard::interchange::Doubt;
 use ollin_protocol::official::Family;
 
 use super::AdminAccess;
@@ -99,9 +98,9 @@ pub struct ImportArgs {
     /// The releases of those nodes, 4.x or 5/6, where the rollup does not tell; for good
     #[arg(long, requires = "drop_in")]
     pub(crate) family: Option<Family>,
-    /// A doubt that you have settled: `unreleased` (the old cluster is gone for good) or `frozen`; repeatable
-    #[arg(long, value_name = "DOUBT")]
-    pub(crate) accept: Vec<Doubt>,
+    /// A doubt that you have settled: `unreleased` (the old cluster is gone for good), `frozen`, `unheard` or `at_work`; repeatable
+    #[arg(long, value_name = "DOUBT", value_parser = ["unreleased", "frozen", "unheard", "at_work"])]
+    pub(crate) accept: Vec<String>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }

@@ -89,7 +89,9 @@ pub(super) async fn of_long_ago(stage: &mut Stage<'_>) -> Result<()> {
     done(&cluster, "cluster upgrade").await?;
     let (old, import) = stage.old_node("long_ago", Family::V5).await?;
     let import = import.replace("verify-full", "no-verify") + " --drop-in --family 5/6";
-    stays_unlocked(stage, &cluster, (old, &attester(1)), (&import, "unheard")).await
+    stays_unlocked(stage, &cluster, (old, &attester(1)), (&import, "unheard")).await?;
+    done(&cluster, &format!("{import} --accept unheard")).await?;
+    done(&cluster, "cluster create --accept unheard").await.map(drop)
 }
 
 /// The table of `old` ends in slot 1, for which `create` would refuse it with `code`.
