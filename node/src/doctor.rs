@@ -34,7 +34,7 @@ pub(crate) async fn run(arguments: &DoctorArgs) -> ExitCode {
 }
 
 fn settings(config: NodeConfig) -> Settings {
-    let rollup = config.l1.map(|l1| Rollup { l1: l1.client(), genesis: l1.genesis });
+    let rollup = config.l1.map(|l1| Rollup { l1: l1.client(), address: l1.rollup_address, genesis: l1.genesis });
     Settings {
         replica: config.cluster.replica,
         data_directory: config.data_directory,

@@ -43,7 +43,7 @@ pub(crate) async fn in_outline(rollup: &Rollup, endpoints: &[Endpoint]) -> Line 
         return Ailment::L1Missing.found("no endpoint is of use, so the rollup is not examined");
     }
     let config = L1Config { rpc_urls: endpoints.iter().map(|endpoint| endpoint.url.clone()).collect(), ..rollup.l1.clone() };
-    match Outline::connect(config, None).await {
+    match Outline::connect_to(config, None, rollup.address).await {
         Ok(l1) => misfit(&l1.schedule()).unwrap_or_else(|| {
             let family = l1.family().map_or("a release that --family has to name".to_owned(), |family| family.to_string());
             Line::ok("rollup", format!("the settings name {}, for official nodes of {family}", l1.rollup().address))

@@ -46,6 +46,8 @@ pub struct Settings {
 pub struct Rollup {
     /// Endpoints and registry.
     pub l1: L1Config,
+    /// Its address, where the settings name that.
+    pub address: Option<alloy_primitives::Address>,
     /// Who was funded at its deployment.
     pub genesis: GenesisSettings,
 }

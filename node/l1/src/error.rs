@@ -67,7 +67,8 @@ pub enum L1Error {
     /// The settings do not lead to the rollup that the cluster signs for.
     #[error(
         "the cluster is bound to rollup {bound} on chain {bound_chain_id}, which the registry at {registry} on chain {chain_id} does not \
-         list; check ETHEREUM_HOSTS, L1_CHAIN_ID and REGISTRY_CONTRACT_ADDRESS. Another rollup needs a cluster of its own"
+         list; check ETHEREUM_HOSTS, L1_CHAIN_ID, REGISTRY_CONTRACT_ADDRESS and ROLLUP_CONTRACT_ADDRESS. Another rollup needs \
+         a cluster of its own"
     )]
     OtherRollup {
         /// The cluster's rollup.
