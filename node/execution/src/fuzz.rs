@@ -21,13 +21,16 @@ use crate::{AllowList, Block, Failure, Left, Payment, Published, Runtime, deploy
 
 const CONTRACT: Fr = Fr::from_u64(100);
 
-/// What a transaction may hold at once, with the spare room of growing lists.
-const MAX_BYTES: usize = 200 << 20;
+/// The most gas that a wallet's simulation may have: twice as much as a transaction of a block.
+const MAX_L2_GAS: u32 = 13_080_000;
+/// What it may hold at once, with the spare room of growing lists.
+const MAX_BYTES: usize = 400 << 20;
 
-/// Runs bytecode with all the gas of a transaction. Whatever effect it has, a blob can hold it.
+/// Runs bytecode with all that gas. Whatever effect it has, a blob can hold it.
 fn runner() -> impl Fn(&[u8]) -> End {
     let database = Database::begin(&Funded::TestAccounts.genesis());
-    let tx = transaction(1, &[], &[call(CONTRACT, &[1, 2, 3].map(Fr::from_u64))], None);
+    let mut tx = transaction(1, &[], &[call(CONTRACT, &[1, 2, 3].map(Fr::from_u64))], None);
+    tx.data.constants.gas_settings.gas_limits.l2_gas = MAX_L2_GAS;
     move |bytecode| {
         let (mut contracts, mut fork) = (Published::default(), database.state().fork().unwrap());
         deploy_at(&mut contracts, CONTRACT, CONTRACT, bytecode);
