@@ -1,4 +1,4 @@
-//! Public calls beside the official simulator: those of a token, and each opcode until the gas of a transaction is gone.
+//! Public calls beside the official simulator: those of a token, compiled hash functions, and each opcode until the gas of a transaction is gone.
 
 use alloy_primitives::{U256, hex};
 use anyhow::{Context, Result, ensure};
@@ -15,6 +15,10 @@ use crate::setting::Setting;
 
 /// The goal for a token's call.
 const CALL_US: u64 = 1_000;
+
+/// Compiled functions that are nearly all opcodes, and how many times faster than the official simulator they are to run.
+const HEAVY: [&str; 4] = ["keccak_hash_1400", "sha256_hash_1536", "poseidon2_hash_1000fields", "pedersen_hash"];
+const HEAVY_TIMES: u64 = 2;
 
 /// The cells of [`operands`]. Those in the plural are 25 in a row.
 const ZERO: u16 = 1;
@@ -36,9 +40,12 @@ const OUT: u16 = 200;
 pub(super) fn answer(setting: &Setting) -> Result<Section> {
     let mut workload = Workload::default();
     let empty = deploy(&mut workload.contracts, &returning(|code| code));
-    let [constructor, mint, transfer] = token(&mut workload)?;
+    let token = include_str!("../../../node/protocol/fixtures/avm-token.json");
+    let [constructor, mint, transfer] = recorded(&mut workload, token, ["constructor", "mint_to_public", "transfer_in_public"])?;
     let mut calls = vec![call(empty, &[]), mint, transfer];
     let names = ["nothing", "a token's mint", "a token's transfer"];
+    calls.extend(recorded(&mut workload, include_str!("../../../node/protocol/fixtures/avm-gadgets.json"), HEAVY)?);
+    let compiled = calls.len();
     calls.extend(Opcode::all().map(|opcode| call(repeating(&mut workload, opcode, empty), &[])));
     let rounds = std::iter::repeat_n(&calls, setting.rounds()).flatten();
     let all = (0..).zip(std::iter::once(&constructor).chain(rounds));
@@ -46,7 +53,7 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
 
     let ours = workload.ours(&setting.at("ours"))?;
     for (index, run) in ours.iter().take(1 + calls.len()).enumerate() {
-        let expected = if index <= names.len() { End::Returned } else { End::Halted(Halt::OutOfGas) };
+        let expected = if index <= compiled { End::Returned } else { End::Halted(Halt::OutOfGas) };
         ensure!(run.ends == [expected], "call {index} does not measure what it should: {run:?}");
     }
     let official = setting.peers.as_ref().map(|_| workload.official(&setting.at("official"))).transpose()?;
@@ -61,37 +68,41 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
         let (own, theirs) = (spent(&ours, row), official.as_ref().map_or_else(|| "-".to_owned(), |runs| ms(spent(runs, row))));
         section.row([name.to_owned(), ms(own), theirs, met(own <= CALL_US)]);
     }
+    let net = |runs: &[Run], row| spent(runs, row).saturating_sub(spent(runs, 0));
+    let compared = |name: String, row: usize, times: u64| {
+        let (own, theirs) = (net(&ours, row), official.as_deref().map(|runs| net(runs, row)));
+        let beside = |show: &dyn Fn(u64) -> String| theirs.map_or_else(|| "-".to_owned(), show);
+        [name, ms(own), beside(&ms), beside(&|theirs| ratio(theirs, own)), beside(&|theirs| met(own * times <= theirs))]
+    };
+    section.head(["a call of", "Ollin, ms", "official, ms", "times faster", "goal: 2 times"]);
+    for (row, name) in (names.len()..).zip(HEAVY) {
+        section.row(compared(name.to_owned(), row, HEAVY_TIMES));
+    }
     section.head(["6 million gas of", "Ollin, ms", "official, ms", "times faster", "goal: not slower"]);
-    for (row, opcode) in (names.len()..).zip(Opcode::all()) {
-        let net = |runs: &[Run]| spent(runs, row).saturating_sub(spent(runs, 0));
-        let own = net(&ours);
-        let beside = |show: &dyn Fn(u64) -> String| official.as_deref().map(net).map_or_else(|| "-".to_owned(), show);
-        section.row([
-            format!("{opcode:?}"),
-            ms(own),
-            beside(&ms),
-            beside(&|theirs| ratio(theirs, own)),
-            beside(&|theirs| met(own <= theirs)),
-        ]);
+    for (row, opcode) in (compiled..).zip(Opcode::all()) {
+        section.row(compared(format!("{opcode:?}"), row, 1));
     }
     Ok(section)
 }
 
-/// Deploys the token of the golden vectors, and gives its calls there.
-fn token(workload: &mut Workload) -> Result<[Call; 3]> {
-    let vectors: Value = serde_json::from_str(include_str!("../../../node/protocol/fixtures/avm-token.json"))?;
+/// Deploys the first contract of a file of golden vectors, and gives the calls of these functions there.
+fn recorded<const N: usize>(workload: &mut Workload, vectors: &str, functions: [&str; N]) -> Result<[Call; N]> {
+    let vectors: Value = serde_json::from_str(vectors)?;
     let code: Value = serde_json::from_str(include_str!("../../../node/protocol/fixtures/avm-bytecode.json"))?;
     let field = |value: &Value| anyhow::Ok(Fr::from_u256(serde_json::from_value(value.clone())?)?);
-    let (instance, bytecode) = (&vectors["contracts"][0], hex::decode(code["Token"].as_str().context("no token")?)?);
-    let token = field(&instance["address"])?;
-    deploy_at(&mut workload.contracts, token, token, &bytecode).initialization_hash = field(&instance["initializationHash"])?;
-    let recorded = |label: &str| {
+    let instance = &vectors["contracts"][0];
+    let (name, address) = (instance["name"].as_str().context("no contract")?, field(&instance["address"])?);
+    let bytecode = hex::decode(code[name].as_str().with_context(|| format!("no code of {name}"))?)?;
+    deploy_at(&mut workload.contracts, address, address, &bytecode).initialization_hash = field(&instance["initializationHash"])?;
+    let mut calls = functions.map(|_| call(address, &[]));
+    for (call, function) in calls.iter_mut().zip(functions) {
+        let label = format!("{name}/{function}");
         let entry = vectors["txs"].as_array().into_iter().flatten().find(|entry| entry["label"] == label);
         let recorded = &entry.with_context(|| format!("no {label}"))?["tx"]["appLogicEnqueuedCalls"][0];
-        let calldata: Vec<Fr> = recorded["calldata"].as_array().into_iter().flatten().map(field).collect::<Result<_>>()?;
-        anyhow::Ok(Call { sender: field(&recorded["request"]["msgSender"])?, ..call(token, &calldata) })
-    };
-    Ok([recorded("Token/constructor")?, recorded("Token/mint_to_public")?, recorded("Token/transfer_in_public")?])
+        call.calldata = recorded["calldata"].as_array().into_iter().flatten().map(field).collect::<Result<_>>()?;
+        call.sender = field(&recorded["request"]["msgSender"])?;
+    }
+    Ok(calls)
 }
 
 /// Deploys a contract that repeats the opcode on wide operands. One that ends a call or has a limit runs in nested calls.
