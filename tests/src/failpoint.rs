@@ -11,6 +11,10 @@ use crate::wait::until;
 /// A named point of a slot: where a replica can be stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Point {
+    /// A block is built, and no other replica has heard of it.
+    BlockBuilt,
+    /// Another replica has executed a block, or a checkpoint without a block of its own, which is not claimed yet.
+    BlockRehearsed,
     /// Before the slot's first claim.
     BeforeFirstClaim,
     /// The block's claim is committed, its grant unused.
@@ -43,6 +47,9 @@ impl Point {
     /// Those of a change of the members, in its order.
     pub const OF_MEMBERS: [Self; 4] = [Self::OrderTaken, Self::IdReserved, Self::JointApplied, Self::MembersChanged];
 
+    /// Those of each block, in its order.
+    pub const OF_BLOCK: [Self; 4] = [Self::BlockBuilt, Self::BlockRehearsed, Self::ClaimCommitted, Self::BlockSigned];
+
     /// Those of a slot, in its order.
     pub const ALL: [Self; 7] = [
         Self::BeforeFirstClaim,
@@ -57,6 +64,8 @@ impl Point {
     /// Its name in the failpoint directory.
     pub const fn name(self) -> &'static str {
         match self {
+            Self::BlockBuilt => "block-built",
+            Self::BlockRehearsed => "block-rehearsed",
             Self::BeforeFirstClaim => "before-first-claim",
             Self::ClaimCommitted => "claim-committed",
             Self::BlockSigned => "block-signed",
@@ -129,6 +138,17 @@ impl Failpoints {
         std::fs::write(self.file(point, "arm"), b"").with_context(|| format!("arming {point}"))
     }
 
+    /// Arms `point` for the block with this index in its checkpoint.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn arm_in(&self, point: Point, index: usize) -> Result<()> {
+        // By a rename: a file that is still empty would arm the point for every block.
+        let draft = self.file(point, "draft");
+        std::fs::write(&draft, index.to_string())?;
+        std::fs::rename(draft, self.file(point, "arm")).with_context(|| format!("arming {point}"))
+    }
+
     /// Takes `point` back, unless it was reached.
     ///
     /// # Errors
@@ -196,7 +216,7 @@ impl Failpoints {
 }
 
 fn points() -> impl Iterator<Item = Point> {
-    Point::ALL.into_iter().chain([Point::LogSync, Point::SnapshotReceived]).chain(Point::OF_MEMBERS)
+    Point::ALL.into_iter().chain([Point::LogSync, Point::SnapshotReceived]).chain(Point::OF_MEMBERS).chain(Point::OF_BLOCK)
 }
 
 #[cfg(test)]

@@ -82,6 +82,10 @@ const unlessFailed = (condition, what) => Promise.race([transfers, retryUntil(co
 const orders = {
   accepted() {},
 
+  trustProposed() {
+    wait.waitForStatus = 'proposed';
+  },
+
   async deployAccounts() {
     // Scenarios share a chain.
     if (await reader.getContract(admin)) return;

@@ -52,7 +52,9 @@ pub(super) async fn bring_to(stage: &mut Stage<'_>, point: Point) -> Result<(u64
             // A sync is of no slot.
             points.reached(point, world.clock().slots(SLOTS_TO_LAND)).await.map(|_| (leader, world.clock().slot_now()))
         }
-        Point::BeforeFirstClaim
+        Point::BlockBuilt
+        | Point::BlockRehearsed
+        | Point::BeforeFirstClaim
         | Point::ClaimCommitted
         | Point::BlockSigned
         | Point::CheckpointClaimed

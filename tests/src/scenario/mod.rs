@@ -1,6 +1,7 @@
 //! The scenarios, and the order in which they share worlds.
 
 mod adoption;
+mod blocks;
 mod bytecode;
 mod cold_restart;
 mod commands;
@@ -182,6 +183,8 @@ pub enum Name {
     Prune,
     /// A cluster of the first release, exchanged for today's program one replica at a time.
     Rolling,
+    /// Checkpoints of several blocks: proposed receipts, the leader killed in each block and between them.
+    Blocks,
     /// Proven and finalized tips under a prover.
     Tips,
     /// A chain of an official node and wallet: followed, with kills on the way, and then continued.
@@ -228,6 +231,7 @@ impl Name {
             | Self::HungDisk
             | Self::Timers
             | Self::Rolling
+            | Self::Blocks
             | Self::Moved
             | Self::ColdRestart
             | Self::Rogue
@@ -260,7 +264,7 @@ impl Name {
     }
 
     fn shares_world_with(self, next: Self) -> bool {
-        let is_alone = |name: Self| name == Self::Rolling || name.on_site().is_some();
+        let is_alone = |name: Self| matches!(name, Self::Rolling | Self::Blocks) || name.on_site().is_some();
         self.l1() == next.l1() && self.needs_cluster() == next.needs_cluster() && !is_alone(self) && !is_alone(next)
     }
 
@@ -277,7 +281,7 @@ impl Name {
 
     /// What Ollin exists for is shown for every commit: a failover signs nothing twice and keeps the slot, and an official node agrees.
     pub const fn is_always_played(self) -> bool {
-        matches!(self, Self::Failover | Self::Follower)
+        matches!(self, Self::Failover | Self::Blocks | Self::Follower)
     }
 
     /// Whether whole official nodes must keep their timetable in it, which they cannot beside a compiler.
@@ -348,6 +352,7 @@ impl Name {
             Self::Duties => duties::play(world).await,
             Self::Prune => prune::play(world).await,
             Self::Rolling => rolling::play(world).await,
+            Self::Blocks => blocks::play(world, request).await,
             Self::Tips => tips::play(world).await,
             Self::Ports | Self::OfficialSigner | Self::PortFaults | Self::OfficialNodes | Self::OfficialMove | Self::Adoption => {
                 bail!("{} makes its own clusters", self.word())

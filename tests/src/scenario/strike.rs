@@ -81,6 +81,11 @@ pub(super) async fn strike(world: &mut World, point: Point, meanwhile: Meanwhile
         check_unmined(world, slot).await?;
     }
     change(world, meanwhile).await?;
+    kill_there(world, old_leader, point, slot).await
+}
+
+/// Kills a leader that stands at `point` of `slot`, watches the takeover and the slot, and restarts the killed replica.
+pub(super) async fn kill_there(world: &mut World, old_leader: u64, point: Point, slot: u64) -> Result<Strike> {
     let killed_ms = world.kill(old_leader)?;
     let (released, acting) = tokio::join!(release_l1(world, point), world.acting(Some(old_leader), TAKEOVER));
     released?;

@@ -1,0 +1,193 @@
+//! Another replica goes on with a checkpoint that the leader has begun.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, bail};
+use ollin_chaos::Emitted;
+use ollin_guard::DutyKind;
+use ollin_protocol::field::Fr;
+use ollin_protocol::tx::TxHash;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use serde_json::{Value, json};
+
+use super::{MINED, coinbase, header};
+use crate::clock::now_ms;
+use crate::failpoint::Point;
+use crate::report::Outcome;
+use crate::scenario::strike::{TAKEOVER, between_slots, bring_to, kill_there};
+use crate::scenario::{Request, SETTLED, failover};
+use crate::traffic::{self, everywhere};
+use crate::wait::until;
+use crate::world::World;
+
+/// The most transactions of a block.
+pub(super) const PER_BLOCK: usize = 2;
+const SUB_SLOTS: usize = 4;
+/// The end of the last one, from the start of building.
+const LAST_DEADLINE_MS: u64 = 8_500;
+
+/// Where the leader is stopped, in a slot for whose `blocks` transactions wait. With `index` behind them it is closing the checkpoint.
+#[derive(Clone, Copy, Debug)]
+struct Stop {
+    point: Point,
+    index: usize,
+    blocks: usize,
+}
+
+/// A leader that stands at its stop.
+struct Held {
+    leader: u64,
+    slot: u64,
+    sent: Vec<TxHash>,
+}
+
+impl Stop {
+    /// Each point of each block, of which the last lies between it and the next; and those of a checkpoint without a block of its own.
+    fn all() -> Vec<Self> {
+        let of_block = |index| Point::OF_BLOCK.map(|point| Self { point, index, blocks: SUB_SLOTS });
+        let closing = [Point::BlockRehearsed, Point::ClaimCommitted].map(|point| Self { point, index: 2, blocks: 2 });
+        (0..SUB_SLOTS).flat_map(of_block).chain(closing).collect()
+    }
+
+    /// How many blocks the log binds by then.
+    fn claimed(self) -> usize {
+        (self.index + usize::from(self.point.claimed())).min(self.blocks)
+    }
+
+    /// On a busy machine a sub-slot may pass unused, and the slot end before the stop: then it is tried again.
+    async fn reach(self, world: &mut World) -> Result<Held> {
+        let mut sent = Vec::new();
+        for _ in 0..3 {
+            let leader = world.settled(SETTLED).await?;
+            for hash in &sent {
+                everywhere(world, *hash, &["checkpointed"]).await?;
+            }
+            between_slots(world).await?;
+            sent.extend(traffic::send_around(world, self.blocks * PER_BLOCK).await?);
+            let points = world.replica(leader)?.failpoints();
+            points.clear()?;
+            points.arm_in(self.point, self.index)?;
+            if points.reached(self.point, world.clock().slots(2)).await.is_err() {
+                points.disarm(self.point)?;
+            }
+            if let Some(hit) = points.hit(self.point) {
+                return Ok(Held { leader, slot: hit.slot, sent });
+            }
+        }
+        bail!("{self:?} was not reached in three slots:\n{}", world.log_tails(8))
+    }
+}
+
+/// The leader is killed at every stop, or at a few that the seed draws.
+pub(super) async fn of_kills(world: &mut World, request: Request, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
+    let all = Stop::all();
+    let (mut accepted, mut strikes) = (Vec::new(), Vec::new());
+    for stop in all.choose_multiple(&mut StdRng::seed_from_u64(request.seed), request.form.pick(3, all.len())) {
+        let Held { leader, slot, sent } = stop.reach(world).await?;
+        let shown = proposed(world, leader, &sent, stop.claimed()).await?;
+        let struck = kill_there(world, leader, stop.point, slot).await?;
+        let what = format!("killed at {} of block {}", stop.point, stop.index);
+        outcome.table.row([vec![format!("{} {}", stop.point, stop.index)], struck.row().split_off(1)].concat());
+        outcome.check(format!("{what}: slot {slot} has landed"), struck.landed.is_some());
+        let mut headers = Vec::new();
+        for hash in &sent {
+            let receipt = everywhere(world, *hash, &["checkpointed"]).await?;
+            headers.push((receipt["blockHash"].to_string(), header(world, &receipt).await?));
+        }
+        headers.retain(|(_, globals)| globals["slotNumber"] == json!(Fr::from_u64(slot)));
+        let hashes: BTreeSet<String> = headers.iter().map(|(hash, _)| hash.clone()).collect();
+        let is_as_shown = shown.len() == stop.claimed() && shown.is_subset(&hashes);
+        outcome
+            .check(format!("{what}: the {} claimed blocks were `proposed`, no other, and are on L1", shown.len()), is_as_shown);
+        let first = json!(coinbase(if stop.claimed() > 0 { leader } else { struck.new_leader }));
+        let constants = |globals: &Value| ["coinbase", "feeRecipient", "gasFees", "timestamp"].map(|key| globals[key].clone());
+        let is_first = |(_, globals): &(_, Value)| globals["coinbase"] == first && constants(globals) == constants(&headers[0].1);
+        outcome.check(
+            format!("{what}: all have the first one's coinbase, fees and timestamp"),
+            !headers.is_empty() && headers.iter().all(is_first),
+        );
+        outcome.goal(format!("{what}: the successor has signed all {} blocks", stop.blocks), {
+            (hashes.len(), signed_blocks(world, struck.new_leader, slot)?) == (stop.blocks, stop.blocks)
+        });
+        accepted.extend(sent);
+        strikes.push(struck);
+    }
+    failover::times_of(&strikes, outcome);
+    Ok(accepted)
+}
+
+/// The leader of a slot without transactions dies before its first claim, in the last sub-slot, and nobody acts until that one is over.
+pub(super) async fn of_idle_slot(world: &mut World, outcome: &mut Outcome) -> Result<()> {
+    let leader = world.settled(SETTLED).await?;
+    let slot = bring_to(world, leader, Point::BeforeFirstClaim).await?;
+    let late_ms = world.clock().build_start_ms(slot) + LAST_DEADLINE_MS;
+    until("the end of the last sub-slot", world.clock().slots(1), || async { (now_ms() >= late_ms).then_some(()) }).await?;
+    let struck = kill_there(world, leader, Point::BeforeFirstClaim, slot).await?;
+    outcome.goal("an idle slot whose leader is lost behind the last sub-slot lands", struck.landed.is_some());
+    Ok(())
+}
+
+/// Between two blocks a hand-over need not wait for the slot's end.
+pub(super) async fn of_transfer(world: &mut World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
+    let stop = Stop { point: Point::BlockSigned, index: 0, blocks: SUB_SLOTS };
+    let Held { leader, slot, sent } = stop.reach(world).await?;
+    world.replica(leader)?.failpoints().release(stop.point)?;
+    let successor = leader % 3 + 1;
+    let (code, said) = world.cluster_command(leader, &["transfer", "--to", &successor.to_string()], TAKEOVER).await?;
+    let has_landed = world.landed_or_over(slot).await?.is_some();
+    outcome.check(format!("a transfer behind the first block keeps the slot: {said}"), code == 0 && has_landed);
+    let signed = (signed_blocks(world, leader, slot)?, signed_blocks(world, successor, slot)?);
+    outcome.goal(format!("the successor builds the later blocks: {signed:?} were signed"), signed == (1, SUB_SLOTS));
+    Ok(sent)
+}
+
+/// The only replica that has the bodies of the second block dies. The first is empty, and needs none.
+pub(super) async fn without_bodies(world: &mut World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
+    let leader = world.settled(SETTLED).await?;
+    between_slots(world).await?;
+    let (points, patience) = (world.replica(leader)?.failpoints().clone(), world.clock().slots(2));
+    points.arm_in(Point::BlockSigned, 0)?;
+    let slot = points.reached(Point::BlockSigned, patience).await?.slot;
+    let sent = traffic::send_around(world, 1).await?;
+    points.arm_in(Point::ClaimCommitted, 1)?;
+    points.release(Point::BlockSigned)?;
+    points.reached(Point::ClaimCommitted, patience).await?;
+    (1..=3).try_for_each(|id| world.kill(id).map(drop))?;
+    for id in (1..=3).filter(|id| *id != leader) {
+        for store in ["pool", "archiver"] {
+            std::fs::remove_dir_all(world.replica(id)?.directory().join("data").join(store))?;
+        }
+        world.replica_mut(id)?.start()?;
+    }
+    world.landed_or_over(slot).await?;
+    let is_shortened = traffic::on_l1(world, slot).await?.get(&slot).is_some_and(Vec::is_empty);
+    outcome.goal("a checkpoint ends before a claimed block whose bodies nobody has, and lands", is_shortened);
+    world.restart(leader).await?;
+    everywhere(world, sent[0], &["checkpointed"]).await.context("once the replica that has it is back")?;
+    Ok(sent)
+}
+
+/// The hashes of the blocks that a follower's receipts name as `proposed`, once there are `count`.
+async fn proposed(world: &World, leader: u64, sent: &[TxHash], count: usize) -> Result<BTreeSet<String>> {
+    let follower = world.replica(leader % 3 + 1)?.public();
+    let look = || async {
+        let mut hashes = BTreeSet::new();
+        for hash in sent {
+            let receipt: Value = follower.call("node_getTxReceipt", json!([hash])).await.ok()?;
+            hashes.extend((receipt["status"] == MINED[0]).then(|| receipt["blockHash"].to_string()));
+        }
+        (hashes.len() >= count).then_some(hashes)
+    };
+    Ok(until(format!("{count} proposed blocks at a follower"), world.clock().slots(1), look).await?)
+}
+
+/// How many blocks of a slot have left a replica with its signature.
+fn signed_blocks(world: &World, replica: u64, slot: u64) -> Result<usize> {
+    let history = world.outlets()?;
+    let own = history.emissions.iter().filter(|one| one.origin.replica.get() == replica);
+    let duties = own.filter_map(|one| if let Emitted::Signature(signed) = &one.emitted { Some(signed.key.duty) } else { None });
+    let blocks = duties.filter(|duty| duty.slot.get() == slot && matches!(duty.kind, DutyKind::BlockProposal { .. }));
+    Ok(blocks.collect::<BTreeSet<_>>().len())
+}
