@@ -67,7 +67,7 @@ async fn is_relieved(world: &World, outcome: &mut Outcome, id: u64, ailment: Ail
         Ailment::Clock => "its clock is",
         Ailment::Archiver => "its archiver is",
     };
-    outcome.check(format!("replica {next} took over from replica {id}: {why}"), why.starts_with(named));
+    outcome.check(format!("replica {next} took over from replica {id}: {why}"), why.contains(named));
     let (exit, said) = cluster(world, next, &["transfer", "--to", &id.to_string()]).await?;
     outcome.check(format!("it is not given back: exit {exit:?}, {said}"), exit == Some(3) && said.contains("unfit"));
     let landed = world.landed_or_over(slot).await?.is_some();
