@@ -5,6 +5,7 @@ mod successor;
 
 use alloy::primitives::Address;
 use anyhow::{Context, Result};
+use ollin_protocol::field::Fr;
 use ollin_protocol::tx::TxHash;
 use serde_json::{Value, json};
 
@@ -20,10 +21,12 @@ use crate::world::World;
 use crate::{agreement, explorer};
 
 const SUB_SLOT_MS: u64 = 2_000;
+/// Where the first sub-slot begins, from the start of building.
+const INITIALIZATION_MS: u64 = 500;
 /// Statuses of a transaction that is in a block.
 const MINED: [&str; 2] = ["proposed", "checkpointed"];
 /// Slow transactions that are sent at once: their gas fits one block, their time does not.
-const SLOW: usize = 8;
+const SLOW: usize = 24;
 
 pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome> {
     let mut outcome = Outcome::new("blocks", &Strike::HEADS);
@@ -60,14 +63,17 @@ async fn contract(world: &World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
     let is_known = !node.call::<Value>("node_getContract", json!([address])).await?.is_null();
     outcome.check("a contract is served as soon as its receipt names a block", is_known);
 
-    let (call, sent_ms) = (hasher::call(world, address), now_ms());
+    let call = hasher::call(world, address);
     let called = everywhere(world, traffic::send(&node, &call).await?, &MINED).await?;
-    let waited_ms = now_ms() - sent_ms;
+    let seen_ms = now_ms();
     outcome.check("and runs in a later block", called["executionResult"] == "success");
-    let is_beside = header(world, &called).await?["slotNumber"] == header(world, &published).await?["slotNumber"];
+    let slot = header(world, &published).await?["slotNumber"].take();
+    let is_beside = header(world, &called).await?["slotNumber"] == slot;
     outcome.goal("of the same checkpoint, before L1 has either", is_beside && called["status"] == "proposed");
-    outcome.figure("from just behind a block to `proposed` at every replica", format!("{waited_ms} ms"));
-    outcome.goal("a receipt says `proposed` within the next sub-slot", waited_ms < 2 * SUB_SLOT_MS);
+    let slot = serde_json::from_value::<Fr>(slot)?.to_u64().context("no slot")?;
+    let waited_ms = seen_ms.saturating_sub(world.clock().build_start_ms(slot) + INITIALIZATION_MS + SUB_SLOT_MS);
+    outcome.figure("from the start of its sub-slot to `proposed` at every replica", format!("{waited_ms} ms"));
+    outcome.goal("a receipt says `proposed` within that sub-slot", waited_ms < SUB_SLOT_MS);
 
     between_slots(world).await?;
     let mut sent = vec![publication.hash, call.hash];

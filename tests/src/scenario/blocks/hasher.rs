@@ -1,4 +1,4 @@
-//! A contract that spends nearly all the gas of a transaction on the slowest instruction.
+//! A contract that does nothing but the slowest instruction, and ends well.
 
 use anyhow::{Context, Result};
 use ollin_avm::Opcode;
@@ -12,7 +12,7 @@ use crate::workload::GENERATOR_Y;
 use crate::workload::made::{self, padded, returning};
 use crate::world::World;
 
-const PERMUTATIONS: usize = 14_000;
+const PERMUTATIONS: usize = 4_000;
 const ONE: Fr = Fr::from_u64(1);
 /// The first fields of the logs that publish a class and an instance.
 const CLASS_TAG: &str = "0x20f5895a4e837356c2d551743df6bf642756dcd93cd31cbd37c556c90bf7f244";

@@ -12,7 +12,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
 
-use super::{MINED, coinbase, header};
+use super::{INITIALIZATION_MS, MINED, SUB_SLOT_MS, coinbase, header};
 use crate::clock::now_ms;
 use crate::failpoint::Point;
 use crate::report::Outcome;
@@ -25,8 +25,6 @@ use crate::world::World;
 /// The most transactions of a block.
 pub(super) const PER_BLOCK: usize = 2;
 const SUB_SLOTS: usize = 4;
-/// The end of the last one, from the start of building.
-const LAST_DEADLINE_MS: u64 = 8_500;
 
 /// Where the leader is stopped, in a slot for whose `blocks` transactions wait. With `index` behind them it is closing the checkpoint.
 #[derive(Clone, Copy, Debug)]
@@ -122,7 +120,7 @@ pub(super) async fn of_kills(world: &mut World, request: Request, outcome: &mut 
 pub(super) async fn of_idle_slot(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(SETTLED).await?;
     let slot = bring_to(world, leader, Point::BeforeFirstClaim).await?;
-    let late_ms = world.clock().build_start_ms(slot) + LAST_DEADLINE_MS;
+    let late_ms = world.clock().build_start_ms(slot) + INITIALIZATION_MS + SUB_SLOTS as u64 * SUB_SLOT_MS;
     until("the end of the last sub-slot", world.clock().slots(1), || async { (now_ms() >= late_ms).then_some(()) }).await?;
     let struck = kill_there(world, leader, Point::BeforeFirstClaim, slot).await?;
     outcome.goal("an idle slot whose leader is lost behind the last sub-slot lands", struck.landed.is_some());
