@@ -339,7 +339,7 @@ impl Lead {
                         self.declined.insert(to, Instant::now() + Duration::from_millis(pause_ms));
                     }
                     tracing::warn!(%to, because = pending.because, %error, "leadership not handed over");
-                    Answer::Refused { code: code(&error).to_owned(), message: error.to_string() }
+                    Answer::Refused { code: "not_taken".to_owned(), message: error.to_string() }
                 }
             },
             None => Answer::Refused { code: "no_voter".to_owned(), message: "there is no other voter".to_owned() },
@@ -461,18 +461,6 @@ async fn hand_over(log: &SigningLog, to: ReplicaId, cause: Cause) -> Result<Hand
     match cause {
         Cause::Fitness => log.leadership().hand_over_by_fitness(to).await,
         Cause::Order => log.leadership().hand_over(to).await,
-    }
-}
-
-/// The refusal's code in JSON.
-const fn code(error: &HandOverError) -> &'static str {
-    match error {
-        HandOverError::NotLeader { .. } => "not_leader",
-        HandOverError::Unknown { .. } => "unknown",
-        HandOverError::Halted { .. } => "halted",
-        HandOverError::Refused(HandOverRefusal::NotAVoter { .. }) => "not_a_voter",
-        HandOverError::Refused(HandOverRefusal::Witness { .. }) => "witness",
-        HandOverError::Refused(HandOverRefusal::NotTaken { .. }) => "not_taken",
     }
 }
 
