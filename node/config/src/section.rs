@@ -113,7 +113,7 @@ pub struct L1Config {
     pub registry: Address,
     /// The rollup's version; `None` follows the registry.
     pub rollup_version: Option<u64>,
-    /// On a replica that only signs: the rollup itself, which prevails over the version.
+    /// On a replica that only signs: the rollup itself, in place of a version.
     pub rollup_address: Option<Address>,
     /// Seconds between L1 blocks.
     pub slot_duration_s: u64,
@@ -157,6 +157,10 @@ impl L1Config {
         let registry = reader.required("l1.registry_address", parse::address);
         let rollup_version = reader.required("l1.rollup_version", parse::rollup_version);
         let rollup_address = if modules.sequencer { None } else { reader.optional("l1.rollup_address", parse::address) };
+        if rollup_address.is_some() && rollup_version.flatten().is_some() {
+            let remedy = "ROLLUP_CONTRACT_ADDRESS names the rollup already, unset one of the two";
+            reader.refuse("l1.rollup_version", Expected::rule("canonical").remedy(remedy));
+        }
         let slot_duration_s = reader.required("l1.slot_duration_s", parse::number(1, DAY_S));
         let test_accounts = reader.required("genesis.test_accounts", parse::switch);
         let sponsored_fpc = reader.required("genesis.sponsored_fpc", parse::switch);

@@ -90,6 +90,9 @@ fn only_a_replica_that_builds_nothing_names_its_rollup_by_address() {
     assert_eq!((builds.l1.unwrap().rollup_address, builds.notes.concat().contains("ROLLUP_CONTRACT_ADDRESS")), (None, true));
     let signs = StartRequest { modules: Modules { node: true, archiver: false, sequencer: false }, ..StartRequest::default() };
     assert_eq!(NodeConfig::load(&signs, &environment).unwrap().l1.unwrap().rollup_address, REGISTRY.parse().ok());
+    let both = with(&[("ROLLUP_CONTRACT_ADDRESS", REGISTRY), ("ROLLUP_VERSION", "7")]);
+    let refusal = NodeConfig::load(&signs, &both).map(drop).unwrap_err().to_string();
+    assert!(refusal.contains("unset one of the two"), "{refusal}");
 }
 
 fn only_fault(changes: &[(&str, &str)]) -> String {

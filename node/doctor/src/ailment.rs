@@ -104,7 +104,7 @@ ailments! {
         Fail FundsGone: "send one of them at least 0.1 ETH",
     }
     "stake" {
-        Note StakeUntold: "ask `ollin sequencer status ADDRESS`, or the official tools where it cannot read the rollup",
+        Note StakeUntold: "ask `ollin sequencer status ADDRESS`, with --rollup-version unless the rollup is the canonical one, or the official tools where it cannot read the rollup",
     }
     "certificates" {
         Fail ClusterFiles: "copy this replica's folder of `ollin cluster certificates` to OLLIN_CLUSTER_DIRECTORY, for its user to read",
