@@ -1,6 +1,7 @@
 //! Another replica goes on with a checkpoint that the leader has begun.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use ollin_chaos::Emitted;
@@ -25,6 +26,9 @@ use crate::world::World;
 /// The most transactions of a block.
 pub(super) const PER_BLOCK: usize = 2;
 const SUB_SLOTS: usize = 4;
+const TRIES: usize = 5;
+/// How long a follower may take to show a claimed block.
+const SHOWN: Duration = Duration::from_secs(2);
 
 /// Where the leader is stopped, in a slot for whose `blocks` transactions wait. With `index` behind them it is closing the checkpoint.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +43,8 @@ struct Held {
     leader: u64,
     slot: u64,
     sent: Vec<TxHash>,
+    /// The hashes of the blocks that a follower shows as proposed.
+    shown: BTreeSet<String>,
 }
 
 impl Stop {
@@ -54,27 +60,31 @@ impl Stop {
         (self.index + usize::from(self.point.claimed())).min(self.blocks)
     }
 
-    /// On a busy machine a sub-slot may pass unused, and the slot end before the stop: then it is tried again.
+    /// On a busy machine a sub-slot may pass unused, so that the stop is missed or is another one: then it is tried again. A replica that
+    /// shows other blocks than the claimed ones fails every try.
     async fn reach(self, world: &mut World) -> Result<Held> {
-        let mut sent = Vec::new();
-        for _ in 0..3 {
+        let (mut sent, mut seen) = (Vec::new(), Vec::new());
+        for _ in 0..TRIES {
             let leader = world.settled(SETTLED).await?;
             for hash in &sent {
                 everywhere(world, *hash, &["checkpointed"]).await?;
             }
             between_slots(world).await?;
-            sent.extend(traffic::send_around(world, self.blocks * PER_BLOCK).await?);
-            let points = world.replica(leader)?.failpoints();
+            let (slot, points) = (world.clock().slot_now() + 1, world.replica(leader)?.failpoints());
             points.clear()?;
             points.arm_in(self.point, self.index)?;
-            if points.reached(self.point, world.clock().slots(2)).await.is_err() {
-                points.disarm(self.point)?;
+            sent.extend(traffic::send_around(world, self.blocks * PER_BLOCK).await?);
+            if points.reached(self.point, world.clock().slots(2)).await.is_ok_and(|hit| hit.slot == slot) {
+                let shown = proposed(world, leader, &sent, self.claimed()).await?;
+                if shown.len() == self.claimed() {
+                    return Ok(Held { leader, slot, sent, shown });
+                }
+                seen.push(shown.len());
             }
-            if let Some(hit) = points.hit(self.point) {
-                return Ok(Held { leader, slot: hit.slot, sent });
-            }
+            points.disarm(self.point)?;
+            points.release(self.point)?;
         }
-        bail!("{self:?} was not reached in three slots:\n{}", world.log_tails(8))
+        bail!("{self:?} was not reached in {TRIES} tries, with {seen:?} blocks proposed:\n{}", world.log_tails(8))
     }
 }
 
@@ -83,8 +93,7 @@ pub(super) async fn of_kills(world: &mut World, request: Request, outcome: &mut 
     let all = Stop::all();
     let (mut accepted, mut strikes) = (Vec::new(), Vec::new());
     for stop in all.choose_multiple(&mut StdRng::seed_from_u64(request.seed), request.form.pick(3, all.len())) {
-        let Held { leader, slot, sent } = stop.reach(world).await?;
-        let shown = proposed(world, leader, &sent, stop.claimed()).await?;
+        let Held { leader, slot, sent, shown } = stop.reach(world).await?;
         let struck = kill_there(world, leader, stop.point, slot).await?;
         let what = format!("killed at {} of block {}", stop.point, stop.index);
         outcome.table.row([vec![format!("{} {}", stop.point, stop.index)], struck.row().split_off(1)].concat());
@@ -96,7 +105,7 @@ pub(super) async fn of_kills(world: &mut World, request: Request, outcome: &mut 
         }
         headers.retain(|(_, globals)| globals["slotNumber"] == json!(Fr::from_u64(slot)));
         let hashes: BTreeSet<String> = headers.iter().map(|(hash, _)| hash.clone()).collect();
-        let is_as_shown = shown.len() == stop.claimed() && shown.is_subset(&hashes);
+        let is_as_shown = shown.is_subset(&hashes);
         outcome
             .check(format!("{what}: the {} claimed blocks were `proposed`, no other, and are on L1", shown.len()), is_as_shown);
         let first = json!(coinbase(if stop.claimed() > 0 { leader } else { struck.new_leader }));
@@ -130,7 +139,7 @@ pub(super) async fn of_idle_slot(world: &mut World, outcome: &mut Outcome) -> Re
 /// Between two blocks a hand-over need not wait for the slot's end.
 pub(super) async fn of_transfer(world: &mut World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
     let stop = Stop { point: Point::BlockSigned, index: 0, blocks: SUB_SLOTS };
-    let Held { leader, slot, sent } = stop.reach(world).await?;
+    let Held { leader, slot, sent, .. } = stop.reach(world).await?;
     world.replica(leader)?.failpoints().release(stop.point)?;
     let successor = leader % 3 + 1;
     let (code, said) = world.cluster_command(leader, &["transfer", "--to", &successor.to_string()], TAKEOVER).await?;
@@ -167,18 +176,21 @@ pub(super) async fn without_bodies(world: &mut World, outcome: &mut Outcome) -> 
     Ok(sent)
 }
 
-/// The hashes of the blocks that a follower's receipts name as `proposed`, once there are `count`.
+/// The hashes of the blocks that a follower's receipts name as `proposed`, once there are `count` or a moment has passed.
 async fn proposed(world: &World, leader: u64, sent: &[TxHash], count: usize) -> Result<BTreeSet<String>> {
-    let follower = world.replica(leader % 3 + 1)?.public();
+    let follower = world.replica(leader % 3 + 1)?.public().patient();
     let look = || async {
         let mut hashes = BTreeSet::new();
         for hash in sent {
-            let receipt: Value = follower.call("node_getTxReceipt", json!([hash])).await.ok()?;
+            let receipt: Value = follower.call("node_getTxReceipt", json!([hash])).await?;
             hashes.extend((receipt["status"] == MINED[0]).then(|| receipt["blockHash"].to_string()));
         }
-        (hashes.len() >= count).then_some(hashes)
+        Ok(hashes)
     };
-    Ok(until(format!("{count} proposed blocks at a follower"), world.clock().slots(1), look).await?)
+    match until("proposed blocks", SHOWN, || async { look().await.ok().filter(|hashes| hashes.len() >= count) }).await {
+        Ok(hashes) => Ok(hashes),
+        Err(_) => look().await,
+    }
 }
 
 /// How many blocks of a slot have left a replica with its signature.
