@@ -11,7 +11,7 @@ pub struct SlotFacts {
     pub slot: Slot,
     /// Time since the slot's building time began (one L1 slot before the slot itself).
     pub elapsed: Duration,
-    /// Latest moment, on the same scale, at which the official timetable lets a proposer start.
+    /// Latest moment, on the same scale, at which a proposer may start.
     pub initialize_deadline: Duration,
     /// The slot's end on the same scale: after it no L1 block can carry the checkpoint.
     pub slot_end: Duration,
@@ -68,7 +68,7 @@ pub enum LeaveReason {
     NothingToBuild,
 }
 
-/// Decides. For starting a slot the official timetable binds; for finishing one that the log holds, only the slot's end does.
+/// Decides. For starting a slot the deadline in its facts binds; for finishing one that the log holds, only the slot's end does.
 ///
 /// Source: npm @aztec/sequencer-client 4.1.2, `src/sequencer/{sequencer,timetable}.ts`.
 pub fn decide(facts: &SlotFacts) -> Decision {
