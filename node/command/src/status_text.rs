@@ -209,7 +209,9 @@ fn member_row(member: &Member, status: &ClusterStatus) -> Vec<String> {
     let address = member.address.clone().unwrap_or_default();
     // A first member's Raft id is its name.
     let raft_id = if member.raft_id == member.id.get() { String::new() } else { member.raft_id.to_string() };
-    vec![format!("{}{own}", member.id), raft_id, role, reachable.into(), number(member.lag), address]
+    // A leader that has never reached a member counts it as lacking the whole log.
+    let lag = member.lag.filter(|_| member.reachable != Some(false));
+    vec![format!("{}{own}", member.id), raft_id, role, reachable.into(), number(lag), address]
 }
 
 fn released_row(released: &ReleasedSlot) -> Vec<String> {
@@ -372,6 +374,7 @@ mod tests {
         assert_eq!(at(rows[0], "role"), at(rows[2], "leader"));
         assert_eq!(at(rows[0], "reachable"), at(rows[3], "NO"));
         assert!(rows[1].contains("1 (this)") && rows[3].contains("learner"));
+        assert!(rows[3].trim_end().ends_with('-'), "how far a silent member is behind is not known: {text}");
         assert!(text.contains("1.234567"), "{text}");
     }
 
