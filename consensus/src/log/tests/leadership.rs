@@ -56,8 +56,15 @@ async fn a_transfer_that_nobody_takes_ends_in_an_election_and_the_cluster_acts_a
     let dead = cluster.ids().into_iter().find(|id| *id != leader.replica()).unwrap();
     cluster.kill(dead).await;
     // The third one votes and does not campaign: nobody is left to end the term but the leader that can do nothing in it.
-    cluster.logs().iter().filter(|log| log.replica() != leader.replica()).for_each(|log| log.leadership().set_campaigns(false));
-    let refused = leader.leadership().hand_over(dead).await;
+    let (mut leader, mut tries) = (leader, 0..20);
+    let refused = loop {
+        cluster.logs().iter().for_each(|log| log.leadership().set_campaigns(log.replica() == leader.replica()));
+        match leader.leadership().hand_over(dead).await {
+            // For a moment after a shorter log has asked for its vote, as at the founding, it campaigns whatever it is told.
+            Ok(_) if tries.next().is_some() => leader = cluster.leader().await,
+            answer => break answer,
+        }
+    };
     assert!(matches!(refused, Err(HandOverError::Refused(HandOverRefusal::NotTaken { to, .. })) if to == dead), "{refused:?}");
     let said = refused.unwrap_err().to_string();
     assert!(said.ends_with(&format!("replica {} leads", leader.replica())) || said.ends_with("no leader is known"), "{said}");

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use futures::future::join_all;
 use ollin_consensus::certificates::{self, NewReplica};
-use ollin_consensus::{Binding, ConsensusConfig, Timers};
+use ollin_consensus::{Binding, ConsensusConfig, Memory, Timers};
 use ollin_protocol::header::{BlockHeader, CheckpointHeader};
 use ollin_protocol::payload::BlockPayload;
 use ollin_protocol::units::{BlockIndex, CheckpointNumber};
@@ -38,6 +38,10 @@ impl Cluster {
             config.set_timers(Timers::MULTI_REGION);
             config.campaigns = logs.is_empty();
             logs.push(SigningLog::open(config).await.unwrap());
+        }
+        // One that is still calling the roll when the log begins would have slots closed, for which nobody here tells the time.
+        for log in &logs {
+            tokio::time::timeout(WAIT, log.memory().wait_for(|memory| *memory == Memory::Whole)).await.unwrap().unwrap();
         }
         logs[0].create_cluster(Binding::native(31_337, Address::ZERO, [PROPOSER]), Slot::new(1)).await.unwrap();
         logs[0].set_slot_horizon(Slot::new(100));
