@@ -20,7 +20,7 @@ use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, watch};
 
-pub use hand_over::{HandOverRefusal, HandedOver};
+pub use hand_over::{HandOverError, HandOverRefusal, HandedOver};
 pub(crate) use stall::hand_over_when_stalled;
 pub(crate) use suspicion::Suspicion;
 pub(crate) use watchdog::Watchdog;

@@ -74,7 +74,7 @@ pub use entry::EntryError;
 pub use grant::{AttemptGrant, Grant};
 pub use holder::{DropInRefusal, Hold, HoldRefusal, Holder, NoWord, NodeId, Token, Word};
 pub use incarnation::{Incarnation, RaftId};
-pub use leadership::{Condition, HandOverRefusal, HandedOver, Leadership};
+pub use leadership::{Condition, HandOverError, HandOverRefusal, HandedOver, Leadership};
 pub use log::{
     AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, DropIn, DutyRecord, HoldError, InvalidClaim,
     OpenError, Parts, ProceedError, SendRefusal, SigningLog, Unready,
@@ -83,7 +83,7 @@ pub use membership::{MemberChanged, MemberKind, MemberOrder, MemberRefusal};
 pub use offline::{OfflineError, OfflineLog};
 pub use ollin_guard::{Binding, Duty, DutyKind, Evidence, Phase, Refusal, Sighting, Usage};
 pub use ollin_link::{ClusterFile, ClusterFileError, ReplicaAddress, certificates};
-pub use outcome::{CommandError, HandOverError, LogError, MemberError, UpgradeError};
+pub use outcome::{CommandError, LogError, MemberError, UpgradeError};
 pub use program::Program;
 pub use recovery::{Anchor, LastWord, Memory, Promise, StartRefusal, Succession, Successions, default_anchor_directory};
 pub use role::{LogIndex, Role, Term};

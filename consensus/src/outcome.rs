@@ -3,7 +3,6 @@
 use ollin_guard::CommandRejection;
 use ollin_protocol::units::ReplicaId;
 
-use crate::leadership::HandOverRefusal;
 use crate::membership::MemberRefusal;
 use crate::rules::UpgradeRefusal;
 
@@ -37,8 +36,6 @@ pub enum LogError<R> {
 pub type CommandError = LogError<CommandRejection>;
 /// Of a change of the members.
 pub type MemberError = LogError<MemberRefusal>;
-/// Of handing leadership over.
-pub type HandOverError = LogError<HandOverRefusal>;
 /// Of raising the version of the rules.
 pub type UpgradeError = LogError<UpgradeRefusal>;
 

@@ -10,7 +10,7 @@ use openraft::raft::VoteRequest;
 use super::Leadership;
 use crate::incarnation::RaftId;
 use crate::membership::MemberKind;
-use crate::outcome::{HandOverError, who_leads};
+use crate::outcome::{LogError, who_leads};
 use crate::raft::{Raft, Vote, log_id};
 use crate::runtime;
 
@@ -27,6 +27,9 @@ pub struct HandedOver {
     /// How long it took until this replica heard of it.
     pub took: Duration,
 }
+
+/// The error of handing leadership over.
+pub type HandOverError = LogError<HandOverRefusal>;
 
 /// Why leadership did not go where it was to go.
 #[derive(Debug, thiserror::Error)]

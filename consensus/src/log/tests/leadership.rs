@@ -3,9 +3,8 @@
 use std::time::{Duration, Instant};
 
 use super::cluster::{self, Cluster, SECOND, attestation, request};
-use crate::leadership::{HandOverRefusal, Suspicion};
+use crate::leadership::{HandOverError, HandOverRefusal, Suspicion};
 use crate::log::ClaimError;
-use crate::outcome::HandOverError;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn leadership_goes_where_it_is_handed_without_waiting_for_a_lease() {
