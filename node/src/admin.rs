@@ -95,7 +95,7 @@ async fn carry_out(log: &SigningLog, leadership: &LeadHandle, order: LeadershipO
     match answer {
         Answer::Done { leader, still_leads, message } => Ok(OrderDone { leader, still_leads, message }),
         Answer::Refused { code, message } => {
-            tracing::warn!(?order, code, message, "order about leadership refused");
+            tracing::warn!(order = order.to_string(), code, message, "order about leadership refused");
             Err(CommandRefused { code, message })
         }
     }

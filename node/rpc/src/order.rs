@@ -1,5 +1,7 @@
 //! Orders about leadership, as the admin port takes them at `POST /cluster/leadership`.
 
+use std::fmt;
+
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +28,20 @@ pub enum LeadershipOrder {
     },
 }
 
+impl fmt::Display for LeadershipOrder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let named = |replica: Option<ReplicaId>, otherwise: &str| {
+            replica.map_or_else(|| otherwise.to_owned(), |replica| format!("replica {replica}"))
+        };
+        match *self {
+            Self::Transfer { to } => write!(f, "transfer to {}", named(to, "the fittest replica")),
+            Self::Drain { replica, undo: false } => write!(f, "drain {}", named(replica, "this replica")),
+            Self::Drain { replica, undo: true } => write!(f, "undo the drain of {}", named(replica, "this replica")),
+            Self::ProceedWithout { replica } => write!(f, "proceed without replica {replica}"),
+        }
+    }
+}
+
 /// An order was carried out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrderDone {
@@ -35,4 +51,24 @@ pub struct OrderDone {
     pub still_leads: bool,
     /// For a person.
     pub message: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_order_is_logged_in_words() {
+        let two = ReplicaId::new(2);
+        let orders = [
+            (LeadershipOrder::Transfer { to: Some(two) }, "transfer to replica 2"),
+            (LeadershipOrder::Transfer { to: None }, "transfer to the fittest replica"),
+            (LeadershipOrder::Drain { replica: None, undo: false }, "drain this replica"),
+            (LeadershipOrder::Drain { replica: Some(two), undo: true }, "undo the drain of replica 2"),
+            (LeadershipOrder::ProceedWithout { replica: two }, "proceed without replica 2"),
+        ];
+        for (order, words) in orders {
+            assert_eq!(order.to_string(), words);
+        }
+    }
 }
