@@ -107,5 +107,7 @@ pub(crate) async fn fetch(
 
 /// The HTTP client of endpoints, beacon nodes and file stores. Redirects are not followed: an endpoint is what was configured.
 pub(crate) fn http_client() -> Result<reqwest::Client, reqwest::Error> {
+    // Another part of the process may have installed a provider: either will do.
+    let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).connect_timeout(Duration::from_secs(5)).build()
 }

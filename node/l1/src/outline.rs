@@ -59,8 +59,6 @@ impl Outline {
     /// # Errors
     /// As [`Self::connect`].
     pub async fn connect_to(config: L1Config, bound: Option<RollupId>, named: Option<Address>) -> Result<Self, L1Error> {
-        // Another part of the process may have installed a provider: either will do.
-        let _ = rustls::crypto::ring::default_provider().install_default();
         if config.rpc_urls.is_empty() {
             return Err(L1Error::Setup { reason: "no L1 endpoint is configured (ETHEREUM_HOSTS)".to_owned() });
         }
