@@ -8,6 +8,8 @@ use ollin_fuzz::Fuzz;
 use ollin_protocol::blob::{BLOB_BYTES, Blob};
 use serde_json::{Value, json};
 
+use crate::attestations::find_attestations;
+use crate::attestations::tests::recorded;
 use crate::blob_source::beacon::{parse_blobs, parse_genesis, parse_sidecars};
 use crate::blob_source::file_store::parse_file;
 use crate::blob_source::parse_blob;
@@ -78,6 +80,18 @@ fn a_log_that_is_accepted_is_that_event() {
             assert!(event.versioned_blob_hashes.len() <= bytes.len() / 32);
         }
         let _ = (MessageSent::read(&log), VoteCounted::read(&log));
+    });
+}
+
+#[test]
+fn attestations_are_found_in_any_calldata_that_holds_them_and_in_no_other() {
+    let recorded = recorded();
+    let (call, hash) = (recorded.input.to_vec(), recorded.attestations_hash);
+    let expected = find_attestations(&call, 1, hash).unwrap();
+    Fuzz::new("attestations-in-calldata").seeds([call.clone()]).longest(4096).free_bytes(64 << 10).run(|bytes| {
+        assert!(find_attestations(bytes, 1, hash).is_none_or(|found| found == expected));
+        assert_eq!(find_attestations(bytes, 48, hash), None);
+        assert_eq!(find_attestations(&[bytes, &call].concat(), 1, hash).as_ref(), Some(&expected));
     });
 }
 

@@ -10,8 +10,10 @@
 //! - [`discovery`], [`compatibility`]: from the registry's address to the rollup's constants, and whether they are ours.
 //! - [`revert`]: custom errors by selector.
 //! - [`rollup`], [`committee`], [`transaction`], [`spent`], [`simulation`], [`blob_source`]: the readings, by who needs them.
+//! - [`find_attestations`]: a checkpoint's attestations in calldata, whatever the rollup's release.
 //! - [`staking`], [`checkup`]: what an operator's commands read of an attester's stake, and of each endpoint by itself.
 
+mod attestations;
 pub mod blob_source;
 pub mod checkup;
 mod client;
@@ -44,6 +46,7 @@ pub mod staking;
 pub mod transaction;
 mod vote;
 
+pub use attestations::find_attestations;
 pub use blob_source::{BlobError, SourceFailure};
 pub use client::{L1, L1Head};
 pub use committee::{PastEpoch, Proposable};

@@ -1,0 +1,65 @@
+//! The search for a checkpoint's attestations in the calldata of a transaction, for a rollup of any release.
+//!
+//! The selector of `propose` and the checkpoint's header differ between releases. The attestations do not: they are an ABI-encoded
+//! `(bytes, bytes)`, and the rollup logs its hash. The search therefore tries every position of the calldata as the start of that tuple.
+//! It needs no knowledge of a contract that forwards the call, as long as the call is in the calldata unchanged.
+
+#[cfg(test)]
+pub(crate) mod tests;
+
+use alloy::primitives::B256;
+use ollin_protocol::attestations::CommitteeAttestations;
+
+/// Size of an ABI word.
+const WORD_BYTES: usize = 32;
+/// Size of the entry of a member that did not sign, which is its address.
+const ENTRY_BYTES_MIN: usize = 20;
+/// Size of the entry of a member that signed, which is its signature.
+const ENTRY_BYTES_MAX: usize = 65;
+/// Maximum number of bytes that one search hashes. This is enough for 4,800 candidates of a committee of 48, which is more than fit
+/// into the 128 KiB that transaction pools accept.
+const HASHED_BYTES_MAX: usize = 16 << 20;
+/// Upper bound of what the ABI encoding adds to the two byte strings: three offsets, two lengths and two paddings.
+const ENCODING_BYTES_MAX: usize = 7 * WORD_BYTES;
+
+/// Finds the attestations of a committee of `members` whose hash is `attestations_hash`, the value in the `CheckpointProposed` log.
+/// The signatures are not verified.
+///
+/// Returns `None` if the calldata does not hold them, or if 16 MiB of other candidates come before them. The search takes time linear
+/// in the calldata's length, and holds one candidate at a time.
+pub fn find_attestations(calldata: &[u8], members: usize, attestations_hash: B256) -> Option<CommitteeAttestations> {
+    let mut remaining_bytes = HASHED_BYTES_MAX;
+    // A forwarding contract may pack its arguments, so the tuple need not be aligned to a word.
+    for (bitmap, entries) in (0..calldata.len()).filter_map(|start| candidate(calldata.get(start..)?, members)) {
+        remaining_bytes = remaining_bytes.checked_sub(ENCODING_BYTES_MAX + bitmap.len() + entries.len())?;
+        let attestations =
+            CommitteeAttestations { signature_indices: bitmap.to_vec(), signatures_or_addresses: entries.to_vec() };
+        if attestations.attestations_hash() == attestations_hash {
+            return Some(attestations);
+        }
+    }
+    None
+}
+
+/// Reads the bitmap and the entries from the start of `tuple`, if their lengths are possible for a committee of `members`.
+fn candidate(tuple: &[u8], members: usize) -> Option<(&[u8], &[u8])> {
+    let bitmap = byte_string(tuple, 0).filter(|bitmap| bitmap.len() == members.div_ceil(8))?;
+    let possible = members.saturating_mul(ENTRY_BYTES_MIN)..=members.saturating_mul(ENTRY_BYTES_MAX);
+    let entries = byte_string(tuple, WORD_BYTES).filter(|entries| possible.contains(&entries.len()))?;
+    Some((bitmap, entries))
+}
+
+/// Reads the `bytes` field whose offset is stored at `position`. Like Solidity, it accepts any offset and ignores the padding.
+fn byte_string(tuple: &[u8], position: usize) -> Option<&[u8]> {
+    let field = tuple.get(number(tuple.get(position..)?)?..)?;
+    field.get(WORD_BYTES..)?.get(..number(field)?)
+}
+
+/// Reads the first word of `bytes` as an offset or a length.
+fn number(bytes: &[u8]) -> Option<usize> {
+    let (high, low) = bytes.first_chunk::<WORD_BYTES>()?.split_last_chunk()?;
+    if high != [0; WORD_BYTES - 8] {
+        return None;
+    }
+    usize::try_from(u64::from_be_bytes(*low)).ok()
+}
