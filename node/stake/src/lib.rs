@@ -6,6 +6,7 @@
 //! - the only key that signs here is that of `--key-file`, and no publisher's: their nonces belong to the cluster.
 
 mod call;
+mod checkpoint;
 mod connection;
 mod entry;
 mod error;

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 
 use alloy::primitives::Address;
 use futures::{StreamExt, TryStreamExt, stream};
-use ollin_archiver::recover_propose;
-use ollin_l1::{CheckpointProposed, L1, L1Error, L1Head, PastEpoch, Scrutiny};
+use ollin_l1::{L1, L1Error, L1Head, PastEpoch, Scrutiny};
 use ollin_protocol::attestations::CommitteeEntry;
-use ollin_protocol::propose::ProposeCall;
 use ollin_protocol::units::{Epoch, Slot};
 use serde::Serialize;
+
+use crate::checkpoint::{Checkpoint, Verification};
 
 /// Transactions that are asked for at a time.
 const FETCHED_AT_ONCE: usize = 4;
@@ -24,8 +24,11 @@ pub(crate) struct Performance {
     pub(crate) until_slot: Slot,
     /// Of all members together.
     pub(crate) committee: Duties,
-    /// Checkpoints whose attestations only a trace would show. They count as proposals, and for nobody's attestations.
+    /// Number of checkpoints whose attestations are unreadable. They count as proposals, and for nobody's attestations.
     pub(crate) unread_checkpoints: u64,
+    /// Number of checkpoints with unreadable attestations in each member's committees.
+    #[serde(skip)]
+    pub(crate) unread_by_member: BTreeMap<Address, u64>,
     #[serde(skip)]
     pub(crate) members: BTreeMap<Address, Duties>,
     /// Who paid for each proposer's last checkpoint.
@@ -47,11 +50,6 @@ pub(crate) struct Rate {
     pub(crate) due: u64,
 }
 
-struct Checkpoint {
-    payer: Address,
-    call: Option<ProposeCall>,
-}
-
 impl Performance {
     /// Reads so many whole epochs, and the slots of the present one that are over.
     pub(crate) async fn read(l1: &L1, head: &L1Head, epochs: u64) -> Result<Self, L1Error> {
@@ -61,8 +59,8 @@ impl Performance {
         let first = last.saturating_sub(epochs);
         let from_slot = schedule.epoch_start(first);
         let checkpoints = checkpoints(l1, head, from_slot).await?;
-        let (committee, members, payers) = Default::default();
-        let mut performance = Self { from_slot, until_slot, committee, unread_checkpoints: 0, members, payers };
+        let (committee, unread_by_member, members, payers) = Default::default();
+        let mut performance = Self { from_slot, until_slot, committee, unread_checkpoints: 0, unread_by_member, members, payers };
         for epoch in (first.get()..=last.get()).map(Epoch::new) {
             // While the hatch is open the committee has no duties.
             if l1.escape_hatch_open(head.hash, epoch).await? {
@@ -78,16 +76,20 @@ impl Performance {
 
     fn count_slot(&mut self, epoch: &PastEpoch, slot: Slot, checkpoint: Option<&Checkpoint>) {
         let Some(proposer) = epoch.proposer(slot) else { return };
-        // The rollup takes a checkpoint without verifying its attestations; nodes do not.
-        let is_valid = |call: &ProposeCall| call.attestations.validate(&epoch.committee, &call.args.attestation_root()).is_ok();
-        let checkpoint = checkpoint.filter(|checkpoint| checkpoint.call.as_ref().is_none_or(is_valid));
-        self.count(proposer, |duties| &mut duties.proposals, checkpoint.is_some());
-        let Some(Checkpoint { payer, call }) = checkpoint else { return };
-        self.payers.insert(proposer, *payer);
-        let entries = call.as_ref().and_then(|call| call.attestations.unpack(epoch.committee.len()).ok());
-        self.unread_checkpoints += u64::from(entries.is_none());
-        for (member, entry) in epoch.committee.iter().zip(entries.unwrap_or_default()) {
-            self.count(*member, |duties| &mut duties.attestations, matches!(entry, CommitteeEntry::Signed(_)));
+        let verified = checkpoint.map(|checkpoint| (checkpoint.payer, checkpoint.verify(&epoch.committee)));
+        let accepted = verified.filter(|(_, verification)| !matches!(verification, Verification::Invalid));
+        self.count(proposer, |duties| &mut duties.proposals, accepted.is_some());
+        let Some((payer, verification)) = accepted else { return };
+        self.payers.insert(proposer, payer);
+        if let Verification::Valid(entries) = verification {
+            for (member, entry) in epoch.committee.iter().zip(entries) {
+                self.count(*member, |duties| &mut duties.attestations, matches!(entry, CommitteeEntry::Signed(_)));
+            }
+        } else {
+            self.unread_checkpoints += 1;
+            for member in &epoch.committee {
+                *self.unread_by_member.entry(*member).or_default() += 1;
+            }
         }
     }
 
@@ -107,16 +109,6 @@ async fn checkpoints(l1: &L1, head: &L1Head, first: Slot) -> Result<BTreeMap<Slo
         let reason = format!("no endpoint keeps the logs from block {from} on: ask for fewer --epochs");
         return Err(L1Error::Malformed { call: "eth_getLogs", reason });
     }
-    stream::iter(&shown.events).map(|event| checkpoint(l1, event)).buffered(FETCHED_AT_ONCE).try_collect().await
-}
-
-async fn checkpoint(l1: &L1, event: &CheckpointProposed) -> Result<(Slot, Checkpoint), L1Error> {
-    let (transaction, payer) = l1.logged_with_payer(event.l1_block, event.transaction).await?;
-    let call = recover_propose(&transaction, l1.contracts().rollup, event).ok();
-    let slot = match &call {
-        Some(call) => Some(call.args.header.slot),
-        None => l1.block_at(event.l1_block).await?.and_then(|block| l1.schedule().slot_at(block.timestamp)),
-    };
-    let missing = || L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no block {}", event.l1_block) };
-    Ok((slot.ok_or_else(missing)?, Checkpoint { payer, call }))
+    let read = stream::iter(&shown.events).map(|event| Checkpoint::read(l1, event)).buffered(FETCHED_AT_ONCE);
+    read.map_ok(|checkpoint| (checkpoint.slot, checkpoint)).try_collect().await
 }

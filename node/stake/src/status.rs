@@ -1,5 +1,10 @@
 //! `ollin sequencer status`: what is read, in the shape of its JSON.
 
+#[cfg(test)]
+mod endpoint;
+#[cfg(test)]
+mod tests;
+
 use alloy::primitives::{Address, U256, uint};
 use ollin_keys::input;
 use ollin_l1::L1Error;
@@ -54,6 +59,8 @@ pub(crate) struct Attester {
     pub(crate) exit: Option<Exit>,
     pub(crate) publishers: Vec<Publisher>,
     pub(crate) performance: Option<Duties>,
+    /// Number of checkpoints of this attester's committees whose attestations are unreadable, and so are missing from `performance`.
+    pub(crate) unread_checkpoints: Option<u64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -114,6 +121,7 @@ async fn attester(rollup: &Rollup, address: Address, queue: &[Address], past: Op
         }),
         publishers: publishers(rollup, address, past).await?,
         performance: past.map(|past| past.members.get(&address).copied().unwrap_or_default()),
+        unread_checkpoints: past.map(|past| past.unread_by_member.get(&address).copied().unwrap_or_default()),
     })
 }
 

@@ -25,7 +25,9 @@ impl Display for Status {
             writeln!(f)?;
             standing(f, attester, terms)?;
             if let Some((own, all)) = attester.performance.zip(self.performance.as_ref()) {
-                row(f, "attestations", format!("{}; committee {}", own.attestations, all.committee.attestations))?;
+                let of_attester = attestations(own.attestations, attester.unread_checkpoints.unwrap_or_default());
+                let of_committee = attestations(all.committee.attestations, all.unread_checkpoints);
+                row(f, "attestations", format!("{of_attester}; committee {of_committee}"))?;
                 row(f, "proposals", format!("{}; committee {}", own.proposals, all.committee.proposals))?;
             }
         }
@@ -64,12 +66,25 @@ fn standing(f: &mut Formatter<'_>, attester: &Attester, terms: &Terms) -> fmt::R
     Ok(())
 }
 
+/// Describes a rate of attestations that leaves out `unread` checkpoints. Attestations were due in those too.
+fn attestations(rate: Rate, unread: u64) -> String {
+    match (rate.due, unread) {
+        (_, 0) => rate.to_string(),
+        (0, _) => format!("unreadable in {}", checkpoints(unread)),
+        _ => format!("{rate}, and unreadable in {}", checkpoints(unread)),
+    }
+}
+
+fn checkpoints(count: u64) -> String {
+    format!("{count} checkpoint{}", if count == 1 { "" } else { "s" })
+}
+
 impl Display for Performance {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "over {} slots from slot {}", self.until_slot.get().saturating_sub(self.from_slot.get()), self.from_slot)?;
         match self.unread_checkpoints {
             0 => Ok(()),
-            unread => write!(f, ", without the attestations of {unread} checkpoints that other contracts sent"),
+            unread => write!(f, ", without the unreadable attestations of {}", checkpoints(unread)),
         }
     }
 }
