@@ -96,7 +96,7 @@ ailments! {
         Fail Unregistered: "`ollin sequencer register`, or take the attester out of the keystore",
         Warn Queued: "wait; if nobody moves the queue, `ollin sequencer flush`",
         Warn Slashed: "find the cause before it is ejected: `ollin duties missed`, `ollin sequencer status`",
-        Fail Zombie: "claim the rest with `ollin sequencer exit`, and register new keys",
+        Fail Zombie: "claim the stake with `ollin sequencer exit`; to validate again, register new keys",
         Warn Exiting: "`ollin sequencer finalize` from that date on, then take the attester out of the keystore",
     }
     "funds" {

@@ -46,7 +46,9 @@ fn registration(attester: Address, standing: &Standing, terms: &Terms, queue: &[
             Ailment::Slashed.found(format!("{attester} was slashed to {balance}, and is ejected below {least}"))
         }
         (State::Validating, _) => Line::ok("registration", format!("{attester} is validating with {balance}")),
-        (State::Zombie, _) => Ailment::Zombie.found(format!("{attester} was slashed out of the set; {exit}")),
+        (State::Zombie, _) => {
+            Ailment::Zombie.found(format!("{attester} is out of the set, by its own request or by slashing; {exit}"))
+        }
         (State::Exiting, _) => Ailment::Exiting.found(format!("{attester} is exiting; {exit}")),
     }
 }

@@ -54,7 +54,8 @@ pub enum State {
     None,
     /// May be drawn for committees.
     Validating,
-    /// Slashed out; the rest of the stake waits for a recipient.
+    /// An attester that is out of the set, and whose withdrawer has yet to name a recipient for the stake. It was slashed below an
+    /// ejection threshold or, from version 6 on, asked to leave with its own key.
     Zombie,
     /// Has left; the stake waits for its delay.
     Exiting,

@@ -45,7 +45,11 @@ pub(crate) async fn initiate(rollup: &Rollup, arguments: &ExitArgs) -> Result<Pl
     }
     let recipient = arguments.recipient.unwrap_or(withdrawer);
     let (amount, when, consequence) = match standing.exit {
-        Some(exit) => (exit.amount, date(exit.finalizable_at), format!("Claims what slashing has left of attester {attester}.")),
+        Some(exit) => (
+            exit.amount,
+            date(exit.finalizable_at),
+            format!("Claims the stake of attester {attester}, which is out of the set already."),
+        ),
         None => {
             let (now, schedule) = (l1.head().await?.timestamp, l1.schedule());
             let epoch_s = schedule.epoch_duration.saturating_mul(schedule.slot_duration);

@@ -43,7 +43,7 @@ fn standing(f: &mut Formatter<'_>, attester: &Attester, terms: &Terms) -> fmt::R
         (State::None, Some(position)) => &format!("number {position} in the entry queue"),
         (State::None, None) => "no stake in this rollup",
         (State::Validating, _) => "can be drawn for committees",
-        (State::Zombie, _) => "slashed out of the set; `ollin sequencer exit` claims the rest",
+        (State::Zombie, _) => "out of the set, by its own request or by slashing; `ollin sequencer exit` claims the stake",
         (State::Exiting, _) => "`ollin sequencer finalize` pays the stake out",
     };
     row(f, "attester", attester.address)?;

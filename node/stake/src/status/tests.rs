@@ -17,6 +17,7 @@ use crate::connection::ConnectionArgs;
 
 const DIGEST: B256 = B256::repeat_byte(0xd1);
 const VALIDATING: u8 = 1;
+const ZOMBIE: u8 = 2;
 
 #[derive(Parser)]
 struct Arguments {
@@ -134,4 +135,11 @@ async fn a_checkpoint_that_nodes_reject_is_a_missed_proposal() {
     let committee = json!({"attestations": {"done": 4, "due": 4}, "proposals": {"done": 1, "due": 4}});
     assert_eq!(status["performance"]["committee"], committee);
     assert_eq!(status["performance"]["unread_checkpoints"], 0);
+}
+
+#[tokio::test]
+async fn a_zombie_is_described_by_both_of_its_causes() {
+    let status = status(&Endpoint { status: ZOMBIE, ..rollup(vec![hidden()]) }, key(3).address()).await;
+    let expected = "zombie (out of the set, by its own request or by slashing; `ollin sequencer exit` claims the stake)";
+    assert_row(&status, "state", expected);
 }
