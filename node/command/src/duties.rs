@@ -3,6 +3,7 @@
 //! Exit codes: 0 done, or nothing is wrong; 1 it could not be done (no replica answers, a file cannot be read), or its outcome is not
 //! known; 2 the command line is wrong; 3 refused and nothing was changed, or a file is not valid.
 
+mod advice;
 mod connection;
 mod official;
 mod offline;
@@ -130,7 +131,7 @@ fn written(out: &Path, file: &str, admin: &AdminAccess) -> Result<ExitCode, Refu
 async fn import(arguments: &ImportArgs) -> Result<ExitCode, Refusal> {
     let ImportArgs { file, admin, .. } = arguments;
     let text = match file {
-        Some(file) => ollin_text::read(file).with_context(|| format!("{} cannot be read", file.display()))?,
+        Some(file) => read_interchange(file)?,
         None => taken_over(arguments).await?,
     };
     if let Some(out) = &arguments.out {
@@ -138,6 +139,19 @@ async fn import(arguments: &ImportArgs) -> Result<ExitCode, Refusal> {
     }
     let (accept, drop_in) = import_order(arguments, None);
     shown(admin, DutiesRequest::Import { file: text, accept, drop_in, dry_run: false }).await
+}
+
+/// Reads the text of an interchange file. An empty file and the output of `pg_dump` are refused here, with advice.
+fn read_interchange(file: &Path) -> Result<String, Refusal> {
+    let text = ollin_text::read(file).with_context(|| format!("{} cannot be read", file.display()))?;
+    let fault = if text.trim().is_empty() {
+        "is empty"
+    } else if text.lines().any(|line| line.starts_with("-- PostgreSQL database")) {
+        "is a dump of a database, and importing a dump would not stop the nodes that sign by that database"
+    } else {
+        return Ok(text);
+    };
+    Err(Refusal::of("file", format!("{} {fault}", file.display())).and(advice::NO_FILE))
 }
 
 fn import_order(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<String>, Option<DropInOrder>) {
@@ -187,7 +201,13 @@ async fn rehearse(arguments: &ImportArgs, table: &Table, chain_id: u64, schema_v
         return Ok(tried.with_context(|| format!("{} cannot be written", out.display()))?);
     }
     let (accept, drop_in) = import_order(arguments, Some(schema_version));
-    ask(&arguments.admin, &DutiesRequest::Import { file: file.to_json(), accept, drop_in, dry_run: true }).await.map(drop)
+    match ask(&arguments.admin, &DutiesRequest::Import { file: file.to_json(), accept, drop_in, dry_run: true }).await {
+        // The rows of the cluster's rollup may have expired, while those of an earlier rollup remain.
+        Err(refusal) if refusal.code == "import" && arguments.rollup.is_none() => {
+            Err(refusal.and(&advice::only_rollup(table.rollup)))
+        }
+        answer => answer.map(drop),
+    }
 }
 
 fn not_official(fault: TableFault) -> Refusal {
@@ -203,7 +223,7 @@ async fn add(arguments: &AddArgs) -> Result<ExitCode, Refusal> {
 
 /// The stop line of one attester in a file, with the file's chain and rollup. It counts only if the attester was released.
 fn stop_line(file: &Path, attester: &Address) -> Result<(Slot, (u64, Address)), Refusal> {
-    let text = ollin_text::read(file).with_context(|| format!("{} cannot be read", file.display()))?;
+    let text = read_interchange(file)?;
     let refused = |message: String| Refusal::of("file", message);
     let interchange = Interchange::parse(text.as_bytes());
     let interchange = interchange.map_err(|fault| refused(format!("{}: {:#}", file.display(), anyhow::Error::new(fault))))?;

@@ -2,6 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
+#[allow(dead_code, reason = "the validator tests use the rest")]
+#[path = "../validator/cluster.rs"]
+mod cluster;
+#[allow(dead_code, reason = "the validator tests use the rest")]
+#[path = "../validator/host.rs"]
+mod host;
+mod nothing_to_import;
 mod server;
 
 use std::path::Path;

@@ -44,8 +44,6 @@ pub(super) struct Table {
 pub(super) enum TableFault {
     #[error("{column} is {found:?}, expected {expected}")]
     Field { column: &'static str, found: String, expected: &'static str },
-    #[error("the table holds no duty of rollup {rollup}")]
-    Empty { rollup: Address },
     #[error(transparent)]
     Contents(#[from] InterchangeError),
 }
@@ -53,9 +51,6 @@ pub(super) enum TableFault {
 impl Table {
     /// The file, with the number of rows that the stop line alone covers.
     pub(super) fn interchange(&self, chain_id: u64) -> Result<(Interchange, usize), TableFault> {
-        if self.lines.is_empty() {
-            return Err(TableFault::Empty { rollup: self.rollup });
-        }
         let mut lines = BTreeMap::new();
         for (attester, slot) in &self.lines {
             lines.insert(address(attester)?, self::slot(*slot)?);
@@ -189,6 +184,6 @@ mod tests {
             assert!(matches!(refused, Err(TableFault::Field { .. })), "{row:?}: {refused:?}");
         }
         let empty = Table { rollup: ROLLUP, lines: Vec::new(), rows: Vec::new() }.interchange(1);
-        assert!(matches!(empty, Err(TableFault::Empty { .. })));
+        assert!(matches!(empty, Err(TableFault::Contents(InterchangeError::NoAttesters))));
     }
 }

@@ -6,14 +6,16 @@
 
 use alloy_primitives::Address;
 use ollin_guard::limit::MAX_IMPORTED_DUTIES;
+use ollin_protocol::official::Family;
 use tokio_postgres::{Client, IsolationLevel, Transaction};
 
+use super::advice;
 use super::connection::with_client;
 use super::official::{Row, Table};
 use crate::refusal::Refusal;
 
-/// Those of 4.x and of 5/6. The columns that are read are the same in both.
-const SCHEMA_VERSIONS: [i32; 2] = [1, 2];
+/// The families whose tables can be imported. The columns that are read are the same in both.
+const FAMILIES: [Family; 2] = [Family::V4, Family::V5];
 
 /// A writer that has begun may end; a new one waits behind us. Longer than any of the official signers' statements takes.
 const PREPARE: &str = "SET LOCAL lock_timeout = '30s'; SET LOCAL client_min_messages = 'warning'";
@@ -57,8 +59,8 @@ pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(Table
         let transaction =
             client.build_transaction().isolation_level(IsolationLevel::RepeatableRead).start().await.map_err(failed)?;
         transaction.batch_execute(PREPARE).await.map_err(failed)?;
-        let (_, version) = owned(&transaction).await?;
-        Ok((read(&transaction, rollup).await?, version))
+        let (_, family) = owned(&transaction).await?;
+        Ok((read(&transaction, rollup, family).await?, family.schema_version()))
     })
     .await
 }
@@ -76,16 +78,16 @@ async fn in_transaction(client: &mut Client, rollup: Address) -> Result<TakenOve
     let mut transaction =
         client.build_transaction().isolation_level(IsolationLevel::ReadCommitted).start().await.map_err(failed)?;
     transaction.batch_execute(PREPARE).await.map_err(failed)?;
-    let (schema, _) = owned(&transaction).await?;
+    let (schema, family) = owned(&transaction).await?;
     let writers = lock_out(&transaction, &schema).await?;
     refuses_to_be_written(&mut transaction).await?;
-    let table = read(&transaction, Some(rollup)).await?;
+    let table = read(&transaction, Some(rollup), family).await?;
     transaction.commit().await.map_err(failed)?;
     Ok(TakenOver { table, writers })
 }
 
-/// The table's schema and its version, if it is the official one and this role may take rights away.
-async fn owned(transaction: &Transaction<'_>) -> Result<(String, i32), Refusal> {
+/// Returns the table's schema and the family of its nodes, if it is the official table and this role may take rights away.
+async fn owned(transaction: &Transaction<'_>) -> Result<(String, Family), Refusal> {
     let found = transaction.query_opt(OWNER, &[]).await.map_err(failed)?;
     let found = found.ok_or_else(|| refused("there is no table validator_duties in this database's search path".to_owned()))?;
     let (schema, owner, own, may): (String, String, String, bool) = (found.get(0), found.get(1), found.get(2), found.get(3));
@@ -97,10 +99,12 @@ async fn owned(transaction: &Transaction<'_>) -> Result<(String, i32), Refusal> 
     }
     let version = transaction.query_opt("SELECT max(version) FROM schema_version", &[]).await.map_err(failed)?;
     let version: Option<i32> = version.and_then(|row| row.get(0));
-    match version {
-        Some(version) if SCHEMA_VERSIONS.contains(&version) => Ok((schema, version)),
-        Some(version) => Err(refused(format!("the table's schema has version {version}, expected 1 (4.x) or 2 (5 and 6)"))),
-        None => Err(refused("the table schema_version is empty, so that no official node starts on this database".to_owned())),
+    let version = version.ok_or_else(|| {
+        refused("the table schema_version is empty, so that no official node starts on this database".to_owned())
+    })?;
+    match FAMILIES.into_iter().find(|family| family.schema_version() == version) {
+        Some(family) => Ok((schema, family)),
+        None => Err(refused(format!("the table's schema has version {version}, expected 1 (4.x) or 2 (5 and 6)"))),
     }
 }
 
@@ -148,18 +152,19 @@ async fn refuses_to_be_written(transaction: &mut Transaction<'_>) -> Result<(), 
     Ok(())
 }
 
-async fn read(transaction: &Transaction<'_>, rollup: Option<Address>) -> Result<Table, Refusal> {
+async fn read(transaction: &Transaction<'_>, rollup: Option<Address>, family: Family) -> Result<Table, Refusal> {
     let rollups = "SELECT DISTINCT lower(rollup_address) FROM validator_duties ORDER BY 1";
     let found: Vec<String> = transaction.query(rollups, &[]).await.map_err(failed)?.iter().map(|row| row.get(0)).collect();
     let wanted = match (rollup, found.as_slice()) {
+        (_, []) => return Err(refused(advice::empty_table(family))),
         (Some(rollup), _) => rollup.to_string().to_lowercase(),
         (None, [only]) => only.clone(),
-        (None, _) => {
-            let found = if found.is_empty() { "none".to_owned() } else { found.join(", ") };
-            return Err(refused(format!("the table holds duties of these rollups: {found}. Name the one with --rollup")));
-        }
+        (None, _) => return Err(refused(advice::choose_rollup(&found))),
     };
     let rollup = wanted.parse().map_err(|_| refused(format!("rollup_address is {wanted:?}, expected an address")))?;
+    if !found.contains(&wanted) {
+        return Err(refused(advice::absent_rollup(rollup, &found, family)));
+    }
     let lines = "SELECT lower(validator_address), max(slot) FROM validator_duties WHERE lower(rollup_address) = $1 GROUP BY 1";
     let lines = transaction.query(lines, &[&wanted]).await.map_err(failed)?;
     let lines = lines.iter().map(|row| (row.get(0), row.get(1))).collect();
