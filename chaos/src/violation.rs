@@ -1,6 +1,7 @@
 //! What an oracle found.
 
 use alloy_primitives::B256;
+use ollin_guard::Duty;
 use ollin_protocol::units::{SigningRoot, Slot};
 
 use crate::{Attempt, DutyKey, Emitted, Origin};
@@ -137,6 +138,24 @@ pub enum Violation {
         first: B256,
         /// The other's.
         second: B256,
+    },
+    /// R28: two official nodes of 5/6 signed blocks or the checkpoint of one slot.
+    #[error("R28: {second} signed the {duty}, and {first} builds that slot")]
+    TwoBuilders {
+        /// The duty that the second node signed.
+        duty: Duty,
+        /// The node that signed first in the slot.
+        first: String,
+        /// The other node.
+        second: String,
+    },
+    /// R28: an official node of 5/6 signed a block after its slot's checkpoint.
+    #[error("R28: {node} signed the {duty} after the slot's checkpoint")]
+    BlockAfterCheckpoint {
+        /// The block.
+        duty: Duty,
+        /// The node.
+        node: String,
     },
     /// A replica that woke from a pause emitted what nobody had emitted before.
     #[error("wake: {origin} emitted something new after its pause: {emitted}")]

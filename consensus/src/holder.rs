@@ -1,7 +1,7 @@
 //! Which official node may sign a bound duty now, and what the log answers to one that asks.
 //!
-//! The guard alone decides which root a duty has. A holder only keeps two nodes from doing the same work: whatever goes wrong with it,
-//! both sign the same root.
+//! The guard alone decides which root a duty has. A holder keeps two nodes from doing the same work. With nodes of 5 and 6 it also
+//! decides which of them builds a slot (safety rule R28).
 
 use std::fmt;
 
@@ -67,7 +67,8 @@ pub enum HoldRefusal {
         /// The duty that has it.
         other: Duty,
     },
-    /// The root is bound, and another node holds the duty or has signed it.
+    /// Another node holds the duty or has signed it, or safety rule R28 keeps the asking node from building the slot. The asking
+    /// replica's own state tells which: see [`crate::DropIn::builder_refusal`].
     #[error("another node holds the duty")]
     Held,
     /// Only a node's insert binds a root.

@@ -91,6 +91,7 @@ pub use rules::{RulesVersion, Supported, UpgradeRefusal, Upgraded};
 pub use sealed::SealError;
 pub use seen_signature::SeenSignature;
 pub use signature::{SignerError, UnrecordedSignature};
+pub use state::one_builder::BuilderRefusal;
 pub use store::{Batch, Change, Disk, DiskError, Fatal, Record, StoreError, Table};
 pub use survivor::{Confirmed, RecoverError, Recovered, recover_from_survivor};
 pub use transport::{FRAME_VERSION, Link, LinkError};

@@ -2,6 +2,7 @@
 
 pub(crate) mod drop_in;
 mod holder_register;
+pub(crate) mod one_builder;
 mod signature_register;
 
 use std::collections::VecDeque;

@@ -477,6 +477,17 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "state::drop_in::tests::floors_reach_a_slot_further_where_official_nodes_sign", "without the lead"),
         Test(Consensus, "log::tests::drop_in::a_closing_by_a_slower_clock_reaches_what_a_faster_one_granted_and_all_forgot", "without the lead"),
     ] },
+    Exhibit { fault: Switch(Fault::BlockTakenOver), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
+        Test(Consensus, "state::one_builder::tests::in_no_order_of_events_does_a_signed_block_lie_beyond_the_checkpoint", "the proposer is slashed"),
+        Test(Consensus, "log::tests::drop_in::the_leader_lets_no_second_node_build_a_slot", "a block was taken over"),
+    ] },
+    Exhibit { fault: Switch(Fault::SecondBuilder), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
+        Test(Consensus, "state::one_builder::tests::later_blocks_and_the_checkpoint_go_only_to_the_holder_of_block_0", "a second builder"),
+        Test(Consensus, "log::tests::drop_in::the_leader_lets_no_second_node_build_a_slot", "a second builder"),
+    ] },
+    Exhibit { fault: Switch(Fault::BlockAfterCheckpoint), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
+        Test(Consensus, "state::one_builder::tests::no_new_block_follows_the_checkpoint", "a block after the checkpoint"),
+    ] },
 ];
 
 #[cfg(test)]
@@ -529,7 +540,7 @@ mod tests {
     #[test]
     fn every_safety_rule_is_broken_by_a_fault() {
         let broken: BTreeSet<&str> = CATALOGUE.iter().map(|exhibit| exhibit.rule).collect();
-        for rule in (1..=27).map(|number| format!("R{number}")) {
+        for rule in (1..=28).map(|number| format!("R{number}")) {
             assert!(broken.contains(&*rule), "{rule}");
         }
     }

@@ -284,6 +284,12 @@ faults! {
     UpdateUnchecked = "update-unchecked",
     /// floors and closings do not reach the slot that official nodes build ahead
     FloorWithoutLead = "floor-without-lead",
+    /// a block of 5/6 is given to a second node when its holder is silent
+    BlockTakenOver = "block-taken-over",
+    /// later blocks and the checkpoint of 5/6 go to a node that does not hold block 0
+    SecondBuilder = "second-builder",
+    /// a new block of 5/6 is bound after its slot's checkpoint
+    BlockAfterCheckpoint = "block-after-checkpoint",
 }
 
 /// Whether `fault` is planted in this process. Never, without the feature.

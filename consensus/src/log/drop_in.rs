@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
-use ollin_guard::{Duty, GuardCommand, Phase, Refusal, Usage};
+use ollin_guard::{Duty, DutyKind, GuardCommand, Phase, Refusal, Usage};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
@@ -18,6 +18,7 @@ use crate::recovery::Memory;
 use crate::relayed::Relayed;
 use crate::signature::UnrecordedSignature;
 use crate::state::State;
+use crate::state::one_builder::BuilderRefusal;
 use crate::view::MemberView;
 use crate::waiver::{NoDuty, Waiver};
 use crate::{runtime, submission};
@@ -184,6 +185,18 @@ impl DropIn {
     /// Why the guard would not grant that root.
     pub fn refusal(&self, duty: &Duty, root: &SigningRoot) -> Option<Refusal> {
         self.log.inner.state.read().guard().refusal(duty, Usage::DropIn, root)
+    }
+
+    /// Tells whether another node may take a duty of this kind over when its holder is silent (safety rule R28).
+    pub fn allows_take_over(&self, kind: DutyKind) -> bool {
+        self.log.inner.state.read().allows_take_over(kind)
+    }
+
+    /// Returns the reason why the claim's node may not build the slot (safety rule R28).
+    ///
+    /// Call it after [`Self::hold`] has answered [`HoldRefusal::Held`]. Before that, this replica may not have applied block 0 yet.
+    pub fn builder_refusal(&self, hold: &Hold) -> Option<BuilderRefusal> {
+        self.log.inner.state.read().builder_refusal(hold)
     }
 
     /// Whether a signature may leave now: the root is bound, would be granted again, and no closing is demanded (safety rules R4, R7).

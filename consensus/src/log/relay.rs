@@ -55,14 +55,11 @@ impl SigningLog {
         let family = self.inner.state.read().require_family().map_err(HoldRefusal::from)?;
         let writer = &self.inner.writer;
         match relayed {
-            Relayed::Position => {
-                // A leader that wakes from a pause would name a position that its successor has passed.
-                let confirmed = runtime::timeout_at(deadline, self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
-                if matches!(confirmed, Ok(Ok(_))) { Ok(()) } else { Err(writer.not_leader()) }
-            }
+            Relayed::Position => self.confirm_leadership(deadline).await,
             Relayed::Update { duty, root, signature } => writer.submit(submission::update(duty, root, signature), deadline).await,
             Relayed::Hold(hold) => {
                 self.admit_hold(&hold, family.slots_ahead())?;
+                self.require_one_builder(&hold, deadline).await?;
                 Ok(writer.submit(submission::hold(hold), deadline).await??)
             }
             Relayed::GiveBack { duty, token } => writer.submit(submission::give_back(duty, token), deadline).await,
@@ -70,6 +67,25 @@ impl SigningLog {
                 writer.submit(submission::signature(duty, root, signature), deadline).await
             }
         }
+    }
+
+    /// Asks a quorum whether this replica still leads. A leader that wakes from a pause would answer from an outdated state.
+    async fn confirm_leadership(&self, deadline: Instant) -> Result<(), HoldError> {
+        let confirmed = runtime::timeout_at(deadline, self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
+        if matches!(confirmed, Ok(Ok(_))) { Ok(()) } else { Err(self.inner.writer.not_leader()) }
+    }
+
+    /// Refuses a claim that would let a second node build the slot (safety rule R28).
+    ///
+    /// The refusal is [`HoldRefusal::Held`], which replicas of every release understand.
+    async fn require_one_builder(&self, hold: &Hold, deadline: Instant) -> Result<(), HoldError> {
+        let is_allowed = || self.inner.state.read().keeps_one_builder(hold);
+        if is_allowed() {
+            return Ok(());
+        }
+        // A refusal costs the node its slot, so it must not rest on an outdated state.
+        self.confirm_leadership(deadline).await?;
+        if is_allowed() { Ok(()) } else { Err(HoldRefusal::Held.into()) }
     }
 
     fn admit_hold(&self, hold: &Hold, slots_ahead: u64) -> Result<(), HoldRefusal> {

@@ -7,7 +7,9 @@ use alloy::dyn_abi::TypedData;
 use alloy::primitives::{Address, B256, Bytes, Signature, eip191_hash_message, keccak256};
 use anyhow::Result;
 use ollin_dev_l1::{Account, Description};
+use ollin_guard::DutyKind;
 use ollin_protocol::official::Family;
+use ollin_protocol::units::{BlockIndex, Slot};
 use serde_json::{Value, json};
 
 use crate::rpc::Rpc;
@@ -64,6 +66,19 @@ impl Duty {
     /// Another payload for the same duty.
     pub fn rival(&self) -> Self {
         Self { payload: keccak256(self.payload), ..self.clone() }
+    }
+
+    /// Returns the duty as the signing log and the oracles name it.
+    pub fn key(&self) -> ollin_guard::Duty {
+        let kind = match self.kind {
+            Kind::Block(index) => DutyKind::BlockProposal { index: BlockIndex::new(index.into()) },
+            Kind::Checkpoint => DutyKind::CheckpointProposal,
+            Kind::Attestation => DutyKind::Attestation,
+            Kind::Bundle => DutyKind::AttestationsAndSigners,
+            Kind::SlashingVote => DutyKind::SlashingVote,
+            Kind::GovernanceVote => DutyKind::GovernanceVote,
+        };
+        ollin_guard::Duty { slot: Slot::new(self.slot), kind, attester: self.attester.address }
     }
 
     /// What `eth_signTypedData` is given; `None` where the family uses `eth_sign`.

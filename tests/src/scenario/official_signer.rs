@@ -3,6 +3,7 @@
 mod bout;
 mod case;
 mod later_family;
+mod one_builder;
 mod server;
 
 use std::collections::BTreeSet;

@@ -24,23 +24,26 @@ const VICTIM: u64 = 3;
 const STATEMENT: Duration = Duration::from_secs(3);
 /// How late the clocks of the second cluster are.
 const LATE_S: u64 = 10;
+/// The attesters take turns, so that each block is the first of its proposer's slot. No slot sees this many blocks.
+const ATTESTERS: usize = 32;
 
 struct Stage<'a> {
     site: &'a Site,
     cluster: Cluster,
     /// Carries what the other replicas send to the victim.
     link: Proxy,
-    blocks: u16,
+    blocks: usize,
     outcome: Outcome,
 }
 
 pub(super) async fn play(site: &Site) -> Result<Outcome> {
-    let mut cluster = Cluster::lay_out(site, "cluster", &[attester(0)]).await?;
+    let attesters: Vec<_> = (0..ATTESTERS).map(attester).collect();
+    let mut cluster = Cluster::lay_out(site, "cluster", &attesters).await?;
     let (victim, behind) = (cluster.replica_mut(VICTIM), format!("127.0.0.1:{}", port::free(1)?[0]));
     victim.set("OLLIN_CLUSTER_LISTEN", &behind);
     let (link, dial) = (Proxy::start_at(victim.ports().cluster, behind).await?, Dial::give(victim, Monotonic::Alone)?);
     cluster.start().await?;
-    cluster.create(Family::V5, &[attester(0)]).await?;
+    cluster.create(Family::V5, &attesters).await?;
     let mut stage = Stage { site, cluster, link, blocks: 0, outcome: Outcome::new("port-faults", &[]) };
     late_clocks(site, &mut stage.outcome).await.context("late clocks")?;
     stage.in_time("call and update at a replica that lags by a second", Stage::lagging).await?;
@@ -105,7 +108,7 @@ impl Stage<'_> {
     async fn early_and_leader_killed(&mut self) -> Result<Duration> {
         let (mut node, leader) = (self.connected().await?, self.calm().await?);
         let slot = before_the_horizon_moves(self.site, 1000).await?;
-        let (duty, token, started) = (Duty::new(&attester(0), slot, Kind::Checkpoint), token(), Instant::now());
+        let (duty, token, started) = (Duty::new(&attester(0), slot, Kind::Bundle), token(), Instant::now());
         let (row, killed) = tokio::join!(node.insert(&duty, &token), async { self.cluster.replica_mut(leader).kill() });
         killed?;
         granted(&row?, started)
@@ -239,7 +242,7 @@ impl Stage<'_> {
 
     fn next_block(&mut self) -> Duty {
         self.blocks += 1;
-        Duty::new(&attester(0), self.site.clock.slot_now() + 1, Kind::Block(self.blocks))
+        Duty::new(&attester(self.blocks % ATTESTERS), self.site.clock.slot_now() + 1, Kind::Block(0))
     }
 }
 

@@ -107,7 +107,7 @@ async fn before_creation(cluster: &Cluster, outcome: &mut Outcome) -> Result<()>
 /// A power cut of all replicas closes the slot between a node's insert and its update. 4.x ignores `UPDATE 0`, so it gets an error.
 async fn closed_while_signing(site: &Site, cluster: &mut Cluster, family: Family, outcome: &mut Outcome) -> Result<()> {
     let mut probe = Probe::new(site, cluster, family, outcome)?;
-    let (duty, token) = (probe.duty(0, Kind::Block(8)), token());
+    let (duty, token) = (probe.duty(3, Kind::Bundle), token());
     probe.node.insist(&duty, &token).await?;
     (1..=3).try_for_each(|id| cluster.power_off(id))?;
     cluster.start().await?;

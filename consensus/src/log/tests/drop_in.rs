@@ -1,15 +1,17 @@
 //! Claims of official nodes, at any replica (safety rules R3, R7, R26).
 
+use ollin_guard::DutyKind;
 use ollin_protocol::official::Family;
+use ollin_protocol::units::BlockIndex;
 
 use super::cluster::{durable, eventually, until};
 use super::*;
 use crate::command::Command;
 use crate::grant::Grant;
-use crate::holder::{DropInRefusal, Hold, HoldRefusal};
+use crate::holder::{DropInRefusal, Hold, HoldRefusal, Holder};
 use crate::outcome::LogError;
 use crate::signature::tests::signed;
-use crate::state::drop_in::tests::{binding, duty, execute, hold, root};
+use crate::state::drop_in::tests::{binding, duty, execute, hold, root, word};
 
 /// A cluster for 5/6, made as an operator makes it, each step at another replica.
 async fn created() -> Cluster {
@@ -80,6 +82,27 @@ async fn one_of_a_race_at_all_replicas_wins_and_the_leaders_death_is_a_wait() {
     assert!(matches!(early, Err(LogError::Refused(HoldRefusal::TooEarly { .. }))), "{early:?}");
     cluster.kill(leader).await;
     assert_eq!(*ask(cluster.log(follower.get()), hold(1001, 7, "a")).await.unwrap().root(), root(7));
+    cluster.shutdown().await;
+}
+
+/// The claims are those that a replica of an earlier release relays, which knows nothing of safety rule R28.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_leader_lets_no_second_node_build_a_slot() {
+    let cluster = created().await;
+    let [_, first, second] = roles(&cluster).await.map(|id| cluster.log(id.get()));
+    let claim = |kind, hash, node| {
+        let holder = Some(Holder { node: word(node), token: word(node), since_ms: 0 });
+        Hold { duty: Duty { kind, ..duty(10) }, holder, ..hold(10, hash, node) }
+    };
+    let block = DutyKind::BlockProposal { index: BlockIndex::new(0) };
+    ask(first, claim(block, 1, "a")).await.unwrap();
+    let take_over = ask(second.clone(), Hold { replaces: Some(word("a")), ..claim(block, 1, "b") }).await;
+    assert!(matches!(take_over, Err(LogError::Refused(HoldRefusal::Held))), "a block was taken over");
+    let checkpoint = claim(DutyKind::CheckpointProposal, 2, "b");
+    let answer = ask(second.clone(), checkpoint.clone()).await;
+    assert!(matches!(answer, Err(LogError::Refused(HoldRefusal::Held))), "a second builder");
+    assert!(second.drop_in().builder_refusal(&checkpoint).is_some() && second.bound(&checkpoint.duty).is_none());
+    ask(second, claim(DutyKind::CheckpointProposal, 2, "a")).await.unwrap();
     cluster.shutdown().await;
 }
 

@@ -42,7 +42,7 @@ pub(crate) fn execute(state: &mut State, command: Command) -> Reply {
     state.execute(&command, 0)
 }
 
-fn open(family: Family) -> State {
+pub(crate) fn open(family: Family) -> State {
     let mut state = State::default();
     execute(&mut state, Command::Upgrade { version: RulesVersion::DROP_IN });
     execute(&mut state, Command::Family(family));

@@ -13,7 +13,7 @@ use super::{Desk, PATIENCE};
 /// How long an insert waits for its slot to come within the horizon.
 const EARLY: Duration = Duration::from_secs(2);
 const EARLY_PAUSE: Duration = Duration::from_millis(25);
-/// A holder that has recorded nothing for so long is taken over: a waiting node gives up after 3 s.
+/// The time after which a holder that has recorded nothing counts as silent. A waiting node gives up after 3 s.
 const SILENT: Duration = Duration::from_secs(2);
 
 /// What a node wants to sign.
@@ -63,18 +63,24 @@ impl Desk {
         let root = self.log.require_family().map_err(HoldRefusal::from)?.form(duty.kind).root(insert.hash);
         loop {
             let record = self.log.record(&duty);
-            let replaces = record.as_ref().and_then(DutyRecord::held_by).map(|holder| holder.token.clone());
+            let present_holder = record.as_ref().and_then(DutyRecord::held_by);
+            let replaces = present_holder.filter(|_| self.log.allows_take_over(duty.kind)).map(|holder| holder.token.clone());
             if let Some(inserted) = self.without_log(insert, root, record) {
                 return Ok(inserted);
             }
             let holder = Some(Holder { node: insert.node.clone(), token: insert.token.clone(), since_ms: self.now_ms() });
-            match self.log.hold(Hold { duty, hash: insert.hash, holder, replaces }, started + PATIENCE).await {
+            let hold = Hold { duty, hash: insert.hash, holder, replaces };
+            match self.log.hold(hold.clone(), started + PATIENCE).await {
                 Ok(grant) => {
                     self.grants.put(duty, grant);
                     return Ok(Inserted::Granted);
                 }
-                // The race is lost, and the winner is in the own state by now.
-                Err(LogError::Refused(HoldRefusal::Held | HoldRefusal::OtherRoot)) => {}
+                // This replica has now applied as much as the leader had, so its own state shows who won, or why nobody may.
+                Err(LogError::Refused(HoldRefusal::Held | HoldRefusal::OtherRoot)) => {
+                    if let Some(refusal) = self.builder_refusal(&hold, &root) {
+                        return Ok(Inserted::Refused(refusal));
+                    }
+                }
                 Err(LogError::Refused(HoldRefusal::TooEarly { .. })) if started.elapsed() < EARLY => sleep(EARLY_PAUSE).await,
                 Err(LogError::Refused(refusal)) => {
                     return FinalRefusal::of(&refusal).map(Inserted::Refused).ok_or(refusal.into());
@@ -97,9 +103,17 @@ impl Desk {
             // Its first answer was lost on the way.
             Some(holder) if holder.token == insert.token => None,
             _ if record.signature.is_some() => Some(Inserted::Signed(record)),
-            Some(holder) if !self.is_silent(holder) => Some(Inserted::Held(record)),
-            Some(_) | None => None,
+            Some(holder) if self.log.allows_take_over(insert.duty.kind) && self.is_silent(holder) => None,
+            Some(_) => Some(Inserted::Held(record)),
+            None => None,
         }
+    }
+
+    /// Returns a final refusal if safety rule R28 keeps the node from the slot. A refusal of the guard comes first: it names a remedy.
+    fn builder_refusal(&self, hold: &Hold, root: &SigningRoot) -> Option<FinalRefusal> {
+        let of_builder = self.log.builder_refusal(hold)?;
+        let of_guard = self.log.refusal(&hold.duty, root).and_then(|refusal| FinalRefusal::of(&refusal.into()));
+        Some(of_guard.unwrap_or_else(|| FinalRefusal::of_builder(&of_builder)))
     }
 
     /// The holder's time may be of a replica whose clock is ahead, so the wait that was seen here counts too.

@@ -1,6 +1,6 @@
 //! Refusals for good, in an operator's words.
 
-use ollin_consensus::{HoldRefusal, Refusal};
+use ollin_consensus::{BuilderRefusal, HoldRefusal, Refusal};
 use ollin_protocol::units::Slot;
 
 /// Why a duty will never be granted as it was asked for.
@@ -15,6 +15,10 @@ pub(crate) struct FinalRefusal {
 impl FinalRefusal {
     pub(super) fn over(slot: Slot, current: Slot) -> Self {
         Self { reason: "slot_over", text: format!("slot {slot} is over, it is slot {current}") }
+    }
+
+    pub(super) fn of_builder(refusal: &BuilderRefusal) -> Self {
+        Self { reason: "builder", text: refusal.to_string() }
     }
 
     /// `None` for what may pass, and for the loser of a race.

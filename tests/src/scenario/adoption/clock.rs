@@ -53,7 +53,7 @@ async fn silence(stage: &mut Stage<'_>, cluster: &Cluster, endpoint: &L1Proxy, k
     }
     let [_, successor, _] = Cluster::order(cluster.leader().await?);
     done(cluster, &format!("cluster transfer --to {successor}")).await?;
-    stage.signed(&mut node, key, Kind::Checkpoint).await?;
+    stage.signed(&mut node, key, Kind::Bundle).await?;
     let status =
         cluster.shows(1, "the silent endpoint", |status| lists(&status["warnings"], &json!({"code": "l1_endpoint"}))).await?;
     let was_silent = status["l1"]["clock_skew_s"].as_u64() >= Some((SILENT_SLOTS - 2) * stage.site.clock.slot_duration);

@@ -141,7 +141,7 @@ async fn moves(stage: &mut Stage<'_>, cluster: &mut Cluster, mut old: Client, im
     let mut new = stage.node(cluster, family)?;
     let is_protected = verdict(&mut new, &last.rival()).await? == Verdict::OtherData;
     stage.outcome.check(format!("{family}: the old table's last block is bound under its root"), is_protected);
-    let first = stage.signed(&mut new, &key, Kind::Block(1)).await?;
+    let first = stage.signed(&mut new, &key, Kind::Bundle).await?;
     let is_out = old.sign(&first.rival()).await.is_err_and(|error| error.to_string().contains("permission denied"));
     let is_above = Some(first.slot) > created["floor"].as_u64();
     stage.outcome.check(

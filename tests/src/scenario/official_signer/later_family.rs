@@ -6,14 +6,15 @@ use anyhow::Result;
 use futures::future::try_join_all;
 use ollin_protocol::official::Family;
 
+use super::one_builder;
 use crate::drop_in::{Client, Cluster, Duty, Kind, Site, Verdict, attester, statement, token};
 use crate::report::Outcome;
 
-/// How long a holder may be silent before another node may sign the same root.
+/// How long a holder may be silent before another node may sign the same root, unless the duty is a block.
 const TAKE_OVER: Duration = Duration::from_secs(2);
 
 pub(super) async fn play(site: &Site, outcome: &mut Outcome) -> Result<()> {
-    let keys: Vec<_> = (0..8).map(attester).collect();
+    let keys: Vec<_> = (0..6 + one_builder::ATTESTERS).map(attester).collect();
     let mut cluster = Cluster::lay_out(site, "5", &keys).await?;
     cluster.start().await?;
     let floor = cluster.create(Family::V5, &keys).await?;
@@ -29,9 +30,10 @@ pub(super) async fn play(site: &Site, outcome: &mut Outcome) -> Result<()> {
     races(&mut nodes, [block(0), block(1)], outcome).await?;
     let [one, other] = nodes.get_disjoint_mut([0, 1])?;
     given_back(one, other, &block(2), outcome).await?;
-    silent_holder(one, other, &block(3), outcome).await?;
+    silent_holder(one, other, &Duty { kind: Kind::Bundle, ..block(3) }, outcome).await?;
     forged_update(one, &block(4), outcome).await?;
-    overlap(site, &mut nodes, &block(5), outcome).await
+    overlap(site, &mut nodes, &block(5), outcome).await?;
+    one_builder::play(site, &mut cluster, &keys[6..], outcome).await
 }
 
 async fn races(nodes: &mut [Client], [same, first]: [Duty; 2], outcome: &mut Outcome) -> Result<()> {
@@ -110,18 +112,21 @@ async fn forged_update(node: &mut Client, duty: &Duty, outcome: &mut Outcome) ->
 /// A proposer of two slots in a row: while it collects the attestations of the first, it builds the second.
 async fn overlap(site: &Site, nodes: &mut [Client], first: &Duty, outcome: &mut Outcome) -> Result<()> {
     let (building, publishing) = Kind::OF_A_SLOT.split_at(5);
-    let duties = |slot, kinds: &[Kind]| kinds.iter().map(|kind| Duty::new(&first.attester, slot, *kind)).collect::<Vec<_>>();
+    let sign_in_order = async |node: &mut Client, &(slot, kinds): &(u64, &[Kind])| {
+        let mut verdicts = Vec::new();
+        for kind in kinds {
+            verdicts.push(node.sign(&Duty::new(&first.attester, slot, *kind)).await?);
+        }
+        anyhow::Ok(verdicts)
+    };
     let rounds = [
-        ("a slot ahead", first.slot - 1, duties(first.slot, building)),
-        ("of two slots", first.slot, [duties(first.slot + 1, building), duties(first.slot, publishing)].concat()),
+        ("a slot ahead", first.slot - 1, vec![(first.slot, building)]),
+        ("of two slots at once", first.slot, vec![(first.slot + 1, building), (first.slot, publishing)]),
     ];
-    for (what, during, duties) in rounds {
+    for (what, during, work) in rounds {
         site.reach(during).await?;
-        let verdicts = try_join_all(nodes.iter_mut().zip(&duties).map(|(node, duty)| node.sign(duty))).await?;
-        outcome.check(
-            format!("5/6: duties {what}, at once: {verdicts:?}"),
-            verdicts.iter().all(|verdict| *verdict == Verdict::Signed),
-        );
+        let verdicts = try_join_all(nodes.iter_mut().zip(&work).map(|(node, work)| sign_in_order(node, work))).await?.concat();
+        outcome.check(format!("5/6: duties {what}: {verdicts:?}"), verdicts.iter().all(|verdict| *verdict == Verdict::Signed));
     }
     Ok(())
 }

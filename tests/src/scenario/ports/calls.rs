@@ -6,7 +6,7 @@ use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
 use super::probe::Probe;
-use crate::drop_in::{CallError, Kind, Verdict, attester, digest, signer_of, statement, token};
+use crate::drop_in::{CallError, Duty, Kind, Verdict, attester, digest, signer_of, statement, token};
 
 pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
     accounts(probe).await?;
@@ -26,8 +26,9 @@ async fn accounts(probe: &mut Probe<'_>) -> Result<()> {
 }
 
 async fn duties(probe: &mut Probe<'_>) -> Result<()> {
+    let first = probe.duty(0, Kind::Block(0));
     for kind in Kind::OF_A_SLOT {
-        let duty = probe.duty(0, kind);
+        let duty = Duty::new(&first.attester, first.slot, kind);
         denied(probe, &format!("{kind:?} before its insert"), &probe.node.signature(&duty).await);
         let verdict = probe.node.sign(&duty).await?;
         let is_repeated = probe.node.signature(&duty).await? == probe.node.own_signature(&duty)?;
@@ -71,8 +72,11 @@ async fn without_a_claim(probe: &mut Probe<'_>) -> Result<()> {
 /// Each digest is claimed first, as a node can claim any hash: only the judgement of the typed data is left to refuse it.
 async fn forged_typed_data(probe: &mut Probe<'_>) -> Result<()> {
     let (family, rollup, elsewhere) = (probe.node.family, probe.site.rollup, json!(Address::repeat_byte(0x22)));
-    let [vote, signal, attestation] =
-        [Kind::SlashingVote, Kind::GovernanceVote, Kind::Attestation].map(|kind| probe.duty(1, kind));
+    let first = probe.duty(1, Kind::Block(0));
+    // Later blocks go only to the node that holds the first one. This node may hold it already.
+    probe.node.insist(&first, &token()).await?;
+    let of_slot = |kind| Duty::new(&first.attester, first.slot, kind);
+    let [vote, signal, attestation] = [Kind::SlashingVote, Kind::GovernanceVote, Kind::Attestation].map(of_slot);
     let changed = |typed: Option<Value>, part: &str, field: &str, value: &Value| {
         typed.context("no typed data").map(|mut typed| {
             typed[part][field] = value.clone();
@@ -83,16 +87,12 @@ async fn forged_typed_data(probe: &mut Probe<'_>) -> Result<()> {
     let message = json!({"attester": vote.attester.address, "deadline": "1"});
     let exit = rollup.typed(("Aztec Rollup", rollup.address), "AttesterExit(address attester,uint256 deadline)", message);
     for (what, typed, duty) in [
-        ("AttesterExit", exit, &probe.duty(1, Kind::Block(1))),
-        (
-            "a block of another chain",
-            changed(Some(block.clone()), "domain", "chainId", &json!(1))?,
-            &probe.duty(1, Kind::Block(2)),
-        ),
+        ("AttesterExit", exit, &of_slot(Kind::Block(1))),
+        ("a block of another chain", changed(Some(block.clone()), "domain", "chainId", &json!(1))?, &of_slot(Kind::Block(2))),
         (
             "a block of another rollup",
             changed(Some(block.clone()), "domain", "verifyingContract", &elsewhere)?,
-            &probe.duty(1, Kind::Block(3)),
+            &of_slot(Kind::Block(3)),
         ),
         ("a block that is claimed as an attestation", block, &attestation),
         (

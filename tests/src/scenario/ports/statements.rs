@@ -128,7 +128,7 @@ async fn rows_as_postgres(probe: &mut Probe<'_>) -> Result<()> {
     let access = postgres.create_database("duties").await?;
     let mut peer = Client::new(access, family, probe.site.rollup)?;
     peer.query(&statement::schema(family), &[]).await?;
-    let columns = probe.node.columns(&probe.duty(3, Kind::Block(4)), &token());
+    let columns = probe.node.columns(&probe.duty(3, Kind::Block(0)), &token());
     let parameters: Vec<String> = columns.into_iter().map(|(_, value)| value).collect();
     let mut answers = Vec::new();
     for client in [&mut peer, &mut probe.node] {

@@ -1,0 +1,78 @@
+//! R28: with official nodes of 5 and 6, one node builds a slot, and it signs no block after its checkpoint.
+
+use std::collections::BTreeMap;
+
+use ollin_guard::{Duty, DutyKind};
+
+use crate::Violation;
+
+/// A signature that an official node obtained and may send.
+///
+/// Outlet records do not name nodes, and keys may lie on the nodes, so whoever drives the nodes collects these.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeSignature {
+    /// The process that has the signature. Two processes with one `VALIDATOR_HA_NODE_ID` get different names here.
+    pub node: String,
+    /// The duty that is signed.
+    pub duty: Duty,
+}
+
+/// Finds blocks and checkpoints that a second node signed, and blocks that were signed after their slot's checkpoint.
+///
+/// `signatures` are in the order in which the nodes obtained them.
+pub fn one_builder(signatures: &[NodeSignature]) -> Vec<Violation> {
+    let mut builders = BTreeMap::new();
+    let mut violations = Vec::new();
+    for NodeSignature { node, duty } in signatures {
+        let is_checkpoint = duty.kind == DutyKind::CheckpointProposal;
+        if !is_checkpoint && !matches!(duty.kind, DutyKind::BlockProposal { .. }) {
+            continue;
+        }
+        let (builder, has_checkpoint) = builders.entry((duty.attester, duty.slot)).or_insert((node, false));
+        if *builder != node {
+            violations.push(Violation::TwoBuilders { duty: *duty, first: (*builder).clone(), second: node.clone() });
+        } else if *has_checkpoint && !is_checkpoint {
+            violations.push(Violation::BlockAfterCheckpoint { duty: *duty, node: node.clone() });
+        }
+        *has_checkpoint |= is_checkpoint;
+    }
+    violations
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::Address;
+    use ollin_protocol::units::{BlockIndex, Slot};
+
+    use super::*;
+
+    const CHECKPOINT: DutyKind = DutyKind::CheckpointProposal;
+
+    const fn block(index: u64) -> DutyKind {
+        DutyKind::BlockProposal { index: BlockIndex::new(index) }
+    }
+
+    fn judged(history: &[(&str, u64, DutyKind)]) -> Vec<Violation> {
+        let signature = |&(node, slot, kind): &(&str, u64, DutyKind)| NodeSignature {
+            node: node.to_owned(),
+            duty: Duty { slot: Slot::new(slot), kind, attester: Address::ZERO },
+        };
+        one_builder(&history.iter().map(signature).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn nodes_may_share_attestations_and_build_different_slots() {
+        let history =
+            [("a", 1, block(0)), ("b", 2, block(0)), ("a", 1, block(1)), ("a", 1, CHECKPOINT), ("b", 1, DutyKind::Attestation)];
+        assert_eq!(judged(&history), []);
+    }
+
+    #[test]
+    fn a_second_builder_and_a_block_after_the_checkpoint_are_found() {
+        for second in [block(0), block(1), CHECKPOINT] {
+            assert!(matches!(judged(&[("a", 1, block(0)), ("b", 1, second)])[..], [Violation::TwoBuilders { .. }]));
+        }
+        let late = judged(&[("a", 1, block(0)), ("a", 1, CHECKPOINT), ("a", 1, block(1))]);
+        assert!(matches!(late[..], [Violation::BlockAfterCheckpoint { .. }]));
+    }
+}

@@ -1,0 +1,84 @@
+//! Safety rule R28: with official nodes of 5 and 6, one node builds a slot.
+//!
+//! Those versions slash a proposer whose checkpoint ends with one block while it has also signed a later block of that slot. One root
+//! for each duty does not prevent that, because the block and the checkpoint are different duties.
+//!
+//! The leader checks this rule before it proposes a claim. Applying an entry never checks it, so it needs no version of the rules.
+//! Claims that are in flight together do not see each other. That is harmless: they come from the holder of block 0, and they could
+//! have arrived in an order that the rule allows.
+
+use ollin_guard::{Duty, DutyKind};
+use ollin_planted::{Fault, planted};
+use ollin_protocol::official::Family;
+use ollin_protocol::units::BlockIndex;
+
+use super::State;
+use super::holder_register::Holding;
+use crate::holder::{Hold, NodeId, Progress};
+
+const FIRST_BLOCK: DutyKind = DutyKind::BlockProposal { index: BlockIndex::new(0) };
+
+/// The reason why a node may not go on building a slot.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BuilderRefusal {
+    /// No node has claimed block 0 of the slot, or its holder has given it back.
+    #[error("no node holds block 0 of this slot, and only its holder may sign later blocks and the checkpoint")]
+    NoFirstBlock,
+    /// Another node holds block 0.
+    #[error("{builder} holds block 0 of this slot, and only that node may sign later blocks and the checkpoint")]
+    OtherBuilder {
+        /// The node that holds block 0.
+        builder: NodeId,
+    },
+    /// The slot's checkpoint is bound, and the block is new to this node.
+    #[error("the checkpoint of this slot is claimed, and no new block may follow it")]
+    AfterCheckpoint,
+}
+
+impl State {
+    /// Tells whether another node may take a duty over when its holder is silent.
+    ///
+    /// A silent holder of a block may have signed it and gone on, so a second node would build the same slot beside it.
+    pub(crate) fn allows_take_over(&self, kind: DutyKind) -> bool {
+        let is_block = matches!(kind, DutyKind::BlockProposal { .. });
+        !(is_block && self.family == Some(Family::V5)) || planted(Fault::BlockTakenOver)
+    }
+
+    /// Returns the reason why the claim's node may not build the slot, if there is one.
+    pub(crate) fn builder_refusal(&self, hold: &Hold) -> Option<BuilderRefusal> {
+        // A claim without a holder asks again for a root that a node was already granted.
+        let holder = hold.holder.as_ref().filter(|_| self.family == Some(Family::V5))?;
+        let is_block = matches!(hold.duty.kind, DutyKind::BlockProposal { .. });
+        let is_repeated = self.holders.token(&hold.duty) == Some(&holder.token);
+        if is_repeated || !(is_block || hold.duty.kind == DutyKind::CheckpointProposal) {
+            return None;
+        }
+        let has_checkpoint = self.guard.bound(&Duty { kind: DutyKind::CheckpointProposal, ..hold.duty }).is_some();
+        if is_block && has_checkpoint && !planted(Fault::BlockAfterCheckpoint) {
+            return Some(BuilderRefusal::AfterCheckpoint);
+        }
+        if hold.duty.kind == FIRST_BLOCK || planted(Fault::SecondBuilder) {
+            return None;
+        }
+        match self.first_block_holding(&hold.duty) {
+            None => Some(BuilderRefusal::NoFirstBlock),
+            Some(first) if first.holder.node == holder.node => None,
+            Some(first) => Some(BuilderRefusal::OtherBuilder { builder: first.holder.node.clone() }),
+        }
+    }
+
+    /// Tells whether the leader may propose the claim.
+    pub(crate) fn keeps_one_builder(&self, hold: &Hold) -> bool {
+        let takes_over = hold.holder.as_ref().zip(hold.replaces.as_ref()).is_some_and(|(holder, old)| holder.token != *old);
+        (!takes_over || self.allows_take_over(hold.duty.kind)) && self.builder_refusal(hold).is_none()
+    }
+
+    /// Returns the holding of block 0 in the duty's slot, unless that block was given back.
+    fn first_block_holding(&self, duty: &Duty) -> Option<&Holding> {
+        let first = Duty { kind: FIRST_BLOCK, ..*duty };
+        self.holders.of(&first).filter(|_| !self.holders.is(&first, Progress::GivenBack))
+    }
+}
+
+#[cfg(test)]
+mod tests;

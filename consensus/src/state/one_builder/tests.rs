@@ -1,0 +1,167 @@
+use std::collections::BTreeSet;
+
+use alloy_primitives::B256;
+
+use super::*;
+use crate::command::Command;
+use crate::holder::Holder;
+use crate::sealed;
+use crate::signature::tests::signed;
+use crate::state::drop_in::tests::{duty, execute, open, root, word};
+
+const SLOT: u64 = 9;
+/// The number of blocks that a node of the model builds at most.
+const BLOCKS: u8 = 3;
+
+/// A block with its index, or the checkpoint that ends with that block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Proposal {
+    Block(u8),
+    Checkpoint(u8),
+}
+
+impl Proposal {
+    fn duty(self) -> Duty {
+        let kind = match self {
+            Self::Block(index) => DutyKind::BlockProposal { index: BlockIndex::new(index.into()) },
+            Self::Checkpoint(_) => DutyKind::CheckpointProposal,
+        };
+        Duty { kind, ..duty(SLOT) }
+    }
+
+    /// Returns the byte that stands for its message hash. All nodes build the same blocks, which is the dangerous case.
+    const fn hash(self) -> u8 {
+        match self {
+            Self::Block(index) => index + 1,
+            Self::Checkpoint(last) => last + 101,
+        }
+    }
+
+    fn claim_by(self, node: &str) -> Hold {
+        let holder = Holder { node: word(node), token: word(&format!("{node} {self:?}")), since_ms: 0 };
+        Hold { duty: self.duty(), hash: B256::repeat_byte(self.hash()), holder: Some(holder), replaces: None }
+    }
+
+    fn give_back_by(self, node: &str) -> Command {
+        Command::GiveBack { duty: self.duty(), token: self.claim_by(node).holder.unwrap().token }
+    }
+}
+
+/// Checks and applies a claim as the leader does, and tells whether it was granted.
+fn propose(state: &mut State, hold: &Hold) -> bool {
+    state.keeps_one_builder(hold) && state.hold(hold, 0).is_ok()
+}
+
+#[test]
+fn a_silent_holder_keeps_its_block_in_5_and_6_and_loses_it_in_4() {
+    let taken_over = [Family::V4, Family::V5].map(|family| {
+        let (mut state, first) = (open(family), Proposal::Block(0).claim_by("a"));
+        assert!(propose(&mut state, &first) && propose(&mut state, &first), "its own token is granted again");
+        propose(&mut state, &Hold { replaces: first.holder.map(|holder| holder.token), ..Proposal::Block(0).claim_by("b") })
+    });
+    assert_eq!(taken_over, [true, false], "a block was taken over");
+}
+
+#[test]
+fn later_blocks_and_the_checkpoint_go_only_to_the_holder_of_block_0() {
+    let mut state = open(Family::V5);
+    let later = [Proposal::Block(1), Proposal::Block(7), Proposal::Checkpoint(0)];
+    let refusals = |state: &State, node| later.map(|proposal| state.builder_refusal(&proposal.claim_by(node)));
+    let all = |refusal: Option<BuilderRefusal>| later.map(|_| refusal.clone());
+    assert!(propose(&mut state, &Proposal::Block(0).claim_by("a")));
+    assert_eq!(refusals(&state, "b"), all(Some(BuilderRefusal::OtherBuilder { builder: word("a") })), "a second builder");
+    assert_eq!(refusals(&state, "a"), all(None));
+
+    execute(&mut state, Proposal::Block(0).give_back_by("a"));
+    assert_eq!(refusals(&state, "a"), all(Some(BuilderRefusal::NoFirstBlock)));
+    assert!(propose(&mut state, &Proposal::Block(0).claim_by("b")));
+    assert_eq!(refusals(&state, "b"), all(None));
+    assert_eq!(refusals(&open(Family::V5), "a"), all(Some(BuilderRefusal::NoFirstBlock)));
+}
+
+#[test]
+fn no_new_block_follows_the_checkpoint() {
+    let mut state = open(Family::V5);
+    for proposal in [Proposal::Block(0), Proposal::Block(1), Proposal::Checkpoint(0)] {
+        assert!(propose(&mut state, &proposal.claim_by("a")));
+    }
+    let refusal = |state: &State, index| state.builder_refusal(&Proposal::Block(index).claim_by("a"));
+    assert_eq!(refusal(&state, 2), Some(BuilderRefusal::AfterCheckpoint), "a block after the checkpoint");
+    assert_eq!(refusal(&state, 1), None, "a repeated insert is granted again");
+    execute(&mut state, Proposal::Block(1).give_back_by("a"));
+    assert_eq!(refusal(&state, 1), Some(BuilderRefusal::AfterCheckpoint));
+}
+
+/// Nodes of 4.x sign the checkpoint before its last block, and have no such offence.
+#[test]
+fn nodes_of_4_may_sign_in_any_order() {
+    let mut state = open(Family::V4);
+    assert!(propose(&mut state, &Proposal::Checkpoint(1).claim_by("a")));
+    assert!(propose(&mut state, &Proposal::Block(1).claim_by("b")));
+}
+
+/// Two honest nodes that want to build the same slot, and the log.
+#[derive(Clone)]
+struct World {
+    state: State,
+    /// The proposal that each node asks for next; `None` once the node has left the slot.
+    wanted: [Option<Proposal>; 2],
+    signed: BTreeSet<Proposal>,
+}
+
+impl World {
+    /// Returns everything that can follow a node's next insert. Any holder may seem silent to it.
+    fn after_insert_of(&self, index: usize, node: &str) -> Vec<Self> {
+        let Some(proposal) = self.wanted[index] else { return Vec::new() };
+        let silent = self.state.holders.token(&proposal.duty()).cloned();
+        let claims = [None, silent].map(|replaces| Hold { replaces, ..proposal.claim_by(node) });
+        let mut left = self.clone();
+        left.wanted[index] = None;
+        let granted = claims.iter().filter_map(|claim| {
+            let mut world = left.clone();
+            propose(&mut world.state, claim).then_some(world)
+        });
+        granted.flat_map(|world| world.after_grant(index, node, proposal)).chain([left.clone()]).collect()
+    }
+
+    /// Returns everything that can follow a grant: the signer fails, or the node signs and its update is recorded or lost.
+    fn after_grant(mut self, index: usize, node: &str, proposal: Proposal) -> Vec<Self> {
+        let mut failed = self.clone();
+        execute(&mut failed.state, proposal.give_back_by(node));
+        self.signed.insert(proposal);
+        let (mut recorded, root) = (self.clone(), root(proposal.hash()));
+        execute(&mut recorded.state, Command::Update { duty: proposal.duty(), root, signature: signed(&root, 0) });
+        let next = match proposal {
+            Proposal::Block(last) => {
+                vec![Some(Proposal::Checkpoint(last)), (last + 1 < BLOCKS).then_some(Proposal::Block(last + 1))]
+            }
+            Proposal::Checkpoint(_) => vec![None],
+        };
+        let going_on = next.into_iter().flat_map(|wanted| {
+            [self.clone(), recorded.clone()].map(|mut world| {
+                world.wanted[index] = wanted;
+                world
+            })
+        });
+        going_on.chain([failed]).collect()
+    }
+
+    /// Tells whether the signatures are the offence of 5 and 6.
+    fn is_slashable(&self) -> bool {
+        (0..BLOCKS)
+            .any(|last| self.signed.contains(&Proposal::Checkpoint(last)) && self.signed.contains(&Proposal::Block(last + 1)))
+    }
+}
+
+#[test]
+fn in_no_order_of_events_does_a_signed_block_lie_beyond_the_checkpoint() {
+    let start = World { state: open(Family::V5), wanted: [Some(Proposal::Block(0)); 2], signed: BTreeSet::new() };
+    let (mut seen, mut unvisited) = (BTreeSet::new(), vec![start]);
+    while let Some(world) = unvisited.pop() {
+        assert!(!world.is_slashable(), "the proposer is slashed for {:?}", world.signed);
+        if seen.insert((world.wanted, world.signed.clone(), sealed::to_bytes(&world.state.holders))) {
+            unvisited.extend([world.after_insert_of(0, "a"), world.after_insert_of(1, "b")].concat());
+        }
+    }
+    assert!(seen.iter().any(|(_, signed, _)| signed.contains(&Proposal::Checkpoint(BLOCKS - 1))), "no slot was finished");
+}

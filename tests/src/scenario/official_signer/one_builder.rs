@@ -1,0 +1,118 @@
+//! Safety rule R28 on real replicas: of two nodes of 5 and 6 that want the same blocks, exactly one builds the slot.
+
+use anyhow::{Result, ensure};
+use ollin_chaos::invariant::{NodeSignature, one_builder};
+use ollin_dev_l1::Account;
+use ollin_protocol::official::Family;
+
+use crate::drop_in::{Client, Cluster, Duty, Kind, Site, Verdict, token};
+use crate::report::Outcome;
+
+/// The number of attesters that [`play`] needs: one for each schedule.
+pub(super) const ATTESTERS: usize = 4;
+
+/// Two nodes in one slot, and the signatures that they have obtained.
+struct Pair {
+    nodes: [Client; 2],
+    first_block: Duty,
+    signatures: Vec<NodeSignature>,
+}
+
+pub(super) async fn play(site: &Site, cluster: &mut Cluster, attesters: &[Account], outcome: &mut Outcome) -> Result<()> {
+    for (attester, second_id) in attesters.iter().zip(["node-2", "node-1"]) {
+        let mut pair = Pair::new(site, cluster, attester, second_id).await?;
+        pair.holder_stalls(outcome).await?;
+        pair.judge(&format!("node-1 stalls at block 0, and {second_id} wants it"), outcome);
+    }
+    let mut pair = Pair::new(site, cluster, &attesters[2], "node-2").await?;
+    pair.update_is_lost(cluster).await?;
+    pair.judge("a replica dies after it has answered the update of block 0", outcome);
+
+    let mut pair = Pair::new(site, cluster, &attesters[3], "node-2").await?;
+    pair.out_of_turn(outcome).await?;
+    pair.judge("nodes ask out of turn", outcome);
+    Ok(())
+}
+
+impl Pair {
+    /// Connects the nodes to the two followers.
+    async fn new(site: &Site, cluster: &mut Cluster, attester: &Account, second_id: &str) -> Result<Self> {
+        cluster.start().await?;
+        let [_, first, second] = Cluster::order(cluster.serving().await?);
+        let node = |id, replicas: &[u64]| Client::new(cluster.access(id, replicas), Family::V5, site.rollup);
+        let mut nodes = [node("node-1", &Cluster::order(first))?, node(second_id, &[second])?];
+        for node in &mut nodes {
+            node.start().await?;
+        }
+        Ok(Self { nodes, first_block: Duty::new(attester, site.clock.slot_now() + 1, Kind::Block(0)), signatures: Vec::new() })
+    }
+
+    /// The first node stalls between its insert and its signer's call for as long as the second one waits, which is 3 s.
+    async fn holder_stalls(&mut self, outcome: &mut Outcome) -> Result<()> {
+        let own = token();
+        self.nodes[0].insist(&self.first_block, &own).await?;
+        let waiting = self.build(1, &[Kind::Block(0), Kind::Checkpoint]).await?;
+        outcome.check(format!("5/6: a block is not taken from a silent holder: {waiting:?}"), waiting == Verdict::GaveUp);
+        let verdict = self.nodes[0].finish(&self.first_block, &own).await?;
+        self.note(0, Kind::Block(0), &verdict);
+        self.build(0, &[Kind::Block(1), Kind::Checkpoint]).await.map(drop)
+    }
+
+    /// A replica records an update some milliseconds after its answer, so a kill at once leaves the block with a silent holder.
+    async fn update_is_lost(&mut self, cluster: &mut Cluster) -> Result<()> {
+        let [_, asked, _] = Cluster::order(cluster.leader().await?);
+        ensure!(self.build(0, &[Kind::Block(0)]).await? == Verdict::Signed, "the first node has no block 0");
+        cluster.replica_mut(asked).kill()?;
+        self.build(0, &[Kind::Block(1)]).await?;
+        self.build(1, &[Kind::Block(0), Kind::Checkpoint]).await?;
+        self.build(0, &[Kind::Checkpoint]).await.map(drop)
+    }
+
+    /// No official node asks in these orders. They are refused all the same.
+    async fn out_of_turn(&mut self, outcome: &mut Outcome) -> Result<()> {
+        for (node, kind, refusal) in [
+            (0, Kind::Block(1), Some("no node holds block 0")),
+            (0, Kind::Checkpoint, Some("no node holds block 0")),
+            (0, Kind::Block(0), None),
+            (1, Kind::Block(1), Some("node-1 holds block 0")),
+            (1, Kind::Checkpoint, Some("node-1 holds block 0")),
+            (0, Kind::Checkpoint, None),
+            (0, Kind::Block(1), Some("no new block")),
+        ] {
+            let verdict = self.build(node, &[kind]).await?;
+            let is_expected = match refusal {
+                Some(words) => verdict.refusal().is_some_and(|reason| reason.contains(words)),
+                None => verdict == Verdict::Signed,
+            };
+            outcome.check(format!("5/6: node-{} asks for {kind:?}: {verdict:?}", node + 1), is_expected);
+        }
+        Ok(())
+    }
+
+    /// Has a node sign these duties in order. Like an official node, it leaves the slot at the first one that it does not get.
+    async fn build(&mut self, node: usize, kinds: &[Kind]) -> Result<Verdict> {
+        for kind in kinds {
+            let verdict = self.nodes[node].sign(&Duty::new(&self.first_block.attester, self.first_block.slot, *kind)).await?;
+            self.note(node, *kind, &verdict);
+            if verdict != Verdict::Signed {
+                return Ok(verdict);
+            }
+        }
+        Ok(Verdict::Signed)
+    }
+
+    fn note(&mut self, node: usize, kind: Kind, verdict: &Verdict) {
+        if *verdict == Verdict::Signed {
+            let duty = Duty { kind, ..self.first_block.clone() }.key();
+            self.signatures.push(NodeSignature { node: format!("process {node}"), duty });
+        }
+    }
+
+    fn judge(&self, schedule: &str, outcome: &mut Outcome) {
+        let violations: Vec<String> = one_builder(&self.signatures).iter().map(ToString::to_string).collect();
+        let checkpoint = Duty { kind: Kind::Checkpoint, ..self.first_block.clone() }.key();
+        let is_finished = self.signatures.iter().any(|signature| signature.duty == checkpoint);
+        outcome
+            .check(format!("5/6: {schedule}: one node finishes the slot {violations:?}"), is_finished && violations.is_empty());
+    }
+}
