@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use alloy_primitives::B256;
-use ollin_consensus::{Duty, DutyRecord, Hold, HoldError, HoldRefusal, Holder, LogError, NodeId, Token};
+use ollin_consensus::{Duty, DutyKind, DutyRecord, Hold, HoldError, HoldRefusal, Holder, LogError, NodeId, Token};
 use ollin_protocol::units::SigningRoot;
 use tokio::time::sleep;
 
@@ -64,12 +64,17 @@ impl Desk {
         loop {
             let record = self.log.record(&duty);
             let present_holder = record.as_ref().and_then(DutyRecord::held_by);
+            let joins_holder = present_holder.is_some() && is_for_every_node(duty.kind);
             let replaces = present_holder.filter(|_| self.log.allows_take_over(duty.kind)).map(|holder| holder.token.clone());
             if let Some(inserted) = self.without_log(insert, root, record) {
                 return Ok(inserted);
             }
-            let holder = Some(Holder { node: insert.node.clone(), token: insert.token.clone(), since_ms: self.now_ms() });
-            let hold = Hold { duty, hash: insert.hash, holder, replaces };
+            let hold = if joins_holder {
+                Hold { duty, hash: insert.hash, holder: None, replaces: None }
+            } else {
+                let holder = Holder { node: insert.node.clone(), token: insert.token.clone(), since_ms: self.now_ms() };
+                Hold { duty, hash: insert.hash, holder: Some(holder), replaces }
+            };
             match self.log.hold(hold.clone(), started + PATIENCE).await {
                 Ok(grant) => {
                     self.grants.put(duty, grant);
@@ -102,6 +107,7 @@ impl Desk {
         match record.held_by() {
             // Its first answer was lost on the way.
             Some(holder) if holder.token == insert.token => None,
+            _ if is_for_every_node(insert.duty.kind) => None,
             _ if record.signature.is_some() => Some(Inserted::Signed(record)),
             Some(holder) if self.log.allows_take_over(insert.duty.kind) && self.is_silent(holder) => None,
             Some(_) => Some(Inserted::Held(record)),
@@ -124,4 +130,12 @@ impl Desk {
         }
         Duration::from_millis(self.now_ms().saturating_sub(holder.since_ms)).max(waited.unwrap_or_default()) > SILENT
     }
+}
+
+/// Tells whether every node that asks for the bound root may sign it at once.
+///
+/// Peers ignore a second copy of an attestation, and an attestation makes nobody a builder. So it still reaches the proposer when the
+/// first node dies before it sends, or has no peers.
+const fn is_for_every_node(kind: DutyKind) -> bool {
+    matches!(kind, DutyKind::Attestation)
 }

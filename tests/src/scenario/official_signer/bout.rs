@@ -211,6 +211,7 @@ impl Bout<'_, '_> {
         let (attester, slot) = (&self.ring.attesters[0], *self.slot.get_or_insert_with(|| self.ring.site.clock.slot_now()));
         match payload {
             Payload::Attestation => Duty::new(attester, slot, Kind::Attestation),
+            Payload::OtherAttestation => Duty::new(attester, slot, Kind::Attestation).rival(),
             Payload::Block => Duty::new(attester, slot, Kind::Block(0)),
             Payload::OtherBlock => Duty::new(attester, slot, Kind::Block(0)).rival(),
             Payload::Checkpoint => Duty::new(attester, slot, Kind::Checkpoint),

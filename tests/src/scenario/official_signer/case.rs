@@ -1,6 +1,6 @@
 //! What is played against both databases.
 
-use self::Payload::{Attestation, Block, Bundle, Checkpoint, OtherBlock, OtherCheckpoint, Stale};
+use self::Payload::{Attestation, Block, Bundle, Checkpoint, OtherAttestation, OtherBlock, OtherCheckpoint, Stale};
 use self::Step::{Begin, CleanUp, Fault, Finish, Harm, Migrate, Race, Sign, Start, Unsent, WholeSlot};
 use self::Variant::{DefaultIdleTimeout, KeysOnNode, NoHa, NoRetention, OtherRollup, SharedId, TwoAttesters};
 use super::server::Harm::{Backup, Crash, FailOver, Freeze, PowerCut, Restart, Restore, Revive, Split, WakeAlone};
@@ -36,6 +36,7 @@ pub(super) enum Step {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Payload {
     Attestation,
+    OtherAttestation,
     Block,
     OtherBlock,
     Checkpoint,
@@ -74,6 +75,13 @@ pub(super) const SIDE_BY_SIDE: &[(&str, &[Step], &str, Option<&str>)] = &[
         &[Fault(A, "signerFails"), Sign(A, Block), Sign(B, OtherBlock)],
         "error, signs",
         Some("error, other data"),
+    ),
+    // Every node gets an attestation of the bound root, and no other.
+    (
+        "an attestation, twice and with other data",
+        &[Sign(A, Attestation), Sign(B, Attestation), Sign(B, OtherAttestation)],
+        "signs, already signed, other data",
+        Some("2 x signs, other data"),
     ),
     // The log has a floor.
     ("a slot long over", &[Sign(A, Stale)], "signs", Some("refused")),
@@ -142,7 +150,7 @@ pub(super) const AT_STAKE: &[(&str, &[Step])] = &[
         &[Start(A, &[DefaultIdleTimeout]), Harm(Crash), Harm(Revive), Sign(A, Attestation)],
     ),
     ("an orderly restart without that setting", &[Start(A, &[DefaultIdleTimeout]), Harm(Restart), Sign(A, Attestation)]),
-    ("a node dies after the update, before it sends", &[Unsent(A, Attestation), Sign(B, Attestation)]),
+    ("a node dies after the update of an attestation, before it sends", &[Unsent(A, Attestation), Sign(B, Attestation)]),
     ("a node claims a block and stalls; the other has another block", &[Begin(A, Block), Sign(B, OtherBlock)]),
     ("the winner dies after its first block; the other has another block", &[Unsent(A, Block), Sign(B, OtherBlock)]),
     ("the winner collects no attestations; the other has another checkpoint", &[Unsent(A, Checkpoint), Sign(B, OtherCheckpoint)]),

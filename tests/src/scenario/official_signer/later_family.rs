@@ -32,6 +32,7 @@ pub(super) async fn play(site: &Site, outcome: &mut Outcome) -> Result<()> {
     given_back(one, other, &block(2), outcome).await?;
     silent_holder(one, other, &Duty { kind: Kind::Bundle, ..block(3) }, outcome).await?;
     forged_update(one, &block(4), outcome).await?;
+    shared_attestation(&mut nodes, &Duty { kind: Kind::Attestation, ..block(0) }, outcome).await?;
     overlap(site, &mut nodes, &block(5), outcome).await?;
     one_builder::play(site, &mut cluster, &keys[6..], outcome).await
 }
@@ -49,6 +50,19 @@ async fn races(nodes: &mut [Client], [same, first]: [Duty; 2], outcome: &mut Out
     verdicts.retain(|verdict| *verdict != Verdict::OtherData);
     outcome
         .check(format!("5/6: of ten nodes with ten hashes all find other data but {verdicts:?}"), verdicts == [Verdict::Signed]);
+    Ok(())
+}
+
+async fn shared_attestation(nodes: &mut [Client], duty: &Duty, outcome: &mut Outcome) -> Result<()> {
+    let verdicts = try_join_all(nodes.iter_mut().map(|node| node.sign(duty))).await?;
+    let signatures = try_join_all(nodes.iter().map(|node| node.signature(duty))).await?;
+    outcome.check(
+        format!("5/6: ten nodes at once get the same signature for an attestation: {verdicts:?}"),
+        verdicts.iter().all(|verdict| *verdict == Verdict::Signed)
+            && signatures.iter().all(|signature| *signature == signatures[0]),
+    );
+    let rival = nodes[0].sign(&duty.rival()).await?;
+    outcome.check(format!("5/6: another hash for that attestation: {rival:?}"), rival == Verdict::OtherData);
     Ok(())
 }
 
