@@ -53,6 +53,11 @@ impl Timers {
     /// For replicas up to 160 ms apart.
     pub const MULTI_REGION: Self = Self::from_millis(240, 800, 1_300);
 
+    /// Returns the longest time from a leader's last heartbeat to a follower's campaign: the lease, and then the election timeout.
+    pub const fn longest_time_to_election(self) -> Duration {
+        self.election_timeout_max.saturating_mul(2)
+    }
+
     const fn from_millis(heartbeat: u64, min: u64, max: u64) -> Self {
         Self {
             heartbeat: Duration::from_millis(heartbeat),

@@ -5,13 +5,16 @@ mod recent;
 mod recorder;
 mod refusal;
 mod sign;
+mod waits;
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_consensus::{DropIn, Duty, DutyRecord, Grant, HoldError, NodeId, SigningLog, Token, Unready, UnrecordedSignature};
+use ollin_consensus::{
+    DropIn, Duty, DutyRecord, Grant, HoldError, NodeId, SigningLog, Timers, Token, Unready, UnrecordedSignature,
+};
 use ollin_keystore::Keystore;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::signature::Signature;
@@ -26,11 +29,8 @@ use recent::Recent;
 use recorder::Recorder;
 use refusal::FinalRefusal;
 pub(crate) use sign::{Message, NotSigned};
+use waits::Waits;
 
-/// All waits of one request together: below the `query_timeout` of 4 s that nodes are given.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// After so long without a leader, nodes are better off at another replica.
-const LEADERLESS: Duration = Duration::from_secs(3);
 const PROBE_PAUSE: Duration = Duration::from_millis(200);
 /// Clocks differ by less without anybody being at fault, and the insert waits it out.
 const EARLY_TOLD: Duration = Duration::from_secs(1);
@@ -39,6 +39,8 @@ const EARLY_TOLD: Duration = Duration::from_secs(1);
 pub struct Parts {
     /// This replica of the log.
     pub log: SigningLog,
+    /// Raft's timers, which decide how long the ports wait for a leader.
+    pub timers: Timers,
     /// The keys, if any are here.
     pub keystore: Option<Arc<Keystore>>,
     /// The rollup's slots.
@@ -63,6 +65,7 @@ pub(crate) struct Desk {
     /// When a connection of the database port last became idle.
     pub(crate) last_used: Mutex<Instant>,
     stop: CancellationToken,
+    waits: Waits,
     chain: OnceLock<Chain>,
     led: Mutex<Option<Instant>>,
     /// Of inserts, for the signer's call that follows: one quorum round a signature.
@@ -96,7 +99,8 @@ pub(crate) enum Unavailable {
 
 impl Desk {
     pub(crate) fn new(parts: Parts, activity: Activity, stop: CancellationToken) -> (Self, Recorder) {
-        let (log, (unrecorded, recorder)) = (parts.log.drop_in(), Recorder::new());
+        let waits = Waits::for_election_time(parts.timers.longest_time_to_election());
+        let (log, (unrecorded, recorder)) = (parts.log.drop_in(), Recorder::new(waits.leader));
         let desk = Self {
             parts,
             log,
@@ -104,11 +108,12 @@ impl Desk {
             cannot_sign: Notify::new(),
             last_used: Mutex::new(Instant::now()),
             stop,
+            waits,
             chain: OnceLock::new(),
             led: Mutex::default(),
-            grants: Recent::new(PATIENCE),
-            sent_away: Recent::new(PATIENCE),
-            holders_seen: Recent::new(PATIENCE),
+            grants: Recent::new(waits.request),
+            sent_away: Recent::new(waits.request),
+            holders_seen: Recent::new(waits.request),
             unrecorded,
         };
         (desk, recorder)
@@ -124,13 +129,13 @@ impl Desk {
     /// Whether it serves what follows a claim. A node repeats none of that, so it is served as long as the log is.
     pub(crate) fn can_finish(&self) -> Result<(), Unavailable> {
         self.log.ready()?;
-        if self.led.lock().is_some_and(|led| led.elapsed() < LEADERLESS) { Ok(()) } else { Err(Unavailable::NoLeader) }
+        if self.led.lock().is_some_and(|led| led.elapsed() < self.waits.leader) { Ok(()) } else { Err(Unavailable::NoLeader) }
     }
 
     /// Tries the way to the leader over and over, before a node needs it.
     pub(crate) async fn keep_probing(&self) -> Infallible {
         loop {
-            if let Some(led) = self.log.probe(Instant::now() + PATIENCE).await {
+            if let Some(led) = self.log.probe(Instant::now() + self.waits.request).await {
                 *self.led.lock() = Some(led);
             }
             sleep(PROBE_PAUSE).await;
@@ -167,7 +172,7 @@ impl Desk {
     /// Whether a node may use the signature that it shows. For keys that are not here, this is the outlet (safety rule R4).
     pub(crate) async fn update(&self, duty: Duty, signature: Option<Signature>) -> Result<bool, HoldError> {
         if self.log.record(&duty).is_none() {
-            self.log.catch_up(Instant::now() + PATIENCE).await?;
+            self.log.catch_up(Instant::now() + self.waits.request).await?;
         }
         let Some(unrecorded) = signature.and_then(|signature| self.log.accept(duty, signature)) else {
             self.activity
@@ -183,7 +188,7 @@ impl Desk {
 
     /// Whether the token held the duty, and does no more.
     pub(crate) async fn give_back(&self, duty: Duty, token: Token) -> Result<bool, HoldError> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + self.waits.request;
         let holds = |record: &DutyRecord| record.held_by().is_some_and(|holder| holder.token == token);
         self.log.catch_up(deadline).await?;
         if !self.log.record(&duty).is_some_and(|record| holds(&record) && record.signature.is_none()) {

@@ -6,7 +6,7 @@
 //!
 //! - a node is told to sign, and a key is touched for a duty, only with a [`ollin_consensus::Grant`];
 //! - no statement withdraws protection;
-//! - all waits of one request together end after three seconds;
+//! - all waits of one request together end in less than four seconds;
 //! - no idle connection of the database port is closed from here while the replica runs: that ends a node of 4.x;
 //! - no secret appears in an error or a log line.
 //!

@@ -31,6 +31,7 @@ impl Engines<'_> {
         let (horizon, leadership) = (chain.horizon.clone(), leading.view());
         let parts = Parts {
             log: self.log.clone(),
+            timers: self.config.cluster.timers,
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
             schedule: chain.outline.schedule(),
             slashing_proposer: votes.slashing,

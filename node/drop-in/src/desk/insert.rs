@@ -7,8 +7,8 @@ use ollin_consensus::{Duty, DutyKind, DutyRecord, Hold, HoldError, HoldRefusal, 
 use ollin_protocol::units::SigningRoot;
 use tokio::time::sleep;
 
+use super::Desk;
 use super::refusal::FinalRefusal;
-use super::{Desk, PATIENCE};
 
 /// How long an insert waits for its slot to come within the horizon.
 const EARLY: Duration = Duration::from_secs(2);
@@ -75,7 +75,7 @@ impl Desk {
                 let holder = Holder { node: insert.node.clone(), token: insert.token.clone(), since_ms: self.now_ms() };
                 Hold { duty, hash: insert.hash, holder: Some(holder), replaces }
             };
-            match self.log.hold(hold.clone(), started + PATIENCE).await {
+            match self.log.hold(hold.clone(), started + self.waits.request).await {
                 Ok(grant) => {
                     self.grants.put(duty, grant);
                     return Ok(Inserted::Granted);

@@ -12,18 +12,18 @@ const QUEUE: usize = 4096;
 const BATCH: usize = 256;
 /// A node's next claim follows its update at once, and should not wait for this sync. Well below the 100 ms between a waiting node's polls.
 const GATHER: Duration = Duration::from_millis(25);
-/// Outlasts a change of leader.
-const DEADLINE: Duration = Duration::from_secs(3);
 
 /// Takes signatures to the log.
 pub(crate) struct Recorder {
     unrecorded: mpsc::Receiver<UnrecordedSignature>,
+    /// The time that one batch may take. It outlasts a change of leader.
+    timeout: Duration,
 }
 
 impl Recorder {
-    pub(super) fn new() -> (mpsc::Sender<UnrecordedSignature>, Self) {
+    pub(super) fn new(timeout: Duration) -> (mpsc::Sender<UnrecordedSignature>, Self) {
         let (sender, unrecorded) = mpsc::channel(QUEUE);
-        (sender, Self { unrecorded })
+        (sender, Self { unrecorded, timeout })
     }
 
     /// Runs until the sender is gone and all that it sent is recorded, or cannot be.
@@ -33,7 +33,7 @@ impl Recorder {
                 sleep(GATHER).await;
             }
             let batch = std::iter::once(first).chain(std::iter::from_fn(|| self.unrecorded.try_recv().ok()));
-            let deadline = Instant::now() + DEADLINE;
+            let deadline = Instant::now() + self.timeout;
             let recording: Vec<_> = batch.take(BATCH).map(|one| one.record(deadline)).collect();
             if let Some(error) = join_all(recording).await.into_iter().find_map(Result::err) {
                 tracing::warn!(%error, "signatures of official nodes are not recorded");

@@ -10,7 +10,7 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::refusal::FinalRefusal;
-use super::{Desk, PATIENCE, Unavailable};
+use super::{Desk, Unavailable};
 
 /// What a signer is asked for, its domain checked and its digest computed here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +71,7 @@ impl Desk {
         message: Message,
         typed_data: Option<&str>,
     ) -> Result<Signature, NotSigned> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + self.waits.request;
         self.can_finish()?;
         let keystore = self.keystore(attester)?;
         if let Some(waiver) = message.no_duty().and_then(|no_duty| self.log.waive(attester, no_duty)) {
