@@ -144,6 +144,11 @@ impl Default for Book {
 
 /// The beginning of a client's text, fit for a log line.
 pub(crate) fn excerpt(text: &str) -> String {
+    one_line(text, 80)
+}
+
+/// Returns the first `characters` of a text, with single spaces in the place of white space and control characters.
+pub(crate) fn one_line(text: &str, characters: usize) -> String {
     let words = text.split(|character: char| character.is_whitespace() || character.is_control()).filter(|word| !word.is_empty());
-    words.flat_map(|word| " ".chars().chain(word.chars())).skip(1).take(80).collect()
+    words.flat_map(|word| " ".chars().chain(word.chars())).skip(1).take(characters).collect()
 }

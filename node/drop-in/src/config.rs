@@ -92,7 +92,8 @@ impl PortsConfig {
 
     pub(crate) fn access(&self) -> Result<Access, PortsError> {
         self.require_protection()?;
-        let secrets = |path: &Path| Secrets::open(path).map_err(|source| PortsError::Secrets { path: path.to_owned(), source });
+        let secrets =
+            |path: &Path| Secrets::open(path, usize::MAX).map_err(|source| PortsError::Secrets { path: path.to_owned(), source });
         Ok(Access { tls: self.tls()?, secrets: self.secret_file.as_deref().map(secrets).transpose()? })
     }
 
@@ -112,8 +113,11 @@ impl PortsConfig {
             (None, None) => return Ok(None),
             (Some(_), None) | (None, Some(_)) => return Err(PortsError::HalfAPair),
         };
-        let chain =
-            chain(certificate).map_err(|source| PortsError::Pem { setting: CERTIFICATE, path: certificate.clone(), source })?;
+        let chain = read_certificates(certificate).map_err(|source| PortsError::Pem {
+            setting: CERTIFICATE,
+            path: certificate.clone(),
+            source,
+        })?;
         let key =
             PrivateKeyDer::from_pem_file(key).map_err(|source| PortsError::Pem { setting: KEY, path: key.clone(), source })?;
         let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
@@ -122,7 +126,8 @@ impl PortsConfig {
     }
 }
 
-fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, pem::Error> {
+/// Reads the certificates of a PEM file, which must have at least one.
+pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, pem::Error> {
     let chain: Vec<_> = CertificateDer::pem_file_iter(path)?.collect::<Result<_, _>>()?;
     if chain.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(chain) }
 }

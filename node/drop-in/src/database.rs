@@ -13,64 +13,105 @@ mod wire;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
 
+use tokio::sync::OwnedSemaphorePermit;
+
+use crate::activity::Activity;
+use crate::client_kind::ClientKind;
 use crate::desk::Desk;
 use crate::listener::{Access, Arrival};
 use crate::secrets::Login;
-use error::SqlError;
+pub(crate) use error::{ASK_ELSEWHERE, SqlError, TOO_MANY_CONNECTIONS, WRONG_PASSWORD};
 pub use login::database_name;
 use session::{Next, Session};
-use wire::{Ended, Wire};
+pub(crate) use wire::{Ended, FRAME_BYTES, Wire};
 
-/// Serves a connection until its client closes it.
+/// A client that has logged in, at a replica or at a companion.
+pub(crate) struct Client {
+    pub(crate) peer: SocketAddr,
+    /// The secret that the client has proven; `None` where the ports have no secrets.
+    pub(crate) login: Option<Login>,
+    pub(crate) kind: ClientKind,
+    _place: OwnedSemaphorePermit,
+}
+
+/// Serves a connection of a replica until its client closes it.
 pub(crate) async fn serve(arrival: Arrival, access: Arc<Access>, desk: Arc<Desk>) {
+    let name = database_name(desk.parts.log.cluster_id());
+    let Some((mut wire, client)) = admit(arrival, &access, &name, &desk.activity).await else { return };
+    if let Err(ended) = answer_statements(&mut wire, &client, &access, &desk).await {
+        close(wire, client.peer, ended, &desk.activity).await;
+    }
+}
+
+/// Takes a new connection through TLS and the log-in. A client that is refused is told why.
+pub(crate) async fn admit(arrival: Arrival, access: &Access, database: &str, activity: &Activity) -> Option<(Wire, Client)> {
     let Arrival { stream, peer, mut guest } = arrival;
-    let Some(Some(mut wire)) = guest.during(login::negotiate(stream, access.tls.as_ref())).await else { return };
-    let conversation = async {
-        let name = database_name(desk.parts.log.cluster_id());
-        let login = guest.during(login::log_in(&mut wire, &access, &name)).await.ok_or(Ended::Closed)??;
-        let _place = guest.seat().ok_or(SqlError::TooManyConnections)?;
+    let mut wire = guest.during(login::negotiate(stream, access.tls.as_ref())).await??;
+    let admission = async {
+        let (login, kind) = guest.during(login::log_in(&mut wire, access, database)).await.ok_or(Ended::Closed)??;
+        let place = guest.seat().ok_or(SqlError::TooManyConnections)?;
         login::welcome(&mut wire).await?;
-        Client { peer, login, access: &access, desk: &desk }.converse(&mut wire).await
+        Ok(Client { peer, login, kind, _place: place })
     };
-    if let Err(Ended::Fatal(error)) = conversation.await {
-        tell(&desk, peer, &error);
+    match admission.await {
+        Ok(client) => Some((wire, client)),
+        Err(ended) => {
+            close(wire, peer, ended, activity).await;
+            None
+        }
+    }
+}
+
+/// Closes a connection. A fatal error is reported, and sent to the client first.
+pub(crate) async fn close(wire: Wire, peer: SocketAddr, ended: Ended, activity: &Activity) {
+    if let Ended::Fatal(error) = ended {
+        report(activity, peer, &error);
         wire.dismiss(&error).await;
     }
 }
 
-/// One that has logged in.
-struct Client<'a> {
-    peer: SocketAddr,
-    /// `None` where the ports have no secrets.
-    login: Option<Login>,
-    access: &'a Access,
-    desk: &'a Desk,
+/// Counts and logs an error that a client was given.
+pub(crate) fn report(activity: &Activity, peer: SocketAddr, error: &SqlError) {
+    activity.refused(error.reason(), &format!("{peer} at the database port: {error}"));
 }
 
-impl Client<'_> {
-    async fn converse(&self, wire: &mut Wire) -> Result<(), Ended> {
-        let mut session = Session::default();
-        loop {
-            *self.desk.last_used.lock() = Instant::now();
-            let message = wire.receive().await?;
-            let outcome = match session.step(message, self.desk.log.require_family(), &mut wire.outbox) {
-                Ok(Next::Read) => continue,
-                Ok(Next::End) => return Ok(()),
-                Ok(Next::Execute(_)) if self.is_revoked() => return Err(SqlError::Login.into()),
-                Ok(Next::Execute(portal)) => execute::execute(self.desk, &portal).await,
-                Err(error) => Err(error),
-            };
-            session.conclude(outcome.inspect_err(|error| tell(self.desk, self.peer, error)), &mut wire.outbox);
+impl Client {
+    /// Refuses a client whose secret has left the file since its log-in.
+    pub(crate) fn require_listed(&self, access: &Access) -> Result<(), SqlError> {
+        let is_revoked =
+            access.secrets.as_ref().zip(self.login.as_ref()).is_some_and(|(secrets, login)| !secrets.still_has(login));
+        if is_revoked { Err(SqlError::Login) } else { Ok(()) }
+    }
+}
+
+async fn answer_statements(wire: &mut Wire, client: &Client, access: &Access, desk: &Desk) -> Result<(), Ended> {
+    let mut session = Session::new(client.kind);
+    loop {
+        match client.kind {
+            ClientKind::Direct => desk.last_use.touch(),
+            ClientKind::Companion if session.is_between_requests() => await_request_or_stop(wire, desk).await?,
+            ClientKind::Companion => {}
         }
-    }
-
-    fn is_revoked(&self) -> bool {
-        self.access.secrets.as_ref().zip(self.login.as_ref()).is_some_and(|(secrets, login)| !secrets.still_has(login))
+        let message = wire.receive().await?;
+        let outcome = match session.step(message, desk.log.require_family(), &mut wire.outbox) {
+            Ok(Next::Read) => continue,
+            Ok(Next::End) => return Ok(()),
+            Ok(Next::Execute(portal)) => {
+                client.require_listed(access)?;
+                execute::execute(desk, &portal).await
+            }
+            Err(error) => Err(error),
+        };
+        session.conclude(outcome.inspect_err(|error| report(&desk.activity, client.peer, error)), &mut wire.outbox);
     }
 }
 
-fn tell(desk: &Desk, peer: SocketAddr, error: &SqlError) {
-    desk.activity.refused(error.reason(), &format!("{peer} at the database port: {error}"));
+/// Waits for a companion's next request. A replica that stops closes the connection instead, and the companion asks another one.
+async fn await_request_or_stop(wire: &mut Wire, desk: &Desk) -> Result<(), Ended> {
+    wire.flush().await?;
+    if wire.inbox.is_empty() {
+        desk.stop.run_until_cancelled(wire.read_more()).await.ok_or(Ended::Closed)??;
+    }
+    Ok(())
 }

@@ -13,7 +13,8 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_consensus::{
-    DropIn, Duty, DutyRecord, Grant, HoldError, NodeId, SigningLog, Timers, Token, Unready, UnrecordedSignature,
+    DropIn, Duty, DutyRecord, Grant, HoldError, HoldRefusal, LogError, NodeId, Refusal, SigningLog, Timers, Token, Unready,
+    UnrecordedSignature,
 };
 use ollin_keystore::Keystore;
 use ollin_protocol::schedule::Schedule;
@@ -24,6 +25,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::activity::Activity;
+use crate::drain::LastUse;
 pub(crate) use insert::{Insert, Inserted};
 use recent::Recent;
 use recorder::Recorder;
@@ -62,9 +64,10 @@ pub(crate) struct Desk {
     pub(crate) activity: Activity,
     /// Told on every tick in which a signer's call would fail here.
     pub(crate) cannot_sign: Notify,
-    /// When a connection of the database port last became idle.
-    pub(crate) last_used: Mutex<Instant>,
-    stop: CancellationToken,
+    /// The time at which a direct client's connection to the database port last became idle.
+    pub(crate) last_use: LastUse,
+    /// Cancelled when this replica stops.
+    pub(crate) stop: CancellationToken,
     waits: Waits,
     chain: OnceLock<Chain>,
     led: Mutex<Option<Instant>>,
@@ -106,7 +109,7 @@ impl Desk {
             log,
             activity,
             cannot_sign: Notify::new(),
-            last_used: Mutex::new(Instant::now()),
+            last_use: LastUse::default(),
             stop,
             waits,
             chain: OnceLock::new(),
@@ -217,5 +220,18 @@ impl Desk {
         current
             .filter(|current| duty.slot.saturating_add(1) < *current)
             .map_or(Ok(()), |current| Err(FinalRefusal::over(duty.slot, current)))
+    }
+}
+
+/// Tells whether an error of the log means only that this replica cannot serve now, so that a companion may ask another one.
+///
+/// An unknown outcome counts too, because every request may be repeated. Every verdict of the log is final.
+pub(crate) fn is_unavailability(error: &HoldError) -> bool {
+    match error {
+        LogError::NotLeader { .. } | LogError::Unknown { .. } | LogError::Halted { .. } => true,
+        // Without a horizon, the leader does not know the present.
+        LogError::Refused(HoldRefusal::TooEarly { horizon, .. }) => horizon.is_none(),
+        LogError::Refused(HoldRefusal::Guard(refusal)) => matches!(**refusal, Refusal::Sealed),
+        LogError::Refused(_) => false,
     }
 }

@@ -13,9 +13,11 @@
 //! Left to others: deciding claims (`ollin-consensus`), keys (`ollin-keystore`), the present.
 
 mod activity;
+mod client_kind;
 mod config;
 mod database;
 mod desk;
+mod drain;
 mod listener;
 mod ports;
 mod secrets;
@@ -25,4 +27,5 @@ pub use activity::{Activity, ActivitySnapshot, NodeHeard, Refusals};
 pub use config::{PortsConfig, PortsError};
 pub use database::database_name;
 pub use desk::Parts;
-pub use ports::{DRAIN, Ports};
+pub use drain::DRAIN;
+pub use ports::Ports;

@@ -1,6 +1,7 @@
 //! A listening socket that comes and goes, and the bounds on its connections.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,9 +11,11 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::TlsAcceptor;
 
+use crate::activity::Activity;
 use crate::secrets::Secrets;
 
 /// Connections of one port that have shown a secret.
@@ -24,6 +27,8 @@ const LOGIN: Duration = Duration::from_secs(5);
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new().with_time(Duration::from_secs(30)).with_interval(Duration::from_secs(10));
 /// Pause after a failed accept, which is a lack of descriptors or memory.
 const PAUSE: Duration = Duration::from_millis(50);
+/// The pause between two readings of the file of secrets.
+const REFRESH: Duration = Duration::from_secs(1);
 
 /// One port.
 pub(crate) struct Listener {
@@ -65,6 +70,11 @@ impl Listener {
         Self { address, socket: None, places: Arc::new(Semaphore::new(CONNECTIONS)), guests: VecDeque::new() }
     }
 
+    /// Listens at once, and stays open until [`Self::close`].
+    pub(crate) async fn bound(address: SocketAddr) -> io::Result<Self> {
+        Ok(Self { socket: Some(TcpListener::bind(address).await?), ..Self::new(Some(address)) })
+    }
+
     pub(crate) async fn open(&mut self) -> io::Result<()> {
         if let (Some(address), None) = (self.address, &self.socket) {
             let named = |error: io::Error| io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"));
@@ -82,7 +92,7 @@ impl Listener {
     pub(crate) async fn accept(&mut self) -> Arrival {
         let Some(socket) = &self.socket else { return std::future::pending().await };
         loop {
-            match socket.accept().await.and_then(tune) {
+            match socket.accept().await.and_then(|(stream, peer)| Ok((tune(stream)?, peer))) {
                 Ok((stream, peer)) => return Arrival { stream, peer, guest: self.guest() },
                 Err(error) => tracing::warn!(%error, "cannot accept a connection of an official node"),
             }
@@ -98,6 +108,20 @@ impl Listener {
         let (stay, sent_away) = oneshot::channel();
         self.guests.push_back(stay);
         Guest { sent_away, deadline: Instant::now() + LOGIN, places: Arc::clone(&self.places) }
+    }
+}
+
+impl Access {
+    /// Reads the file of secrets again every second, so that a secret can be replaced without a restart.
+    pub(crate) async fn refresh_forever(self: &Arc<Self>, activity: &Activity) -> Infallible {
+        loop {
+            sleep(REFRESH).await;
+            let access = Arc::clone(self);
+            if let Ok(Some(Err(error))) = spawn_blocking(move || access.secrets.as_ref().map(Secrets::refresh)).await {
+                let what = format!("the changed OLLIN_PORTS_SECRET_FILE, so that the secrets of before stay: {error}");
+                activity.refused("secret_file", &what);
+            }
+        }
     }
 }
 
@@ -117,10 +141,11 @@ impl Guest {
     }
 }
 
-fn tune((stream, peer): (TcpStream, SocketAddr)) -> io::Result<(TcpStream, SocketAddr)> {
+/// Turns Nagle's algorithm off and keep-alive probes on.
+pub(crate) fn tune(stream: TcpStream) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE)?;
-    Ok((stream, peer))
+    Ok(stream)
 }
 
 #[cfg(test)]

@@ -2,29 +2,19 @@
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures::FutureExt;
-use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use crate::activity::Activity;
 use crate::config::{PortsConfig, PortsError};
 use crate::desk::{Desk, Parts};
+use crate::drain;
 use crate::listener::{Access, Listener};
-use crate::secrets::Secrets;
 use crate::{database, signer};
-
-/// How long a replica that stops waits after the last statement: its clients' pools close a connection 10 s after its last use.
-const IDLE: Duration = Duration::from_secs(11);
-/// How long it waits in all: a connection may be used once more just before it would be closed. With the 8 s that the other parts get to
-/// stop, this stays below the 30 s of the unit and the compose files.
-pub const DRAIN: Duration = Duration::from_secs(21);
-/// Pause between two looks at whether this replica can serve.
-const TICK: Duration = Duration::from_millis(50);
-/// Pause between two readings of the secrets.
-const REFRESH: Duration = Duration::from_secs(1);
 
 /// The ports of one replica, with their settings checked.
 pub struct Ports {
@@ -58,10 +48,11 @@ impl Ports {
         self.activity.clone()
     }
 
-    /// Serves until `stop`, and then until the clients have closed their connections, for at most [`DRAIN`]. The log must run as long.
+    /// Serves until `stop`, and then until the clients have closed their connections, for at most [`crate::DRAIN`]. The log must run as long.
     pub async fn run(mut self, parts: Parts, stop: CancellationToken) {
         let (desk, recorder) = Desk::new(parts, self.activity.clone(), stop.clone());
-        let refreshing = stop.run_until_cancelled(refresh(Arc::clone(&self.access), self.activity.clone()));
+        let (access, activity) = (Arc::clone(&self.access), self.activity.clone());
+        let refreshing = stop.run_until_cancelled(access.refresh_forever(&activity));
         let serving = async {
             // The recorder ends once the desk is gone.
             let desk = Arc::new(desk);
@@ -76,15 +67,12 @@ impl Ports {
     async fn serve_and_drain(&mut self, desk: &Arc<Desk>, stop: &CancellationToken) {
         self.serve_until(desk, |_| stop.is_cancelled()).await;
         let stopped = Instant::now();
-        let is_over = |connections: &JoinSet<()>| connections.is_empty() || stopped.max(*desk.last_used.lock()).elapsed() >= IDLE;
-        if timeout(DRAIN, self.serve_until(desk, is_over)).await.is_err() || !self.connections.is_empty() {
-            tracing::warn!(count = self.connections.len(), "connections of official nodes are still open, and are severed");
-        }
-        self.connections.shutdown().await;
+        self.serve_until(desk, |connections| connections.is_empty() || desk.last_use.ends_drain(stopped)).await;
+        drain::sever(&mut self.connections).await;
     }
 
     async fn serve_until(&mut self, desk: &Arc<Desk>, is_done: impl Fn(&JoinSet<()>) -> bool) {
-        let mut ticks = interval(TICK);
+        let mut ticks = interval(drain::TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
@@ -131,18 +119,5 @@ impl Ports {
             }
         };
         self.activity.set_closed(closed);
-    }
-}
-
-async fn refresh(access: Arc<Access>, activity: Activity) {
-    while access.secrets.is_some() {
-        sleep(REFRESH).await;
-        let access = Arc::clone(&access);
-        if let Ok(Some(Err(error))) = spawn_blocking(move || access.secrets.as_ref().map(Secrets::refresh)).await {
-            activity.refused(
-                "secret_file",
-                &format!("the changed OLLIN_PORTS_SECRET_FILE, so that the secrets of before stay: {error}"),
-            );
-        }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use alloy_primitives::{B256, keccak256};
 use parking_lot::RwLock;
@@ -16,15 +17,19 @@ const FILE_BYTES: u16 = u16::MAX;
 /// The log-ins of a file, as it was last read whole. A lock, for every connection looks; held for one look.
 pub(crate) struct Secrets {
     path: PathBuf,
+    most_logins: usize,
     logins: RwLock<BTreeMap<String, Login>>,
 }
 
-/// What is kept of a secret.
+/// One line of the file. It has no `Debug`, so that no log line can show the secret.
 #[derive(Clone)]
 pub(crate) struct Login {
+    name: Arc<str>,
+    /// A companion logs in with it at the replicas.
+    secret: Arc<str>,
     digest: B256,
     salt: [u8; 16],
-    salted: Vec<u8>,
+    salted: Arc<[u8]>,
 }
 
 /// Why a file of secrets is not taken. It repeats nothing of the file: any word of it may be a secret.
@@ -36,13 +41,16 @@ pub enum SecretsError {
     TooLong,
     #[error("it names no node: write a line `NAME SECRET` for each")]
     Empty,
+    #[error("it has {found} secrets, expected at most {most}: keep only the line of this companion's node")]
+    TooMany { found: usize, most: usize },
     #[error("line {line}: {rule}")]
     Line { line: usize, rule: &'static str },
 }
 
 impl Secrets {
-    pub(crate) fn open(path: &Path) -> Result<Self, SecretsError> {
-        let secrets = Self { path: path.to_owned(), logins: RwLock::default() };
+    /// Reads a file that may hold up to `most_logins` secrets.
+    pub(crate) fn open(path: &Path, most_logins: usize) -> Result<Self, SecretsError> {
+        let secrets = Self { path: path.to_owned(), most_logins, logins: RwLock::default() };
         secrets.refresh()?;
         Ok(secrets)
     }
@@ -55,9 +63,13 @@ impl Secrets {
         }
         let login = |(name, secret): (&str, &str)| {
             let known = self.login(name).filter(|known| known.digest == keccak256(secret));
-            (name.to_owned(), known.unwrap_or_else(|| Login::new(secret)))
+            (name.to_owned(), known.unwrap_or_else(|| Login::new(name, secret)))
         };
-        let logins = parse(ollin_text::decode(&bytes)?)?.into_iter().map(login).collect();
+        let lines = parse(ollin_text::decode(&bytes)?)?;
+        if lines.len() > self.most_logins {
+            return Err(SecretsError::TooMany { found: lines.len(), most: self.most_logins });
+        }
+        let logins = lines.into_iter().map(login).collect();
         *self.logins.write() = logins;
         Ok(())
     }
@@ -71,25 +83,46 @@ impl Secrets {
         self.logins.read().values().any(|listed| listed.digest == login.digest)
     }
 
-    pub(crate) fn name_of(&self, secret: &str) -> Option<String> {
+    /// Finds the line that has this secret.
+    pub(crate) fn login_with(&self, secret: &str) -> Option<Login> {
         let digest = keccak256(secret);
-        self.logins.read().iter().find(|(_, login)| login.digest.ct_eq(digest.as_slice()).into()).map(|(name, _)| name.clone())
+        self.logins.read().values().find(|login| login.digest.ct_eq(digest.as_slice()).into()).cloned()
+    }
+
+    pub(crate) fn logins(&self) -> Vec<Login> {
+        self.logins.read().values().cloned().collect()
     }
 }
 
 impl Login {
-    fn new(secret: &str) -> Self {
+    pub(crate) fn new(name: &str, secret: &str) -> Self {
         let salt: [u8; 16] = rand::random();
-        Self { digest: keccak256(secret), salt, salted: gen_salted_password(secret, &salt, SCRAM_ITERATIONS) }
+        let salted = gen_salted_password(secret, &salt, SCRAM_ITERATIONS).into();
+        Self { name: name.into(), secret: secret.into(), digest: keccak256(secret), salt, salted }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(crate) fn secret(&self) -> &str {
+        &self.secret
     }
 
     /// One that no password opens, so that a wrong name fails where a wrong password does.
     pub(crate) fn decoy() -> Self {
-        Self { digest: B256::ZERO, salt: rand::random(), salted: rand::random::<[u8; 32]>().to_vec() }
+        let salted = rand::random::<[u8; 32]>().into();
+        Self { name: "".into(), secret: "".into(), digest: B256::ZERO, salt: rand::random(), salted }
     }
 
     pub(crate) fn scram(&self) -> ScramSecret {
-        ScramSecret::verifier_from_salted_password(self.salt.to_vec(), self.salted.clone(), SCRAM_ITERATIONS)
+        ScramSecret::verifier_from_salted_password(self.salt.to_vec(), self.salted.to_vec(), SCRAM_ITERATIONS)
+    }
+}
+
+impl PartialEq for Login {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.name, self.digest) == (&other.name, other.digest)
     }
 }
 
@@ -125,13 +158,16 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let write = |text: String| std::fs::write(file.path(), text).unwrap();
         write(format!("\u{feff}# nodes\r\n\r\nnode-1\t{OLD} # first\r\n"));
-        let secrets = Secrets::open(file.path()).unwrap();
+        let secrets = Secrets::open(file.path(), 1).unwrap();
         let old = secrets.login("node-1").unwrap();
         write("node-1".to_owned());
         assert!(secrets.refresh().is_err() && secrets.still_has(&old));
         write(format!("node-1b {NEW}"));
         secrets.refresh().unwrap();
-        assert_eq!([OLD, NEW, ""].map(|secret| secrets.name_of(secret)), [None, Some("node-1b".to_owned()), None]);
+        let names = [OLD, NEW, ""].map(|secret| secrets.login_with(secret).map(|login| login.name().to_owned()));
+        assert_eq!(names, [None, Some("node-1b".to_owned()), None]);
+        write(format!("node-1b {NEW}\nnode-2 {OLD}"));
+        assert!(matches!(secrets.refresh(), Err(SecretsError::TooMany { found: 2, most: 1 })));
         assert!(!secrets.still_has(&old) && !secrets.still_has(&Login::decoy()));
     }
 
@@ -149,7 +185,7 @@ mod tests {
             let said = parse(&text).unwrap_err().to_string();
             assert!(said.contains(expected) && !said.contains(OLD), "{said}");
         }
-        assert!(matches!(Secrets::open(Path::new("/dev/zero")), Err(SecretsError::TooLong)));
+        assert!(matches!(Secrets::open(Path::new("/dev/zero"), 1), Err(SecretsError::TooLong)));
     }
 }
 

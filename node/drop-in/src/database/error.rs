@@ -6,12 +6,18 @@ use ollin_protocol::official::Family;
 use pgwire::messages::PgWireBackendMessage;
 use pgwire::messages::response::ErrorResponse;
 
-use crate::desk::Unavailable;
+use crate::client_kind::ClientKind;
+use crate::desk::{Unavailable, is_unavailability};
 use crate::listener::CONNECTIONS;
+
+/// The SQLSTATE by which a companion learns that this replica cannot serve, and that it may ask another one.
+pub(crate) const ASK_ELSEWHERE: &str = "57P03";
+pub(crate) const TOO_MANY_CONNECTIONS: &str = "53300";
+pub(crate) const WRONG_PASSWORD: &str = "28P01";
 
 /// Why a statement or a connection is refused.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum SqlError {
+pub(crate) enum SqlError {
     #[error("Ollin answers the statements of official nodes of {family}, and this is none: {beginning}")]
     Statement { family: Family, beginning: String },
     #[error("{column}: expected {rule}")]
@@ -47,20 +53,29 @@ pub(super) enum SqlError {
 }
 
 impl SqlError {
+    pub(crate) const NO_FRAME: Self = Self::Protocol("no frame of the PostgreSQL protocol, version 3");
+    pub(crate) const NO_QUERY: Self = Self::Protocol("a frame that belongs to no query");
+
     /// For status and metrics.
     pub(super) const fn reason(&self) -> &'static str {
         self.class().1
     }
 
     /// `severity` is `ERROR`, or `FATAL` where the connection ends.
-    pub(super) fn response(&self, severity: &str) -> PgWireBackendMessage {
+    pub(crate) fn response(&self, severity: &str, client: ClientKind) -> PgWireBackendMessage {
         let message = self.to_string();
         let hint = matches!(self, Self::Statement { .. }).then_some((b'H', "`ollin duties list` shows what is signed"));
-        let fields = [(b'S', severity), (b'V', severity), (b'C', self.class().0), (b'M', &message)].into_iter().chain(hint);
+        let fields = [(b'S', severity), (b'V', severity), (b'C', self.code(client)), (b'M', &message)].into_iter().chain(hint);
         PgWireBackendMessage::ErrorResponse(ErrorResponse::new(fields.map(|(code, text)| (code, text.to_owned())).collect()))
     }
 
-    /// SQLSTATE and reason.
+    /// Returns the SQLSTATE that such a client gets.
+    fn code(&self, client: ClientKind) -> &'static str {
+        let is_unavailable = matches!(self, Self::Unavailable(_)) || matches!(self, Self::Log(error) if is_unavailability(error));
+        if is_unavailable && client == ClientKind::Companion { ASK_ELSEWHERE } else { self.class().0 }
+    }
+
+    /// Returns the SQLSTATE for a direct client, and the reason.
     const fn class(&self) -> (&'static str, &'static str) {
         match self {
             Self::Statement { .. } => ("0A000", "statement"),
@@ -69,10 +84,10 @@ impl SqlError {
             Self::ReadOnly => ("25006", "statement"),
             Self::Unavailable(_) | Self::DropIn(_) | Self::Log(_) => ("55000", "unavailable"),
             Self::Withdrawn(_) => ("55000", "closed"),
-            Self::Login => ("28P01", "login"),
+            Self::Login => (WRONG_PASSWORD, "login"),
             Self::NoTls => ("28000", "login"),
             Self::OtherDatabase { .. } => ("3D000", "other_database"),
-            Self::TooManyConnections => ("53300", "connections"),
+            Self::TooManyConnections => (TOO_MANY_CONNECTIONS, "connections"),
             Self::Frame { .. } | Self::Protocol(_) => ("08P01", "protocol"),
         }
     }

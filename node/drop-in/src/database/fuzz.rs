@@ -14,6 +14,7 @@ use super::session::{Answer, Next, Session};
 use super::statement::{Statement, texts};
 use super::wire::{Stage, decode};
 use super::{login, row};
+use crate::client_kind::ClientKind;
 use crate::desk::Inserted;
 use crate::secrets::Login;
 
@@ -40,7 +41,7 @@ fn every_sync_is_answered_and_every_answer_can_be_written() {
         ])
     };
     Fuzz::new("database-frames").seeds(texts(Family::V5).iter().map(seed)).free_bytes(ANNOUNCED).run(|bytes| {
-        let (mut inbox, mut session) = (BytesMut::from(bytes), Session::default());
+        let (mut inbox, mut session) = (BytesMut::from(bytes), Session::new(ClientKind::Direct));
         while let Ok(Some(message)) = decode(&mut inbox, Stage::Statements) {
             let (is_sync, mut out) = (matches!(message, Frontend::Sync(_)), Vec::new());
             match session.step(message, Ok(Family::V5), &mut out) {

@@ -17,6 +17,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::error::SqlError;
 use super::wire::{Ended, Stage, Wire};
+use crate::client_kind::ClientKind;
 use crate::listener::Access;
 use crate::secrets::Login;
 
@@ -50,8 +51,8 @@ pub(super) async fn negotiate(mut stream: TcpStream, tls: Option<&TlsAcceptor>) 
     }
 }
 
-/// The secret that the client has proven; `None` where the ports have none.
-pub(super) async fn log_in(wire: &mut Wire, access: &Access, database: &str) -> Result<Option<Login>, Ended> {
+/// Returns the secret that the client has proven, which is `None` where the ports have none, and the kind of the client.
+pub(super) async fn log_in(wire: &mut Wire, access: &Access, database: &str) -> Result<(Option<Login>, ClientKind), Ended> {
     // The only other frame that can come first cancels a statement, and none takes long.
     let Frontend::Startup(startup) = wire.receive().await? else { return Err(Ended::Closed) };
     wire.stage = Stage::Password;
@@ -69,7 +70,10 @@ pub(super) async fn log_in(wire: &mut Wire, access: &Access, database: &str) -> 
     if let Some(login) = &login {
         prove(wire, login).await?;
     }
-    if parameter("database") == database { Ok(login) } else { Err(SqlError::OtherDatabase { name: database.to_owned() }.into()) }
+    if parameter("database") != database {
+        return Err(SqlError::OtherDatabase { name: database.to_owned() }.into());
+    }
+    Ok((login, ClientKind::named(parameter("application_name").as_bytes())))
 }
 
 pub(super) async fn welcome(wire: &mut Wire) -> io::Result<()> {

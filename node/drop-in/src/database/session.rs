@@ -17,6 +17,7 @@ use super::error::SqlError;
 use super::row::Row;
 use super::statement::Statement;
 use crate::activity::excerpt;
+use crate::client_kind::ClientKind;
 
 /// Prepared statements of a connection, and bytes of the name of one. Official nodes use the unnamed one alone.
 const PREPARED: usize = 64;
@@ -24,8 +25,8 @@ const NAME_BYTES: usize = 63;
 const NO_PORTAL: SqlError = SqlError::Protocol("nothing is bound to that portal");
 
 /// What a connection has prepared and bound.
-#[derive(Default)]
 pub(super) struct Session {
+    client: ClientKind,
     prepared: BTreeMap<Option<String>, Statement>,
     /// The last one that was bound, with its name. It is executed once.
     portal: Option<(Option<String>, Portal)>,
@@ -53,9 +54,10 @@ pub(super) enum Answer {
     Done(&'static str),
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
-    #[default]
+    /// No frame has come since the last `ReadyForQuery`.
+    Ready,
     Extended,
     /// A `Query` is under way, which needs no `Sync`.
     Simple,
@@ -64,12 +66,23 @@ enum Mode {
 }
 
 impl Session {
+    pub(super) const fn new(client: ClientKind) -> Self {
+        Self { client, prepared: BTreeMap::new(), portal: None, mode: Mode::Ready }
+    }
+
+    pub(super) fn is_between_requests(&self) -> bool {
+        self.mode == Mode::Ready
+    }
+
     pub(super) fn step(
         &mut self,
         message: Frontend,
         family: Result<Family, DropInRefusal>,
         out: &mut Vec<Backend>,
     ) -> Result<Next, SqlError> {
+        if self.mode == Mode::Ready {
+            self.mode = Mode::Extended;
+        }
         match (message, self.mode) {
             (Frontend::Terminate(_), _) => return Ok(Next::End),
             (Frontend::Sync(_), _) => self.ready(out),
@@ -96,7 +109,7 @@ impl Session {
                 }
                 out.push(Backend::CloseComplete(CloseComplete::new()));
             }
-            _ => return Err(SqlError::Protocol("a frame that belongs to no query")),
+            _ => return Err(SqlError::NO_QUERY),
         }
         Ok(Next::Read)
     }
@@ -106,7 +119,7 @@ impl Session {
         match &outcome {
             Ok(Answer::Rows(rows)) => out.extend(rows.iter().map(data_row).chain([complete(format!("SELECT {}", rows.len()))])),
             Ok(Answer::Done(tag)) => out.push(complete((*tag).to_owned())),
-            Err(error) => out.push(error.response("ERROR")),
+            Err(error) => out.push(error.response("ERROR", self.client)),
         }
         if self.mode == Mode::Simple {
             self.ready(out);
@@ -116,7 +129,11 @@ impl Session {
     }
 
     fn ready(&mut self, out: &mut Vec<Backend>) {
-        (self.mode, self.portal) = (Mode::Extended, None);
+        (self.mode, self.portal) = (Mode::Ready, None);
+        if self.client == ClientKind::Companion {
+            // The next request on this connection may come from another connection of the node.
+            self.prepared.clear();
+        }
         out.push(Backend::ReadyForQuery(ReadyForQuery::new(TransactionStatus::Idle)));
     }
 

@@ -9,9 +9,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::error::SqlError;
+use crate::client_kind::ClientKind;
 use crate::listener::Stream;
 
-const FRAME_BYTES: usize = 64 << 10;
+pub(crate) const FRAME_BYTES: usize = 64 << 10;
 const GUEST_FRAME_BYTES: usize = 8 << 10;
 const READ_BYTES: usize = 4 << 10;
 /// Answers that are gathered for one write.
@@ -19,12 +20,13 @@ const OUTBOX: usize = 64;
 /// How long a client may leave its answers unread.
 const WRITE: Duration = Duration::from_secs(10);
 
-/// A client's connection.
-pub(super) struct Wire {
+/// A connection that carries PostgreSQL's frames.
+pub(crate) struct Wire {
     stream: Box<dyn Stream>,
-    inbox: BytesMut,
+    /// The bytes that were read and not yet used.
+    pub(crate) inbox: BytesMut,
     /// Written before the next wait for the client.
-    pub(super) outbox: Vec<PgWireBackendMessage>,
+    pub(crate) outbox: Vec<PgWireBackendMessage>,
     pub(super) stage: Stage,
     pub(super) is_encrypted: bool,
 }
@@ -38,7 +40,7 @@ pub(super) enum Stage {
 }
 
 /// Why a conversation is over.
-pub(super) enum Ended {
+pub(crate) enum Ended {
     /// There is nobody to tell.
     Closed,
     Fatal(SqlError),
@@ -46,7 +48,7 @@ pub(super) enum Ended {
 
 impl Wire {
     /// `read` is what has been taken from the stream already.
-    pub(super) fn new(stream: impl Stream + 'static, read: &[u8]) -> Self {
+    pub(crate) fn new(stream: impl Stream + 'static, read: &[u8]) -> Self {
         Self { stream: Box::new(stream), inbox: read.into(), outbox: Vec::new(), stage: Stage::Startup, is_encrypted: false }
     }
 
@@ -59,18 +61,29 @@ impl Wire {
                 return Ok(message);
             }
             self.flush().await?;
-            self.inbox.reserve(READ_BYTES);
-            if self.stream.read_buf(&mut self.inbox).await? == 0 {
-                return Err(Ended::Closed);
-            }
+            self.read_more().await?;
         }
     }
 
-    pub(super) async fn flush(&mut self) -> io::Result<()> {
+    /// Adds at least one byte to the inbox. The end of the stream is an error.
+    pub(crate) async fn read_more(&mut self) -> io::Result<()> {
+        self.inbox.reserve(READ_BYTES);
+        match self.stream.read_buf(&mut self.inbox).await? {
+            0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the connection was closed")),
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) async fn flush(&mut self) -> io::Result<()> {
         let mut bytes = BytesMut::new();
         self.outbox.drain(..).try_for_each(|message| message.encode(&mut bytes))?;
+        self.write(&bytes).await
+    }
+
+    /// Writes frames that are already encoded.
+    pub(crate) async fn write(&mut self, frames: &[u8]) -> io::Result<()> {
         let write = async {
-            self.stream.write_all(&bytes).await?;
+            self.stream.write_all(frames).await?;
             self.stream.flush().await
         };
         timeout(WRITE, write).await?
@@ -78,7 +91,7 @@ impl Wire {
 
     /// Says why the connection ends, if the client is still there.
     pub(super) async fn dismiss(mut self, error: &SqlError) {
-        self.outbox.push(error.response("FATAL"));
+        self.outbox.push(error.response("FATAL", ClientKind::Direct));
         if self.flush().await.is_ok() {
             drop(timeout(WRITE, self.stream.shutdown()).await);
         }
@@ -96,8 +109,7 @@ pub(super) fn decode(inbox: &mut BytesMut, stage: Stage) -> Result<Option<PgWire
     }
     let mut context = DecodeContext::new(ProtocolVersion::PROTOCOL3_0);
     (context.awaiting_frontend_ssl, context.awaiting_frontend_startup) = (false, stage == Stage::Startup);
-    PgWireFrontendMessage::decode(inbox, &context)
-        .map_err(|_| SqlError::Protocol("no frame of the PostgreSQL protocol, version 3"))
+    PgWireFrontendMessage::decode(inbox, &context).map_err(|_| SqlError::NO_FRAME)
 }
 
 impl From<io::Error> for Ended {

@@ -10,7 +10,7 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::refusal::FinalRefusal;
-use super::{Desk, Unavailable};
+use super::{Desk, Unavailable, is_unavailability};
 
 /// What a signer is asked for, its domain checked and its digest computed here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +32,8 @@ pub(crate) enum NotSigned {
     DropIn(#[from] DropInRefusal),
     #[error("unknown attester: this replica's keystore holds no key of {0}")]
     NoKey(Address),
+    #[error("this replica's keystore holds no key of {0}, which is bound for official nodes: give every replica the same keys")]
+    KeyMissing(Address),
     #[error(
         "no duty of {0} is bound to that message: a node claims at the database port first (VALIDATOR_HA_SIGNING_ENABLED=true), for an \
          attester that is bound as drop-in"
@@ -47,6 +49,25 @@ pub(crate) enum NotSigned {
     Log(#[from] HoldError),
     #[error(transparent)]
     Keystore(#[from] Box<SignError>),
+}
+
+impl NotSigned {
+    /// Tells whether the fault is this replica's own, so that a companion may ask another one. Every other error is final.
+    pub(crate) fn is_unavailability(&self) -> bool {
+        match self {
+            Self::Unavailable(_) | Self::KeyMissing(_) => true,
+            Self::Log(error) => is_unavailability(error),
+            Self::Keystore(error) => {
+                matches!(
+                    **error,
+                    SignError::Signer { .. } | SignError::NoAnswer { .. } | SignError::Unrecorded(_) | SignError::Outlet(_)
+                )
+            }
+            Self::DropIn(_) | Self::NoKey(_) | Self::NoDuty(_) | Self::OtherDuty(_) | Self::Withdrawn(_) | Self::Refused(_) => {
+                false
+            }
+        }
+    }
 }
 
 impl Desk {
@@ -100,7 +121,9 @@ impl Desk {
     }
 
     fn keystore(&self, attester: Address) -> Result<&Keystore, NotSigned> {
-        self.parts.keystore.as_deref().filter(|keystore| keystore.holds(&attester)).ok_or(NotSigned::NoKey(attester))
+        let lacking =
+            || if self.parts.log.is_drop_in(&attester) { NotSigned::KeyMissing(attester) } else { NotSigned::NoKey(attester) };
+        self.parts.keystore.as_deref().filter(|keystore| keystore.holds(&attester)).ok_or_else(lacking)
     }
 }
 

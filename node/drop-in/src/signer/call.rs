@@ -3,13 +3,17 @@
 //! Source: npm @aztec/node-keystore 4.1.2, `src/signer.ts`.
 
 use alloy_primitives::{Address, B256};
-use serde_json::Value;
+use bytes::Bytes;
+use serde_json::{Value, json};
 
 use super::typed_data::TypedDataError;
 use crate::activity::excerpt;
+use crate::client_kind::ClientKind;
 use crate::desk::NotSigned;
 
 pub(super) const BODY_BYTES: usize = 64 << 10;
+/// The code by which a companion learns that this replica cannot serve, and that it may ask another one.
+pub(crate) const ASK_ELSEWHERE: i32 = -32002;
 
 /// A call that is served.
 #[derive(Debug, PartialEq, Eq)]
@@ -41,9 +45,10 @@ pub(super) enum CallError {
 }
 
 impl CallError {
-    /// Of JSON-RPC 2.0.
-    pub(super) const fn code(&self) -> i32 {
+    /// Returns the JSON-RPC code that such a client gets.
+    pub(super) fn code(&self, client: ClientKind) -> i32 {
         match self {
+            Self::NotSigned(error) if client == ClientKind::Companion && error.is_unavailability() => ASK_ELSEWHERE,
             Self::Json(_) => -32700,
             Self::TooLarge | Self::NoMethod => -32600,
             Self::Method(_) => -32601,
@@ -58,7 +63,7 @@ impl CallError {
         match not_signed {
             NotSigned::Unavailable(_) | NotSigned::DropIn(_) | NotSigned::Log(_) => "unavailable",
             NotSigned::NoDuty(_) | NotSigned::OtherDuty(_) => "no_duty",
-            NotSigned::NoKey(_) | NotSigned::Keystore(_) => "keystore",
+            NotSigned::NoKey(_) | NotSigned::KeyMissing(_) | NotSigned::Keystore(_) => "keystore",
             NotSigned::Withdrawn(_) => "closed",
             NotSigned::Refused(refusal) => refusal.reason,
         }
@@ -68,11 +73,23 @@ impl CallError {
 /// The id that the answer repeats, and the call.
 pub(super) fn read(body: &[u8]) -> (Value, Result<Call, CallError>) {
     match serde_json::from_slice::<Value>(body) {
-        Ok(request) => {
-            (request.get("id").filter(|id| id.is_number() || id.is_string()).cloned().unwrap_or_default(), call(&request))
-        }
+        Ok(request) => (id(&request), call(&request)),
         Err(error) => (Value::Null, Err(error.into())),
     }
+}
+
+/// Returns the id that the answer to a body repeats.
+pub(crate) fn call_id(body: &[u8]) -> Value {
+    id(&serde_json::from_slice(body).unwrap_or_default())
+}
+
+/// Returns the body of a JSON-RPC error.
+pub(crate) fn error_body(id: &Value, code: i32, message: &str) -> Bytes {
+    json!({"jsonrpc": "2.0", "id": id, "error": {"code": code, "message": message}}).to_string().into()
+}
+
+fn id(request: &Value) -> Value {
+    request.get("id").filter(|id| id.is_number() || id.is_string()).cloned().unwrap_or_default()
 }
 
 fn call(request: &Value) -> Result<Call, CallError> {
@@ -90,5 +107,41 @@ fn call(request: &Value) -> Result<Call, CallError> {
             .ok_or(CallError::Parameters("an address and typed data as a string")),
         "eth_signTransaction" => Err(CallError::Transaction),
         other => Err(CallError::Method(excerpt(other))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_consensus::{Duty, DutyKind, HoldRefusal, LogError, Refusal};
+    use ollin_keystore::SignError;
+    use ollin_protocol::units::Slot;
+
+    use super::*;
+    use crate::desk::Unavailable;
+
+    #[test]
+    fn only_a_companion_is_told_to_ask_elsewhere_and_never_for_a_verdict() {
+        let (address, slot) = (Address::ZERO, Slot::new(7));
+        let duty = Duty { slot, kind: DutyKind::Attestation, attester: address };
+        let codes = |error: NotSigned| {
+            let error = CallError::from(error);
+            [ClientKind::Direct, ClientKind::Companion].map(|client| error.code(client))
+        };
+        let unavailable = [
+            Unavailable::NoLeader.into(),
+            NotSigned::KeyMissing(address),
+            NotSigned::Log(LogError::NotLeader { leader: None }),
+            NotSigned::Log(HoldRefusal::TooEarly { slot, horizon: None }.into()),
+            Box::new(SignError::NoAnswer { address, reason: String::new() }).into(),
+        ];
+        assert_eq!(unavailable.map(codes), [[-32000, ASK_ELSEWHERE]; 5]);
+        let verdicts = [
+            NotSigned::Withdrawn(duty),
+            NotSigned::NoDuty(address),
+            NotSigned::NoKey(address),
+            NotSigned::Log(HoldRefusal::from(Refusal::Frozen { attester: address }).into()),
+            NotSigned::Log(HoldRefusal::TooEarly { slot, horizon: Some(slot) }.into()),
+        ];
+        assert_eq!(verdicts.map(codes), [[-32000; 2]; 5]);
     }
 }
