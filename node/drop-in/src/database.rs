@@ -1,9 +1,10 @@
-//! The database port: the PostgreSQL protocol, with the meaning of the statements that official nodes send and of no others.
+//! The database port: the PostgreSQL protocol, with the statements of official nodes and a few harmless ones of people and tools.
 
 mod error;
 mod execute;
 #[cfg(test)]
 mod fuzz;
+mod harmless;
 mod login;
 mod parameters;
 mod row;
@@ -22,6 +23,8 @@ use crate::desk::Desk;
 use crate::listener::{Access, Arrival};
 use crate::secrets::Login;
 pub(crate) use error::{ASK_ELSEWHERE, SqlError, TOO_MANY_CONNECTIONS, WRONG_PASSWORD};
+use harmless::Names;
+use login::LoggedIn;
 pub use login::database_name;
 use session::{Next, Session};
 pub(crate) use wire::{Ended, FRAME_BYTES, Wire};
@@ -32,6 +35,7 @@ pub(crate) struct Client {
     /// The secret that the client has proven; `None` where the ports have no secrets.
     pub(crate) login: Option<Login>,
     pub(crate) kind: ClientKind,
+    names: Names,
     _place: OwnedSemaphorePermit,
 }
 
@@ -49,10 +53,11 @@ pub(crate) async fn admit(arrival: Arrival, access: &Access, database: &str, act
     let Arrival { stream, peer, mut guest } = arrival;
     let mut wire = guest.during(login::negotiate(stream, access.tls.as_ref())).await??;
     let admission = async {
-        let (login, kind) = guest.during(login::log_in(&mut wire, access, database)).await.ok_or(Ended::Closed)??;
+        let LoggedIn { login, kind, names } =
+            guest.during(login::log_in(&mut wire, access, database)).await.ok_or(Ended::Closed)??;
         let place = guest.seat().ok_or(SqlError::TooManyConnections)?;
         login::welcome(&mut wire).await?;
-        Ok(Client { peer, login, kind, _place: place })
+        Ok(Client { peer, login, kind, names, _place: place })
     };
     match admission.await {
         Ok(client) => Some((wire, client)),
@@ -86,7 +91,7 @@ impl Client {
 }
 
 async fn answer_statements(wire: &mut Wire, client: &Client, access: &Access, desk: &Desk) -> Result<(), Ended> {
-    let mut session = Session::new(client.kind);
+    let mut session = Session::new(client.kind, client.names.clone());
     loop {
         match client.kind {
             ClientKind::Direct => desk.last_use.touch(),

@@ -20,6 +20,10 @@ pub(crate) const WRONG_PASSWORD: &str = "28P01";
 pub(crate) enum SqlError {
     #[error("Ollin answers the statements of official nodes of {family}, and this is none: {beginning}")]
     Statement { family: Family, beginning: String },
+    #[error("Ollin is no SQL database, and answers little beyond the statements of official nodes; not this one: {beginning}")]
+    NotOfANode { beginning: String },
+    #[error("results are sent as text, not in the binary format")]
+    BinaryResults,
     #[error("{column}: expected {rule}")]
     Parameter { column: &'static str, rule: &'static str },
     #[error("{found} parameters, expected {expected}")]
@@ -64,7 +68,8 @@ impl SqlError {
     /// `severity` is `ERROR`, or `FATAL` where the connection ends.
     pub(crate) fn response(&self, severity: &str, client: ClientKind) -> PgWireBackendMessage {
         let message = self.to_string();
-        let hint = matches!(self, Self::Statement { .. }).then_some((b'H', "`ollin duties list` shows what is signed"));
+        let hint = matches!(self, Self::Statement { .. } | Self::NotOfANode { .. })
+            .then_some((b'H', "`ollin duties list` shows what is signed"));
         let fields = [(b'S', severity), (b'V', severity), (b'C', self.code(client)), (b'M', &message)].into_iter().chain(hint);
         PgWireBackendMessage::ErrorResponse(ErrorResponse::new(fields.map(|(code, text)| (code, text.to_owned())).collect()))
     }
@@ -81,7 +86,9 @@ impl SqlError {
             Self::Statement { .. } => ("0A000", "statement"),
             Self::Parameter { .. } | Self::Count { .. } => ("22023", "parameters"),
             Self::OtherRollup { .. } => ("42501", "other_rollup"),
-            Self::ReadOnly => ("25006", "statement"),
+            Self::NotOfANode { .. } => ("0A000", "other_statement"),
+            Self::BinaryResults => ("22023", "other_statement"),
+            Self::ReadOnly => ("25006", "other_statement"),
             Self::Unavailable(_) | Self::DropIn(_) | Self::Log(_) => ("55000", "unavailable"),
             Self::Withdrawn(_) => ("55000", "closed"),
             Self::Login => (WRONG_PASSWORD, "login"),

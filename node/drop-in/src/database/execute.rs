@@ -4,6 +4,7 @@ use alloy_primitives::Address;
 use ollin_protocol::official::Family;
 
 use super::error::SqlError;
+use super::harmless::Harmless;
 use super::parameters::Parameters;
 use super::row;
 use super::session::{Answer, Portal};
@@ -17,7 +18,7 @@ const NOTHING_DELETED: Answer = Answer::Done("DELETE 0");
 pub(super) async fn execute(desk: &Desk, portal: &Portal) -> Result<Answer, SqlError> {
     let (family, mut parameters) = (portal.family, Parameters::new(&portal.values));
     desk.can_finish()?;
-    Ok(match portal.statement {
+    Ok(match &portal.statement {
         Statement::Insert => {
             let asked = parameters.insert(family)?;
             require_rollup(desk, asked.rollup)?;
@@ -52,10 +53,16 @@ pub(super) async fn execute(desk: &Desk, portal: &Portal) -> Result<Answer, SqlE
             Family::V5 => &["1_initial-schema", "2_add-checkpoint-number"],
         }),
         Statement::Begin => return Err(SqlError::ReadOnly),
-        Statement::Rollback => Answer::Done("ROLLBACK"),
         Statement::LatestDuties => Answer::Rows(row::latest(&desk.log.latest(LISTED))),
         Statement::DutiesByNode => Answer::Rows(row::by_node(&desk.log.latest(LISTED), desk.now_ms())),
         Statement::Constant(_, value) => column(&[value]),
+        Statement::Harmless(harmless) => match **harmless {
+            Harmless::Empty => Answer::Empty,
+            Harmless::Command(tag) => Answer::Done(tag),
+            Harmless::Values(_) | Harmless::Tables => {
+                Answer::Rows(harmless.rows(&row::timestamp(desk.now_ms()).unwrap_or_default()))
+            }
+        },
     })
 }
 

@@ -9,6 +9,7 @@ use pgwire::messages::simplequery::Query;
 use pgwire::messages::startup::{PasswordMessageFamily, SASLInitialResponse, SASLResponse, Startup};
 use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
 
+use super::harmless::{Harmless, Names, looks_like_a_nodes};
 use super::parameters::Parameters;
 use super::session::{Answer, Next, Session};
 use super::statement::{Statement, texts};
@@ -41,7 +42,7 @@ fn every_sync_is_answered_and_every_answer_can_be_written() {
         ])
     };
     Fuzz::new("database-frames").seeds(texts(Family::V5).iter().map(seed)).free_bytes(ANNOUNCED).run(|bytes| {
-        let (mut inbox, mut session) = (BytesMut::from(bytes), Session::new(ClientKind::Direct));
+        let (mut inbox, mut session) = (BytesMut::from(bytes), Session::new(ClientKind::Direct, Names::default()));
         while let Ok(Some(message)) = decode(&mut inbox, Stage::Statements) {
             let (is_sync, mut out) = (matches!(message, Frontend::Sync(_)), Vec::new());
             match session.step(message, Ok(Family::V5), &mut out) {
@@ -91,7 +92,22 @@ fn no_text_is_the_insert_of_both_families() {
     let seeds = [Family::V4, Family::V5].into_iter().flat_map(texts).map(|(_, text)| text.clone().into_bytes());
     Fuzz::new("database-statement").seeds(seeds).words(&[";", "\n", "--"]).run(|bytes| {
         let meanings = [Family::V4, Family::V5].map(|family| Statement::of(&String::from_utf8_lossy(bytes), family));
-        assert_ne!(meanings, [Some(Statement::Insert); 2]);
+        assert_ne!(meanings, [Some(Statement::Insert), Some(Statement::Insert)]);
+    });
+}
+
+#[test]
+fn a_harmless_statement_gets_a_small_answer_with_a_value_for_each_column() {
+    let seeds = ["/* a */ SELECT 1 AS b, now(); -- c", "SHOW TimeZone", "SET a = 1"].map(|text| text.as_bytes().to_vec());
+    Fuzz::new("database-harmless").seeds(seeds).words(&["--", "/*", "*/", ",", " as ", "true", "é"]).run(|bytes| {
+        let text = String::from_utf8_lossy(bytes);
+        let Some(harmless) = Harmless::of(&text, &Names::default()) else {
+            looks_like_a_nodes(&text);
+            return;
+        };
+        let (columns, rows) = (harmless.columns(), harmless.rows(""));
+        assert!(columns.len() <= 16 && rows.iter().all(|row| row.len() == columns.len()));
+        assert!(columns.iter().all(|(name, _)| name.len() < 64 && !name.contains('\0')));
     });
 }
 

@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use tokio_rustls::TlsAcceptor;
 
 use super::error::SqlError;
+use super::harmless::{Names, REPORTED_SETTINGS};
 use super::wire::{Ended, Stage, Wire};
 use crate::client_kind::ClientKind;
 use crate::listener::Access;
@@ -23,9 +24,14 @@ use crate::secrets::Login;
 
 /// Before a wrong password is answered.
 const PENALTY: Duration = Duration::from_secs(1);
-/// What `psql` wants to know.
-const PARAMETERS: [(&str, &str); 3] =
-    [("server_version", "15.0 (Ollin)"), ("client_encoding", "UTF8"), ("standard_conforming_strings", "on")];
+
+/// A client whose log-in has succeeded.
+pub(super) struct LoggedIn {
+    /// The secret that it has proven; `None` where the ports have no secrets.
+    pub(super) login: Option<Login>,
+    pub(super) kind: ClientKind,
+    pub(super) names: Names,
+}
 
 /// The name of a cluster's database, by which a node never strays to another cluster behind the same host name.
 pub fn database_name(cluster_id: &str) -> String {
@@ -51,12 +57,14 @@ pub(super) async fn negotiate(mut stream: TcpStream, tls: Option<&TlsAcceptor>) 
     }
 }
 
-/// Returns the secret that the client has proven, which is `None` where the ports have none, and the kind of the client.
-pub(super) async fn log_in(wire: &mut Wire, access: &Access, database: &str) -> Result<(Option<Login>, ClientKind), Ended> {
+/// Reads the start-up frame, and has the client prove its secret.
+pub(super) async fn log_in(wire: &mut Wire, access: &Access, database: &str) -> Result<LoggedIn, Ended> {
     // The only other frame that can come first cancels a statement, and none takes long.
     let Frontend::Startup(startup) = wire.receive().await? else { return Err(Ended::Closed) };
     wire.stage = Stage::Password;
     if access.tls.is_some() && !wire.is_encrypted {
+        // HAProxy's `pgsql-check` has no TLS, and passes when it is asked for a password. SCRAM's first message tells nothing of one.
+        ask(wire, Authentication::SASL(vec![SCRAM_SHA_256_METHOD.to_owned()])).await?;
         return Err(SqlError::NoTls.into());
     }
     if startup.protocol_number_minor > 0 {
@@ -73,14 +81,15 @@ pub(super) async fn log_in(wire: &mut Wire, access: &Access, database: &str) -> 
     if parameter("database") != database {
         return Err(SqlError::OtherDatabase { name: database.to_owned() }.into());
     }
-    Ok((login, ClientKind::named(parameter("application_name").as_bytes())))
+    let names = Names { user: parameter("user").to_owned(), database: database.to_owned() };
+    Ok(LoggedIn { login, kind: ClientKind::named(parameter("application_name").as_bytes()), names })
 }
 
 pub(super) async fn welcome(wire: &mut Wire) -> io::Result<()> {
     wire.stage = Stage::Statements;
     wire.outbox.push(Backend::Authentication(Authentication::Ok));
     wire.outbox.extend(
-        PARAMETERS.map(|(name, value)| Backend::ParameterStatus(ParameterStatus::new(name.to_owned(), value.to_owned()))),
+        REPORTED_SETTINGS.map(|(name, value)| Backend::ParameterStatus(ParameterStatus::new(name.to_owned(), value.to_owned()))),
     );
     wire.outbox.push(Backend::ReadyForQuery(ReadyForQuery::new(TransactionStatus::Idle)));
     wire.flush().await
@@ -104,7 +113,12 @@ pub(super) fn challenge(first: PasswordMessageFamily, login: &Login) -> Option<(
     ScramServerAuth::new().on_client_first_message_with_secret(&first.data?, login.scram()).ok()
 }
 
+#[allow(clippy::wildcard_enum_match_arm, reason = "every other frame of the protocol is refused alike")]
 async fn ask(wire: &mut Wire, question: Authentication) -> Result<PasswordMessageFamily, Ended> {
     wire.outbox.push(Backend::Authentication(question));
-    if let Frontend::PasswordMessageFamily(answer) = wire.receive().await? { Ok(answer) } else { Err(SqlError::Login.into()) }
+    match wire.receive().await? {
+        Frontend::PasswordMessageFamily(answer) => Ok(answer),
+        Frontend::Terminate(_) => Err(Ended::Closed),
+        _ => Err(SqlError::Login.into()),
+    }
 }

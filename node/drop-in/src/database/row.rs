@@ -79,7 +79,7 @@ pub(super) fn by_node(duties: &[(Duty, DutyRecord)], now_ms: u64) -> Vec<Row> {
 }
 
 /// In UTC.
-fn timestamp(ms: u64) -> Option<String> {
+pub(super) fn timestamp(ms: u64) -> Option<String> {
     let at = OffsetDateTime::from_unix_timestamp_nanos(i128::from(ms) * 1_000_000).ok()?;
     Some(format!("{} {:02}:{:02}:{:02}.{:03}", at.date(), at.hour(), at.minute(), at.second(), at.millisecond()))
 }

@@ -10,10 +10,11 @@ use pgwire::messages::data::{DataRow, FieldDescription, NoData, ParameterDescrip
 use pgwire::messages::extendedquery::{
     Bind, BindComplete, CloseComplete, Describe, Parse, ParseComplete, TARGET_TYPE_BYTE_STATEMENT,
 };
-use pgwire::messages::response::{CommandComplete, ReadyForQuery, TransactionStatus};
+use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, ReadyForQuery, TransactionStatus};
 use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
 
 use super::error::SqlError;
+use super::harmless::{Harmless, Names, looks_like_a_nodes};
 use super::row::Row;
 use super::statement::Statement;
 use crate::activity::excerpt;
@@ -27,6 +28,7 @@ const NO_PORTAL: SqlError = SqlError::Protocol("nothing is bound to that portal"
 /// What a connection has prepared and bound.
 pub(super) struct Session {
     client: ClientKind,
+    names: Names,
     prepared: BTreeMap<Option<String>, Statement>,
     /// The last one that was bound, with its name. It is executed once.
     portal: Option<(Option<String>, Portal)>,
@@ -52,6 +54,8 @@ pub(super) enum Answer {
     Rows(Vec<Row>),
     /// The command tag, such as `DELETE 0`.
     Done(&'static str),
+    /// The statement was empty.
+    Empty,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -66,8 +70,8 @@ enum Mode {
 }
 
 impl Session {
-    pub(super) const fn new(client: ClientKind) -> Self {
-        Self { client, prepared: BTreeMap::new(), portal: None, mode: Mode::Ready }
+    pub(super) const fn new(client: ClientKind, names: Names) -> Self {
+        Self { client, names, prepared: BTreeMap::new(), portal: None, mode: Mode::Ready }
     }
 
     pub(super) fn is_between_requests(&self) -> bool {
@@ -89,8 +93,8 @@ impl Session {
             (Frontend::Flush(_), _) | (_, Mode::Failed) => {}
             (Frontend::Query(query), _) => {
                 self.mode = Mode::Simple;
-                let portal = Portal::new(family?, recognise(&query.query, family?)?, Vec::new())?;
-                out.extend(description(portal.statement, portal.family));
+                let portal = Portal::new(family?, self.recognise(&query.query, family?)?, Vec::new())?;
+                out.extend(description(&portal.statement, portal.family));
                 return Ok(Next::Execute(portal));
             }
             (Frontend::Parse(parse), _) => out.push(self.parse(parse, family?)?),
@@ -119,6 +123,7 @@ impl Session {
         match &outcome {
             Ok(Answer::Rows(rows)) => out.extend(rows.iter().map(data_row).chain([complete(format!("SELECT {}", rows.len()))])),
             Ok(Answer::Done(tag)) => out.push(complete((*tag).to_owned())),
+            Ok(Answer::Empty) => out.push(Backend::EmptyQueryResponse(EmptyQueryResponse::new())),
             Err(error) => out.push(error.response("ERROR", self.client)),
         }
         if self.mode == Mode::Simple {
@@ -143,15 +148,22 @@ impl Session {
         if self.prepared.len() >= PREPARED || parse.name.as_ref().is_some_and(|name| name.len() > NAME_BYTES) {
             return Err(SqlError::Protocol("too many prepared statements, or too long a name"));
         }
-        self.prepared.insert(parse.name, recognise(&parse.query, family)?);
+        self.prepared.insert(parse.name, self.recognise(&parse.query, family)?);
         Ok(Backend::ParseComplete(ParseComplete::new()))
     }
 
     fn bind(&mut self, bind: Bind, family: Family) -> Result<Backend, SqlError> {
-        if bind.parameter_format_codes.iter().chain(&bind.result_column_format_codes).any(|format| *format != 0) {
+        let statement = self.statement(&bind.statement_name)?;
+        let is_binary = |formats: &[i16]| formats.iter().any(|format| *format != 0);
+        if statement.parameters(family) > 0
+            && (is_binary(&bind.parameter_format_codes) || is_binary(&bind.result_column_format_codes))
+        {
             return Err(SqlError::Parameter { column: "parameters and results", rule: "the text format, not the binary one" });
         }
-        self.portal = Some((bind.portal_name, Portal::new(family, self.statement(&bind.statement_name)?, bind.parameters)?));
+        if is_binary(&bind.result_column_format_codes) && !statement.columns(family).is_empty() {
+            return Err(SqlError::BinaryResults);
+        }
+        self.portal = Some((bind.portal_name, Portal::new(family, statement.clone(), bind.parameters)?));
         Ok(Backend::BindComplete(BindComplete::new()))
     }
 
@@ -164,14 +176,22 @@ impl Session {
             ])));
             statement
         } else {
-            self.portal.as_ref().filter(|(name, _)| *name == describe.name).ok_or(NO_PORTAL)?.1.statement
+            &self.portal.as_ref().filter(|(name, _)| *name == describe.name).ok_or(NO_PORTAL)?.1.statement
         };
         out.push(description(statement, family).unwrap_or(Backend::NoData(NoData::new())));
         Ok(())
     }
 
-    fn statement(&self, name: &Option<String>) -> Result<Statement, SqlError> {
-        self.prepared.get(name).copied().ok_or(SqlError::Protocol("no statement of that name is prepared"))
+    fn statement(&self, name: &Option<String>) -> Result<&Statement, SqlError> {
+        self.prepared.get(name).ok_or(SqlError::Protocol("no statement of that name is prepared"))
+    }
+
+    fn recognise(&self, text: &str, family: Family) -> Result<Statement, SqlError> {
+        let harmless = || Harmless::of(text, &self.names).map(|harmless| Statement::Harmless(harmless.into()));
+        Statement::of(text, family).or_else(harmless).ok_or_else(|| {
+            let beginning = excerpt(text);
+            if looks_like_a_nodes(text) { SqlError::Statement { family, beginning } } else { SqlError::NotOfANode { beginning } }
+        })
     }
 }
 
@@ -182,11 +202,7 @@ impl Portal {
     }
 }
 
-fn recognise(text: &str, family: Family) -> Result<Statement, SqlError> {
-    Statement::of(text, family).ok_or_else(|| SqlError::Statement { family, beginning: excerpt(text) })
-}
-
-fn description(statement: Statement, family: Family) -> Option<Backend> {
+fn description(statement: &Statement, family: Family) -> Option<Backend> {
     let field = |(name, kind): (&str, Type)| FieldDescription::new(name.to_owned(), 0, 0, kind.oid(), -1, -1, 0);
     let fields: Vec<_> = statement.columns(family).into_iter().map(field).collect();
     (!fields.is_empty()).then(|| Backend::RowDescription(RowDescription::new(fields)))

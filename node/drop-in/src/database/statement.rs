@@ -3,13 +3,15 @@
 //! Source: npm @aztec/validator-ha-signer 4.1.2 and aztec-node v6, `src/db/schema.ts`; npm node-pg-migrate 8.0.4, its runner; the checks
 //! of Aztec's guide "High Availability Sequencers".
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use ollin_protocol::official::Family;
 use pgwire::api::Type;
 
+use super::harmless::Harmless;
+
 /// What a text means.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Statement {
     Insert,
     Update,
@@ -20,18 +22,17 @@ pub(super) enum Statement {
     DeleteOld,
     Migrations,
     Begin,
-    Rollback,
     LatestDuties,
     DutiesByNode,
     /// One value that never changes.
     Constant(&'static Column, &'static str),
+    /// A statement of a person or a tool, which no node sends.
+    Harmless(Arc<Harmless>),
 }
 
 /// A column's name, and the type that decides what JavaScript makes of its text.
 pub(super) type Column = (&'static str, Type);
 
-static ONE: Column = ("?column?", Type::INT4);
-static IN_RECOVERY: Column = ("pg_is_in_recovery", Type::BOOL);
 static LOCKED: Column = ("lockObtained", Type::BOOL);
 static UNLOCKED: Column = ("lockReleased", Type::BOOL);
 static TABLE: Column = ("table_name", Type::NAME);
@@ -58,14 +59,14 @@ const ROW: [Column; 16] = [
 ];
 
 impl Statement {
-    /// White space and the last semicolon make no difference.
+    /// Recognises a statement of a node, or a query of the manual. White space and the last semicolon make no difference.
     pub(super) fn of(text: &str, family: Family) -> Option<Self> {
         let text = text.trim_end().trim_end_matches(';');
         let found = texts(family).iter().find(|(_, known)| text.split_ascii_whitespace().eq(known.split(' ')));
-        found.map(|(statement, _)| *statement)
+        found.map(|(statement, _)| statement.clone())
     }
 
-    pub(super) const fn parameters(self, family: Family) -> usize {
+    pub(super) const fn parameters(&self, family: Family) -> usize {
         match (self, family) {
             (Self::Insert, Family::V4) => 9,
             (Self::Insert, Family::V5) => 10,
@@ -78,7 +79,7 @@ impl Statement {
     }
 
     /// Empty for a statement that returns no rows.
-    pub(super) fn columns(self, family: Family) -> Vec<Column> {
+    pub(super) fn columns(&self, family: Family) -> Vec<(&str, Type)> {
         let text = |name| (name, Type::VARCHAR);
         match self {
             Self::Insert => ROW.into_iter().filter(|(name, _)| family == Family::V5 || *name != "checkpoint_number").collect(),
@@ -97,14 +98,11 @@ impl Statement {
             Self::DutiesByNode => {
                 vec![text("duty_type"), text("node_id"), ("duty_count", Type::INT8), ("signed_count", Type::INT8)]
             }
-            Self::Constant(column, _) => vec![column.clone()],
-            Self::Update
-            | Self::GiveBack
-            | Self::DeleteOtherRollups
-            | Self::DeleteStuck
-            | Self::DeleteOld
-            | Self::Begin
-            | Self::Rollback => Vec::new(),
+            Self::Constant(column, _) => vec![(*column).clone()],
+            Self::Harmless(harmless) => harmless.columns(),
+            Self::Update | Self::GiveBack | Self::DeleteOtherRollups | Self::DeleteStuck | Self::DeleteOld | Self::Begin => {
+                Vec::new()
+            }
         }
     }
 }
@@ -136,11 +134,11 @@ fn table(family: Family) -> Vec<(Statement, String)> {
         (Statement::DeleteOld, format!("{delete} status = 'signed' AND {}", older(1))),
     ];
     table.extend((family == Family::V5).then(|| (Statement::DeleteOld, format!("{delete} {}", older(1)))));
-    table.extend(WITHOUT_PARAMETERS.map(|(statement, text)| (statement, text.to_owned())));
+    table.extend(WITHOUT_PARAMETERS.iter().map(|(statement, text)| (statement.clone(), (*text).to_owned())));
     table
 }
 
-static WITHOUT_PARAMETERS: [(Statement, &str); 12] = [
+static WITHOUT_PARAMETERS: [(Statement, &str); 9] = [
     (Statement::SchemaVersion, "SELECT version FROM schema_version ORDER BY version DESC LIMIT 1"),
     (Statement::Constant(&LOCKED, "t"), r#"SELECT pg_try_advisory_lock(7241865325823964) AS "lockObtained""#),
     (Statement::Constant(&UNLOCKED, "t"), r#"SELECT pg_advisory_unlock(7241865325823964) AS "lockReleased""#),
@@ -155,9 +153,6 @@ static WITHOUT_PARAMETERS: [(Statement, &str); 12] = [
     ),
     (Statement::Migrations, r#"SELECT name FROM "public"."pgmigrations" ORDER BY run_on, id"#),
     (Statement::Begin, "BEGIN"),
-    (Statement::Rollback, "ROLLBACK"),
-    (Statement::Constant(&ONE, "1"), "SELECT 1"),
-    (Statement::Constant(&IN_RECOVERY, "f"), "SELECT pg_is_in_recovery()"),
     (
         Statement::LatestDuties,
         "SELECT validator_address, slot, duty_type, node_id, status, started_at FROM validator_duties ORDER BY started_at DESC LIMIT 10",
