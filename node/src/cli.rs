@@ -57,6 +57,8 @@ fn long_version() -> &'static str {
 pub(crate) enum Command {
     /// Run a replica
     Start(StartArgs),
+    /// Run beside an official node, and repeat its requests at the other replicas when one fails
+    Companion(crate::companion::CompanionArgs),
     #[command(flatten)]
     Operator(ollin_command::Command),
     /// Make, list and check keystores

@@ -4,6 +4,7 @@
 
 mod admin;
 mod cli;
+mod companion;
 mod doctor;
 mod start;
 mod status;
@@ -68,6 +69,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
                 return Err(start_anew().into());
             }
         }
+        Command::Companion(arguments) => companion::run(&arguments)?,
         Command::Operator(command) => return runtime()?.block_on(command.run()),
         Command::Keys(arguments) => {
             return Ok(answered(ollin_keys::run(&arguments), ollin_keys::KeysError::code, arguments.json));

@@ -29,8 +29,8 @@ use engines::Engines;
 use http::Http;
 use official::Serving;
 use rollup::{Reached, Search};
-pub(crate) use task::Ended;
-use task::{Signals, Tasks, ok, spawn};
+pub(crate) use task::{Ended, Signals};
+use task::{Tasks, ok, spawn};
 
 /// A replica whose log is open.
 struct Replica {

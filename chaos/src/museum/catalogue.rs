@@ -5,7 +5,7 @@ use ollin_planted::Fault;
 use super::exhibit::Catcher::{Seeds as Simulated, Test};
 use super::exhibit::Planting::{Patch, Switch};
 use super::exhibit::Suite::{
-    Chaos, Clock, Consensus, Evidence, Guard, GuardTests, Keystore, KeystoreTests, Model, Node, Publisher, Sequencer,
+    Chaos, Clock, Consensus, DropIn, Evidence, Guard, GuardTests, Keystore, KeystoreTests, Model, Node, Publisher, Sequencer,
 };
 use super::exhibit::{Exhibit, Seeds};
 
@@ -487,6 +487,15 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::BlockAfterCheckpoint), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::no_new_block_follows_the_checkpoint", "a block after the checkpoint"),
+    ] },
+    Exhibit { fault: Switch(Fault::AsksOnAfterRefusal), rule: "R4", place: "node/drop-in/src/companion/dispatch.rs", catchers: &[
+        Test(DropIn, "companion::dispatch::tests::one_answer_comes_from_an_asked_replica_and_no_copy_follows_it", "a copy was sent after a final answer"),
+    ] },
+    Exhibit { fault: Switch(Fault::UpdateMadeUp), rule: "R4", place: "node/drop-in/src/companion/database_port.rs", catchers: &[
+        Test(DropIn, "companion::tests::without_any_answer_the_node_gets_an_error_and_keeps_its_connection", "an answer was made up"),
+    ] },
+    Exhibit { fault: Switch(Fault::LateAnswerReused), rule: "S1", place: "node/drop-in/src/companion/replica.rs", catchers: &[
+        Test(DropIn, "companion::tests::a_late_answer_never_reaches_the_next_request", "the answer to another request"),
     ] },
 ];
 

@@ -46,6 +46,7 @@ pub(crate) enum Suite {
     Publisher,
     Evidence,
     Clock,
+    DropIn,
     Node,
 }
 
@@ -129,6 +130,7 @@ impl Suite {
             Self::Model => ("test", "model"),
             Self::Sequencer => ("lib", "ollin_sequencer"),
             Self::Clock => ("lib", "ollin_clock"),
+            Self::DropIn => ("lib", "ollin_drop_in"),
             Self::Evidence => ("lib", "ollin_evidence"),
             Self::Publisher => ("lib", "ollin_publisher"),
             Self::Node => ("bin", "ollin"),

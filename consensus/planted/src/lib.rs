@@ -290,6 +290,12 @@ faults! {
     SecondBuilder = "second-builder",
     /// a new block of 5/6 is bound after its slot's checkpoint
     BlockAfterCheckpoint = "block-after-checkpoint",
+    /// a companion asks further replicas after one has given a final refusal
+    AsksOnAfterRefusal = "asks-on-after-refusal",
+    /// a companion answers `UPDATE 0` when no replica has answered
+    UpdateMadeUp = "update-made-up",
+    /// a companion uses a connection again that still owes an answer
+    LateAnswerReused = "late-answer-reused",
 }
 
 /// Whether `fault` is planted in this process. Never, without the feature.

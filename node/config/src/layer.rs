@@ -6,8 +6,8 @@ use std::path::Path;
 
 use crate::fault::Fault;
 use crate::origin::Origin;
-use crate::request::{Environment, StartRequest};
-use crate::setting::{SETTINGS, Setting};
+use crate::request::Environment;
+use crate::setting::{Setting, SettingFlags, Table};
 
 /// A configuration file larger than this is not one.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -20,19 +20,29 @@ pub(crate) struct Sourced {
 }
 
 /// The strongest value of every setting that has one.
-#[derive(Debug, Default)]
-pub(crate) struct Layers(BTreeMap<&'static str, Sourced>);
+#[derive(Debug)]
+pub(crate) struct Layers {
+    pub(crate) table: Table,
+    values: Values,
+}
+
+/// Values by the keys of their settings.
+type Values = BTreeMap<&'static str, Sourced>;
 
 impl Layers {
     /// Merges flags over environment over file over defaults. An empty environment value counts as not set: compose files write
     /// `NAME=${NAME}` for what is absent.
-    pub(crate) fn gather(request: &StartRequest, environment: &Environment, faults: &mut Vec<Fault>) -> Self {
+    pub(crate) fn gather(
+        table: Table,
+        (flags, file): (&SettingFlags, Option<&Path>),
+        environment: &Environment,
+        faults: &mut Vec<Fault>,
+    ) -> Self {
         let named = environment.get("OLLIN_CONFIG").filter(|path| !path.is_empty()).map(Path::new);
-        let file = request.file.as_deref().or(named);
-        let from_file = file.map(|path| read_file(path, faults)).unwrap_or_default();
+        let from_file = file.or(named).map(|path| read_file(table, path, faults)).unwrap_or_default();
         let strongest = |setting: &'static Setting| {
             let flag = setting.flag.and_then(|flag| {
-                let text = ollin_text::unquoted(request.flags.get(setting.key)?);
+                let text = ollin_text::unquoted(flags.get(setting.key)?);
                 Some(Sourced { text, origin: Origin::Flag(flag) })
             });
             let environment = || {
@@ -43,19 +53,19 @@ impl Layers {
             let value = flag.or_else(environment).or_else(|| from_file.get(setting.key).cloned()).or_else(default)?;
             Some((setting.key, value))
         };
-        Self(SETTINGS.iter().filter_map(strongest).collect())
+        Self { table, values: table.iter().filter_map(strongest).collect() }
     }
 
     /// The value of a key.
     pub(crate) fn get(&self, key: &str) -> Option<&Sourced> {
-        self.0.get(key)
+        self.values.get(key)
     }
 }
 
-fn read_file(path: &Path, faults: &mut Vec<Fault>) -> BTreeMap<&'static str, Sourced> {
+fn read_file(settings: Table, path: &Path, faults: &mut Vec<Fault>) -> Values {
     let mut values = BTreeMap::new();
     match load(path) {
-        Ok(table) => flatten(path, "", &table, &mut values, faults),
+        Ok(table) => flatten((settings, path), "", &table, &mut values, faults),
         Err(fault) => faults.push(fault),
     }
     values
@@ -83,21 +93,15 @@ fn parse(path: &Path, text: &str) -> Result<toml::Table, Fault> {
 }
 
 /// Tables become dotted keys; a key that no setting bears is a fault.
-fn flatten(
-    path: &Path,
-    prefix: &str,
-    table: &toml::Table,
-    values: &mut BTreeMap<&'static str, Sourced>,
-    faults: &mut Vec<Fault>,
-) {
+fn flatten((settings, path): (Table, &Path), prefix: &str, table: &toml::Table, values: &mut Values, faults: &mut Vec<Fault>) {
     for (name, value) in table {
         let key = if prefix.is_empty() { name.clone() } else { format!("{prefix}.{name}") };
-        if let (toml::Value::Table(inner), true) = (value, is_section(&key)) {
-            flatten(path, &key, inner, values, faults);
+        if let (toml::Value::Table(inner), true) = (value, is_section(settings, &key)) {
+            flatten((settings, path), &key, inner, values, faults);
             continue;
         }
-        let Some(setting) = Setting::of(&key) else {
-            faults.push(Fault::plain(format!("{}: {key} is not a setting{}", path.display(), suggestion(&key))));
+        let Some(setting) = Setting::of(settings, &key) else {
+            faults.push(Fault::plain(format!("{}: {key} is not a setting{}", path.display(), suggestion(settings, &key))));
             continue;
         };
         match as_text(value) {
@@ -113,8 +117,8 @@ fn flatten(
     }
 }
 
-fn is_section(key: &str) -> bool {
-    SETTINGS.iter().any(|setting| setting.key.strip_prefix(key).is_some_and(|rest| rest.starts_with('.')))
+fn is_section(settings: Table, key: &str) -> bool {
+    settings.iter().any(|setting| setting.key.strip_prefix(key).is_some_and(|rest| rest.starts_with('.')))
 }
 
 fn as_text(value: &toml::Value) -> Option<String> {
@@ -131,9 +135,9 @@ fn as_text(value: &toml::Value) -> Option<String> {
 }
 
 /// A hint for a key that has the right last word under the wrong section, or is an environment name.
-fn suggestion(key: &str) -> String {
+fn suggestion(settings: Table, key: &str) -> String {
     let last = key.rsplit('.').next().unwrap_or(key);
-    let near = SETTINGS.iter().find(|setting| setting.key.rsplit('.').next() == Some(last) || setting.env == last);
+    let near = settings.iter().find(|setting| setting.key.rsplit('.').next() == Some(last) || setting.env == last);
     near.map(|setting| format!(": write {}", setting.key)).unwrap_or_default()
 }
 
@@ -145,7 +149,7 @@ pub(crate) mod fuzz {
     pub(crate) fn read_text(text: &str) -> (BTreeMap<&'static str, Sourced>, Vec<Fault>) {
         let (path, mut values, mut faults) = (Path::new("ollin.toml"), BTreeMap::new(), Vec::new());
         match parse(path, text) {
-            Ok(table) => flatten(path, "", &table, &mut values, &mut faults),
+            Ok(table) => flatten((crate::setting::SETTINGS, path), "", &table, &mut values, &mut faults),
             Err(fault) => faults.push(fault),
         }
         (values, faults)

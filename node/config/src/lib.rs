@@ -4,6 +4,7 @@
 //! those of the official node where it has the option (npm @aztec/aztec 4.1.2, `src/cli/aztec_start_options.ts`, and the config
 //! mappings it refers to). All faults are reported at once; nothing that an operator sets is silently ignored.
 
+mod companion;
 mod fault;
 mod layer;
 mod log_filter;
@@ -22,6 +23,7 @@ mod unused;
 
 use std::path::PathBuf;
 
+pub use companion::{CompanionRequest, CompanionSettings};
 use fault::Expected;
 pub use fault::{ConfigError, Fault};
 pub use network::is_public_chain;
@@ -82,7 +84,7 @@ impl NodeConfig {
         let environment = &environment.iter().map(|(name, value)| (name.clone(), ollin_text::unquoted(value))).collect();
         let mut faults = Vec::new();
         faults.extend(request.modules.check());
-        let layers = Layers::gather(request, environment, &mut faults);
+        let layers = Layers::gather(setting::SETTINGS, (&request.flags, request.file.as_deref()), environment, &mut faults);
         let mut notes = unused::check(environment, &mut faults);
         let mut reader = Reader::new(&layers, &mut faults);
 

@@ -4,13 +4,13 @@ use std::fmt::Write;
 
 use crate::layer::{Layers, Sourced};
 use crate::redaction;
-use crate::setting::{Form, SETTINGS, Setting};
+use crate::setting::{Form, Setting};
 
 /// One line a setting, by section, each with its origin.
 pub(crate) fn render(layers: &Layers) -> String {
     let mut text = String::from("# Settings in force. Hidden parts are marked <hidden>; the file cannot be used with them.\n");
     let mut section = "";
-    for setting in SETTINGS {
+    for setting in layers.table {
         let (own, name) = setting.key.split_once('.').unwrap_or(("", setting.key));
         if own != section {
             section = own;
@@ -25,7 +25,7 @@ pub(crate) fn render(layers: &Layers) -> String {
 }
 
 fn literal(setting: &Setting, value: &Sourced) -> String {
-    let shown = redaction::show(setting.key, &value.text);
+    let shown = redaction::show(setting.secrecy, &value.text);
     match setting.form {
         Form::Number if value.text.parse::<u64>().is_ok() => shown,
         Form::Switch if matches!(value.text.as_str(), "1" | "true" | "TRUE") => "true".into(),

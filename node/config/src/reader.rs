@@ -2,7 +2,7 @@
 
 use crate::fault::{Expected, Fault};
 use crate::layer::Layers;
-use crate::setting::Setting;
+use crate::setting::{Secrecy, Setting};
 use crate::{redaction, slip};
 
 /// Reads settings one by one; a fault does not stop the reading.
@@ -19,7 +19,7 @@ impl<'a> Reader<'a> {
     /// A setting that must be there: set, or with a default.
     pub(crate) fn required<T>(&mut self, key: &str, parse: impl Fn(&str) -> Result<T, Expected>) -> Option<T> {
         if self.layers.get(key).is_none() {
-            let names = Setting::of(key).map(|setting| match setting.flag {
+            let names = Setting::of(self.layers.table, key).map(|setting| match setting.flag {
                 Some(flag) => format!("{}, --{flag} or {key} in the file", setting.env),
                 None => format!("{} or {key} in the file", setting.env),
             });
@@ -58,7 +58,8 @@ impl<'a> Reader<'a> {
             true => expected.remedy("this is the guide's placeholder, put your own value in its place"),
             false => expected,
         };
-        let shown = redaction::show_refused(key, &value.text);
+        let secrecy = Setting::of(self.layers.table, key).map_or(Secrecy::Hidden, |setting| setting.secrecy);
+        let shown = redaction::show_refused(secrecy, &value.text);
         self.faults.push(Fault::of_value(key, &value.origin, &shown, &expected));
     }
 }

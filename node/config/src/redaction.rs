@@ -2,24 +2,36 @@
 
 use reqwest::Url;
 
-use crate::setting::{Secrecy, Setting};
+use crate::setting::Secrecy;
 
 /// Longer texts are cut.
 const SHOWN_CHARACTERS_MAX: usize = 80;
+const PORT_SECRET_CHARACTERS_MIN: usize = 32;
 
 /// A setting's value, without what may be secret in it.
-pub(crate) fn show(key: &str, text: &str) -> String {
-    match Setting::of(key).map_or(Secrecy::Hidden, |setting| setting.secrecy) {
-        Secrecy::Open => cut(text),
+pub(crate) fn show(secrecy: Secrecy, text: &str) -> String {
+    match secrecy {
+        Secrecy::Open | Secrecy::NoPortSecret => cut(text),
         Secrecy::Urls => text.split(',').map(|part| url(part.trim())).collect::<Vec<_>>().join(","),
         Secrecy::Hidden => length(text),
     }
 }
 
 /// Likewise for a value that is wrong, and so may be a key in the wrong place.
-pub(crate) fn show_refused(key: &str, text: &str) -> String {
-    let is_open = Setting::of(key).is_some_and(|setting| setting.secrecy == Secrecy::Open);
-    if is_open { cut(&ollin_text::secret::hide(text)) } else { show(key, text) }
+pub(crate) fn show_refused(secrecy: Secrecy, text: &str) -> String {
+    match secrecy {
+        Secrecy::Open => cut(&ollin_text::secret::hide(text)),
+        Secrecy::NoPortSecret => cut(&without_port_secrets(&ollin_text::secret::hide(text))),
+        Secrecy::Urls | Secrecy::Hidden => show(secrecy, text),
+    }
+}
+
+/// Hides every word that has the form of a secret in `OLLIN_PORTS_SECRET_FILE`.
+fn without_port_secrets(text: &str) -> String {
+    let words = text.split(|character: char| !character.is_ascii_alphanumeric() && !matches!(character, '_' | '-'));
+    words
+        .filter(|word| word.len() >= PORT_SECRET_CHARACTERS_MIN)
+        .fold(text.to_owned(), |text, word| text.replace(word, "<hidden>"))
 }
 
 /// Scheme, host and port; `<hidden>` stands for everything else.

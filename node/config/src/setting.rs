@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
+/// The settings of one command.
+pub(crate) type Table = &'static [Setting];
+
 /// One setting.
 #[derive(Debug)]
 pub(crate) struct Setting {
@@ -38,34 +41,36 @@ pub(crate) enum Form {
 pub(crate) enum Secrecy {
     /// All of it.
     Open,
+    /// All of it, but of a refused value nothing that may be the secret of an official node.
+    NoPortSecret,
     /// Of each URL scheme, host and port: keys often sit in path, query or user part.
     Urls,
     /// Its length.
     Hidden,
 }
 
-const fn text(key: &'static str, env: &'static str, help: &'static str) -> Setting {
+pub(crate) const fn text(key: &'static str, env: &'static str, help: &'static str) -> Setting {
     Setting { key, env, flag: None, form: Form::Text, secrecy: Secrecy::Open, default: None, help }
 }
 
 impl Setting {
-    const fn flag(self, flag: &'static str) -> Self {
+    pub(crate) const fn flag(self, flag: &'static str) -> Self {
         Self { flag: Some(flag), ..self }
     }
 
-    const fn default(self, default: &'static str) -> Self {
+    pub(crate) const fn default(self, default: &'static str) -> Self {
         Self { default: Some(default), ..self }
     }
 
-    const fn number(self) -> Self {
+    pub(crate) const fn number(self) -> Self {
         Self { form: Form::Number, ..self }
     }
 
-    const fn switch(self) -> Self {
+    pub(crate) const fn switch(self) -> Self {
         Self { form: Form::Switch, ..self }
     }
 
-    const fn list(self) -> Self {
+    pub(crate) const fn list(self) -> Self {
         Self { form: Form::List, ..self }
     }
 
@@ -77,14 +82,18 @@ impl Setting {
         Self { secrecy: Secrecy::Hidden, ..self }
     }
 
-    /// The row of that key.
-    pub(crate) fn of(key: &str) -> Option<&'static Self> {
-        SETTINGS.iter().find(|setting| setting.key == key)
+    pub(crate) const fn hiding_port_secrets(self) -> Self {
+        Self { secrecy: Secrecy::NoPortSecret, ..self }
+    }
+
+    /// Returns the row of that key in a table.
+    pub(crate) fn of(table: Table, key: &str) -> Option<&'static Self> {
+        table.iter().find(|setting| setting.key == key)
     }
 }
 
-/// All settings, in the order in which they are printed and their faults reported.
-pub(crate) static SETTINGS: &[Setting] = &[
+/// All settings of a replica, in the order in which they are printed and their faults reported.
+pub(crate) static SETTINGS: Table = &[
     text("network", "NETWORK", "Network to join; with --sequencer only `local`").flag("network").default("local"),
     text("data_directory", "DATA_DIRECTORY", "Where this replica keeps its stores").flag("data-directory"),
     text("outlet_record", "OLLIN_OUTLET_RECORD", "Append a line for everything that leaves under the cluster's name"),
@@ -247,6 +256,28 @@ impl SettingFlags {
     pub fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }
+
+    /// Adds the flags of a table to a command, and its other settings to the command's help.
+    pub(crate) fn declare(table: Table, command: Command) -> Command {
+        let flagged = table.iter().filter_map(|setting| setting.flag.map(|flag| (setting, flag)));
+        flagged.fold(command.after_help(without_flag(table)), |command, (setting, flag)| {
+            let arg = Arg::new(setting.key).long(flag).help(format!("{} [env: {}]", setting.help, setting.env));
+            command.arg(match setting.form {
+                // `--flag` alone means true, as in the official command line.
+                Form::Switch => arg.num_args(0..=1).require_equals(true).default_missing_value("true").value_name("BOOL"),
+                Form::Text | Form::Number | Form::List => arg.action(ArgAction::Set).value_name("VALUE"),
+            })
+        })
+    }
+
+    /// Takes the values that the command line gives for the flags of a table.
+    pub(crate) fn take_from(&mut self, table: Table, matches: &ArgMatches) {
+        for setting in table.iter().filter(|setting| setting.flag.is_some()) {
+            if let Some(value) = matches.get_one::<String>(setting.key) {
+                self.0.insert(setting.key, value.clone());
+            }
+        }
+    }
 }
 
 #[cfg(test)]
@@ -257,8 +288,8 @@ impl FromIterator<(&'static str, String)> for SettingFlags {
 }
 
 /// Settings that only the environment and the file have, for `--help`.
-fn without_flag() -> String {
-    let rest = SETTINGS.iter().filter(|setting| setting.flag.is_none() && !setting.help.ends_with("test build"));
+fn without_flag(table: Table) -> String {
+    let rest = table.iter().filter(|setting| setting.flag.is_none() && !setting.help.ends_with("test build"));
     let lines = rest.map(|setting| {
         let default = setting.default.map_or_else(String::new, |default| format!(" [default: {default}]"));
         format!("  {:<42} {}{default}", setting.env, setting.help)
@@ -268,15 +299,7 @@ fn without_flag() -> String {
 
 impl Args for SettingFlags {
     fn augment_args(command: Command) -> Command {
-        let flagged = SETTINGS.iter().filter_map(|setting| setting.flag.map(|flag| (setting, flag)));
-        flagged.fold(command.after_help(without_flag()), |command, (setting, flag)| {
-            let arg = Arg::new(setting.key).long(flag).help(format!("{} [env: {}]", setting.help, setting.env));
-            command.arg(match setting.form {
-                // `--flag` alone means true, as in the official command line.
-                Form::Switch => arg.num_args(0..=1).require_equals(true).default_missing_value("true").value_name("BOOL"),
-                Form::Text | Form::Number | Form::List => arg.action(ArgAction::Set).value_name("VALUE"),
-            })
-        })
+        Self::declare(SETTINGS, command)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -292,11 +315,7 @@ impl FromArgMatches for SettingFlags {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        for setting in SETTINGS.iter().filter(|setting| setting.flag.is_some()) {
-            if let Some(value) = matches.get_one::<String>(setting.key) {
-                self.0.insert(setting.key, value.clone());
-            }
-        }
+        self.take_from(SETTINGS, matches);
         Ok(())
     }
 }

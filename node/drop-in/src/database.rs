@@ -3,7 +3,7 @@
 mod error;
 mod execute;
 #[cfg(test)]
-mod fuzz;
+pub(crate) mod fuzz;
 mod harmless;
 mod login;
 mod parameters;
@@ -22,7 +22,7 @@ use crate::client_kind::ClientKind;
 use crate::desk::Desk;
 use crate::listener::{Access, Arrival};
 use crate::secrets::Login;
-pub(crate) use error::{ASK_ELSEWHERE, SqlError, TOO_MANY_CONNECTIONS, WRONG_PASSWORD};
+pub(crate) use error::{ASK_ELSEWHERE, NO_REPLICA, SqlError, TOO_MANY_CONNECTIONS, WRONG_PASSWORD};
 use harmless::Names;
 use login::LoggedIn;
 pub use login::database_name;

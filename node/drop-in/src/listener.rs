@@ -32,7 +32,7 @@ const REFRESH: Duration = Duration::from_secs(1);
 
 /// One port.
 pub(crate) struct Listener {
-    /// `None` if the port is off.
+    /// The address at which [`Self::open`] listens; `None` if the port is off or is never opened again.
     address: Option<SocketAddr>,
     socket: Option<TcpListener>,
     places: Arc<Semaphore>,
@@ -72,7 +72,11 @@ impl Listener {
 
     /// Listens at once, and stays open until [`Self::close`].
     pub(crate) async fn bound(address: SocketAddr) -> io::Result<Self> {
-        Ok(Self { socket: Some(TcpListener::bind(address).await?), ..Self::new(Some(address)) })
+        TcpListener::bind(address).await.map(Self::of)
+    }
+
+    pub(crate) fn of(socket: TcpListener) -> Self {
+        Self { socket: Some(socket), ..Self::new(None) }
     }
 
     pub(crate) async fn open(&mut self) -> io::Result<()> {

@@ -33,14 +33,14 @@ pub(super) async fn ok(part: impl Future) -> anyhow::Result<()> {
 }
 
 /// The signals that ask for a stop.
-pub(super) struct Signals {
+pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
     hang_up: Signal,
 }
 
 impl Signals {
-    pub(super) fn listen() -> std::io::Result<Self> {
+    pub(crate) fn listen() -> std::io::Result<Self> {
         Ok(Self {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
@@ -49,7 +49,7 @@ impl Signals {
     }
 
     /// Returns at the next one, also if it came before.
-    pub(super) async fn stop(&mut self) {
+    pub(crate) async fn stop(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => tracing::info!("SIGINT: stopping"),
             _ = self.terminate.recv() => tracing::info!("SIGTERM: stopping"),

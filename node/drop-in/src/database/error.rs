@@ -14,6 +14,8 @@ use crate::listener::CONNECTIONS;
 pub(crate) const ASK_ELSEWHERE: &str = "57P03";
 pub(crate) const TOO_MANY_CONNECTIONS: &str = "53300";
 pub(crate) const WRONG_PASSWORD: &str = "28P01";
+/// The SQLSTATE by which a companion refuses another companion.
+pub(crate) const NO_REPLICA: &str = "08004";
 
 /// Why a statement or a connection is refused.
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +54,14 @@ pub(crate) enum SqlError {
     TooManyConnections,
     #[error("a frame of {bytes} bytes, expected at most {limit}")]
     Frame { bytes: usize, limit: usize },
+    #[error("a statement did not end with Sync or Query within 5 s: a companion forwards only whole statements")]
+    PartialRequest,
+    #[error("this is a companion: OLLIN_REPLICA_HOSTS and OLLIN_REPLICA_DATABASE_PORT must name the replicas")]
+    CompanionAsksCompanion,
+    #[error("{0}")]
+    NoReplicaAccepts(String),
+    #[error("{0}")]
+    NoReplicaAnswers(String),
     #[error("{0}")]
     Protocol(&'static str),
 }
@@ -95,7 +105,10 @@ impl SqlError {
             Self::NoTls => ("28000", "login"),
             Self::OtherDatabase { .. } => ("3D000", "other_database"),
             Self::TooManyConnections => (TOO_MANY_CONNECTIONS, "connections"),
-            Self::Frame { .. } | Self::Protocol(_) => ("08P01", "protocol"),
+            Self::Frame { .. } | Self::PartialRequest | Self::Protocol(_) => ("08P01", "protocol"),
+            Self::CompanionAsksCompanion => (NO_REPLICA, "login"),
+            Self::NoReplicaAccepts(_) => ("08001", "unanswered"),
+            Self::NoReplicaAnswers(_) => (ASK_ELSEWHERE, "unanswered"),
         }
     }
 }

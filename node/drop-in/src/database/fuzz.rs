@@ -20,7 +20,7 @@ use crate::desk::Inserted;
 use crate::secrets::Login;
 
 /// pgwire reserves room for as many parameters as a `Bind` announces: up to 65,535 of 32 bytes, for a moment.
-const ANNOUNCED: usize = 3 << 20;
+pub(crate) const ANNOUNCED: usize = 3 << 20;
 
 fn encoded(messages: impl IntoIterator<Item = Frontend>) -> Vec<u8> {
     let mut bytes = BytesMut::new();
@@ -28,9 +28,9 @@ fn encoded(messages: impl IntoIterator<Item = Frontend>) -> Vec<u8> {
     bytes.into()
 }
 
-#[test]
-fn every_sync_is_answered_and_every_answer_can_be_written() {
-    let seed = |(statement, text): &(Statement, String)| {
+/// Returns the frames of each statement that a node sends.
+pub(crate) fn statement_frames() -> impl Iterator<Item = Vec<u8>> {
+    texts(Family::V5).iter().map(|(statement, text)| {
         encoded([
             Frontend::Parse(Parse::new(None, text.clone(), vec![])),
             Frontend::Bind(Bind::new(None, None, vec![0], vec![Some("1".into()); statement.parameters(Family::V5)], vec![])),
@@ -40,20 +40,29 @@ fn every_sync_is_answered_and_every_answer_can_be_written() {
             Frontend::Sync(Sync::new()),
             Frontend::Query(Query::new("SELECT 1;".to_owned())),
         ])
-    };
-    Fuzz::new("database-frames").seeds(texts(Family::V5).iter().map(seed)).free_bytes(ANNOUNCED).run(|bytes| {
-        let (mut inbox, mut session) = (BytesMut::from(bytes), Session::new(ClientKind::Direct, Names::default()));
-        while let Ok(Some(message)) = decode(&mut inbox, Stage::Statements) {
-            let (is_sync, mut out) = (matches!(message, Frontend::Sync(_)), Vec::new());
-            match session.step(message, Ok(Family::V5), &mut out) {
-                Ok(Next::Read | Next::End) => {}
-                Ok(Next::Execute(_)) => session.conclude(Ok(Answer::Rows(vec![vec![None]])), &mut out),
-                Err(error) => session.conclude(Err(error), &mut out),
-            }
-            assert!(!is_sync || matches!(out[..], [Backend::ReadyForQuery(_)]));
-            out.iter().for_each(|answer| answer.encode(&mut BytesMut::new()).unwrap());
+    })
+}
+
+/// Returns the bytes that a replica sends for these frames, with one made-up row for each statement.
+pub(crate) fn answers_of_a_replica(frames: &[u8]) -> BytesMut {
+    let (mut inbox, mut answers) = (BytesMut::from(frames), BytesMut::new());
+    let mut session = Session::new(ClientKind::Direct, Names::default());
+    while let Ok(Some(message)) = decode(&mut inbox, Stage::Statements) {
+        let (is_sync, mut out) = (matches!(message, Frontend::Sync(_)), Vec::new());
+        match session.step(message, Ok(Family::V5), &mut out) {
+            Ok(Next::Read | Next::End) => {}
+            Ok(Next::Execute(_)) => session.conclude(Ok(Answer::Rows(vec![vec![None]])), &mut out),
+            Err(error) => session.conclude(Err(error), &mut out),
         }
-    });
+        assert!(!is_sync || matches!(out[..], [Backend::ReadyForQuery(_)]));
+        out.iter().for_each(|answer| answer.encode(&mut answers).unwrap());
+    }
+    answers
+}
+
+#[test]
+fn every_sync_is_answered_and_every_answer_can_be_written() {
+    Fuzz::new("database-frames").seeds(statement_frames()).free_bytes(ANNOUNCED).run(|bytes| drop(answers_of_a_replica(bytes)));
 }
 
 #[test]

@@ -1,0 +1,268 @@
+//! The settings of `ollin companion`. They are read like a replica's: a flag, then the environment, then the file, then the default.
+
+use std::path::PathBuf;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+use ollin_drop_in::{CompanionConfig, ReplicaHost};
+
+use crate::fault::{ConfigError, Expected};
+use crate::layer::Layers;
+use crate::reader::Reader;
+use crate::request::Environment;
+use crate::section::LogConfig;
+use crate::setting::{Setting, SettingFlags, Table, text};
+use crate::{parse, print};
+
+/// The number of replicas that a companion may be given.
+const HOSTS_MAX: usize = 16;
+const REPLICA_SIGNER_PORT: &str = "companion.replica_signer_port";
+/// Variables that are no settings of a companion and draw no note: the file's own name, the build's, and one that Ollin's image sets.
+const OTHER_OWN: [&str; 3] = ["OLLIN_CONFIG", "OLLIN_CACHE", "OLLIN_CLUSTER_DIRECTORY"];
+
+/// All settings of a companion, in the order in which they are printed and their faults reported.
+static SETTINGS: Table = &[
+    setting("log.level", "LOG_LEVEL", "Default level, then filters").default("info"),
+    setting("log.json", "LOG_JSON", "Log one JSON object a line").switch().default("false"),
+    setting("companion.replica_hosts", "OLLIN_REPLICA_HOSTS", "The replicas' own hosts, separated by commas")
+        .list()
+        .flag("replica-hosts"),
+    setting("companion.replica_database_port", "OLLIN_REPLICA_DATABASE_PORT", "The replicas' database port")
+        .number()
+        .flag("replica-database-port")
+        .default("5432"),
+    setting(
+        "companion.replica_signer_port",
+        "OLLIN_REPLICA_SIGNER_PORT",
+        "The replicas' signer port; unset: no signer is offered",
+    )
+    .number()
+    .flag("replica-signer-port"),
+    setting("companion.database_name", "OLLIN_DATABASE_NAME", "The name that `ollin cluster create` printed")
+        .flag("database-name"),
+    setting("ports.authority", "OLLIN_PORTS_AUTHORITY", "The cluster's ca.pem, the only authority that is trusted")
+        .flag("authority"),
+    setting("ports.secret_file", "OLLIN_PORTS_SECRET_FILE", "File with this node's line NAME SECRET").flag("secret-file"),
+    setting("ports.listen_address", "OLLIN_PORTS_LISTEN_ADDRESS", "Address on which all three ports listen").default("127.0.0.1"),
+    setting("ports.database_port", "OLLIN_DATABASE_PORT", "Port at which the node finds its HA database")
+        .number()
+        .default("15432"),
+    setting("ports.signer_port", "OLLIN_SIGNER_PORT", "Port at which the node finds its remote signer").number().default("19000"),
+    setting("rpc.port", "AZTEC_PORT", "Port of /status and /metrics").number().flag("port").default("18080"),
+];
+
+/// Declares a setting. The node's secret is in the same `.env` file or beside it, and may be pasted into any of them by mistake.
+const fn setting(key: &'static str, env: &'static str, help: &'static str) -> Setting {
+    text(key, env, help).hiding_port_secrets()
+}
+
+/// Everything that a companion is started with.
+#[derive(Debug)]
+pub struct CompanionSettings {
+    /// The replicas and the ports.
+    pub companion: CompanionConfig,
+    /// The settings of the log.
+    pub log: LogConfig,
+    /// Warnings about these settings, which are logged once at start.
+    pub notes: Vec<String>,
+    printed: String,
+}
+
+/// The command line of `ollin companion`, unchecked.
+#[derive(Clone, Debug, Default, Args)]
+pub struct CompanionRequest {
+    /// TOML file with settings [env: OLLIN_CONFIG]
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    flags: CompanionFlags,
+}
+
+/// The settings of a companion that were given as flags.
+#[derive(Clone, Debug, Default)]
+struct CompanionFlags(SettingFlags);
+
+impl CompanionSettings {
+    /// Reads and checks all settings. The files that they name are read when the companion opens.
+    ///
+    /// # Errors
+    /// [`ConfigError`] with every fault found.
+    pub fn load(request: &CompanionRequest, environment: &Environment) -> Result<Self, ConfigError> {
+        let environment = &environment.iter().map(|(name, value)| (name.clone(), ollin_text::unquoted(value))).collect();
+        let (mut faults, mut notes) = (Vec::new(), unknown_variables(environment));
+        let layers = Layers::gather(SETTINGS, (&request.flags.0, request.config.as_deref()), environment, &mut faults);
+        let mut reader = Reader::new(&layers, &mut faults);
+        let (log, companion) = (LogConfig::read(&mut reader, &mut notes), read(&mut reader));
+        let Some((log, companion)) = log.zip(companion).filter(|_| faults.is_empty()) else { return Err(ConfigError { faults }) };
+        if !companion.listen.is_loopback() {
+            notes.push(format!(
+                "OLLIN_PORTS_LISTEN_ADDRESS is {}, and a companion has no TLS: see that only its own node can reach its ports",
+                companion.listen
+            ));
+        }
+        Ok(Self { companion, log, notes, printed: print::render(&layers) })
+    }
+
+    /// Returns the settings in force as TOML, each with its origin.
+    pub fn print(&self) -> &str {
+        &self.printed
+    }
+}
+
+fn read(reader: &mut Reader<'_>) -> Option<CompanionConfig> {
+    let replica_hosts = reader.required("companion.replica_hosts", hosts);
+    let replica_database_port = reader.required("companion.replica_database_port", parse::port);
+    let replica_signer_port = reader.optional(REPLICA_SIGNER_PORT, parse::port);
+    if replica_signer_port.is_some() && replica_signer_port == replica_database_port {
+        reader.refuse(REPLICA_SIGNER_PORT, Expected::rule("another port than companion.replica_database_port"));
+    }
+    let database_name = reader.required("companion.database_name", database_name);
+    let authority = reader.optional("ports.authority", |text| existing_file(text, "copy the cluster's ca.pem there"));
+    let secret_file =
+        reader.required("ports.secret_file", |text| existing_file(text, "write this node's line `NAME SECRET` into it"));
+    let listen = reader.required("ports.listen_address", parse::ip);
+    let [database_port, signer_port, status_port] =
+        distinct_ports(reader, ["ports.database_port", "ports.signer_port", "rpc.port"]);
+    Some(CompanionConfig {
+        replica_hosts: replica_hosts?,
+        replica_database_port: replica_database_port?,
+        replica_signer_port,
+        database_name: database_name?,
+        authority,
+        secret_file: secret_file?,
+        listen: listen?,
+        database_port: database_port?,
+        signer_port: signer_port?,
+        status_port: status_port?,
+    })
+}
+
+fn distinct_ports(reader: &mut Reader<'_>, keys: [&str; 3]) -> [Option<u16>; 3] {
+    let ports = keys.map(|key| reader.required(key, parse::port));
+    for (index, port) in ports.iter().enumerate().filter(|(_, port)| port.is_some()) {
+        if let Some(earlier) = ports[..index].iter().position(|other| other == port) {
+            reader.refuse(keys[index], Expected::rule(format!("another port than {}", keys[earlier])));
+        }
+    }
+    ports
+}
+
+fn hosts(text: &str) -> Result<Vec<ReplicaHost>, Expected> {
+    let rule = || {
+        Expected::rule("host names or IP addresses, separated by commas")
+            .remedy("leave scheme and port out, the ports are OLLIN_REPLICA_DATABASE_PORT and OLLIN_REPLICA_SIGNER_PORT")
+    };
+    let hosts = text.split(',').map(str::trim).filter(|host| !host.is_empty()).map(str::parse);
+    let hosts: Vec<ReplicaHost> = hosts.collect::<Result<_, _>>().map_err(|_| rule())?;
+    let has_duplicate = hosts.iter().enumerate().any(|(index, host)| hosts[..index].contains(host));
+    match hosts.len() {
+        0 => Err(rule()),
+        1..=HOSTS_MAX if has_duplicate => Err(Expected::rule("each host once").remedy("name every replica by its own host")),
+        1..=HOSTS_MAX => Ok(hosts),
+        _ => Err(Expected::rule(format!("at most {HOSTS_MAX} hosts"))),
+    }
+}
+
+fn database_name(text: &str) -> Result<String, Expected> {
+    let is_id = |id: &str| id.len() == 8 && id.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    if text.strip_prefix("ollin-").is_some_and(is_id) {
+        return Ok(text.to_owned());
+    }
+    Err(Expected::rule("`ollin-` and 8 hex digits").remedy("`ollin status` at a replica shows the name of its database"))
+}
+
+/// Refuses a path without a file, because it may be the secret itself, which the error of opening it would repeat.
+fn existing_file(text: &str, remedy: &str) -> Result<PathBuf, Expected> {
+    let path = if ollin_text::secret::is_key(text) { PathBuf::from(text) } else { parse::path(text)? };
+    match path.try_exists() {
+        Ok(false) => Err(Expected::rule("a file that exists").remedy(remedy)),
+        Ok(true) | Err(_) => Ok(path),
+    }
+}
+
+/// Returns a note for each of Ollin's variables that a companion does not read. A node's variables may be in the same file.
+fn unknown_variables(environment: &Environment) -> Vec<String> {
+    let is_read = |name: &str| OTHER_OWN.contains(&name) || SETTINGS.iter().any(|setting| setting.env == name);
+    let unknown =
+        environment.iter().filter(|(name, value)| name.starts_with("OLLIN_") && !is_read(name) && !value.trim().is_empty());
+    unknown.map(|(name, _)| format!("{name} is set, but a companion has no such setting")).collect()
+}
+
+impl Args for CompanionFlags {
+    fn augment_args(command: Command) -> Command {
+        SettingFlags::declare(SETTINGS, command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for CompanionFlags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut flags = Self::default();
+        flags.update_from_arg_matches(matches)?;
+        Ok(flags)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.0.take_from(SETTINGS, matches);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECRET: &str = "Zq3_x8LmT0aBcDeFgHiJkLmNoPqRsTuVw";
+
+    fn load(changes: &[(&str, &str)]) -> Result<CompanionSettings, ConfigError> {
+        let required = [
+            ("OLLIN_REPLICA_HOSTS", "\"one.example, 192.0.2.2,[2001:db8::3],\""),
+            ("OLLIN_DATABASE_NAME", "ollin-1f3a9c07"),
+            ("OLLIN_PORTS_SECRET_FILE", "/dev/null"),
+        ];
+        let environment = required.iter().chain(changes).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        CompanionSettings::load(&CompanionRequest::default(), &environment)
+    }
+
+    #[test]
+    fn three_settings_are_enough_and_a_nodes_variables_do_no_harm() {
+        let CompanionSettings { companion, notes, .. } = load(&[("VALIDATOR_HA_SIGNING_ENABLED", "true")]).unwrap();
+        assert_eq!(
+            companion.replica_hosts.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            ["one.example", "192.0.2.2", "2001:db8::3"]
+        );
+        let ports = (companion.database_port, companion.signer_port, companion.status_port);
+        assert_eq!(ports, (CompanionConfig::DEFAULT_DATABASE_PORT, CompanionConfig::DEFAULT_SIGNER_PORT, 18080));
+        assert_eq!((companion.replica_database_port, companion.replica_signer_port, notes), (5432, None, Vec::new()));
+    }
+
+    #[test]
+    fn an_exposed_address_and_a_misspelt_variable_draw_a_warning() {
+        let notes = load(&[("OLLIN_PORTS_LISTEN_ADDRESS", "0.0.0.0"), ("OLLIN_REPLICA_HOST", "a")]).unwrap().notes;
+        assert!(notes[0].starts_with("OLLIN_REPLICA_HOST is set") && notes[1].contains("no TLS"), "{notes:?}");
+    }
+
+    #[test]
+    fn a_fault_names_the_setting_and_the_remedy_and_no_secret() {
+        let url = format!("postgresql://node-1:{SECRET}@one.example:5432/ollin-1f3a9c07");
+        for (name, value, expected) in [
+            ("OLLIN_REPLICA_HOSTS", "", "set OLLIN_REPLICA_HOSTS, --replica-hosts"),
+            ("OLLIN_REPLICA_HOSTS", "one.example:7000", "is one.example:7000, expected host names"),
+            ("OLLIN_REPLICA_HOSTS", "one.example,ONE.example", "each host once"),
+            ("OLLIN_REPLICA_HOSTS", &url, "leave scheme and port out"),
+            ("OLLIN_REPLICA_SIGNER_PORT", &format!("http://127.0.0.1:9000/{SECRET}"), "a port from 1"),
+            ("OLLIN_REPLICA_SIGNER_PORT", "5432", "another port than companion.replica_database_port"),
+            ("OLLIN_DATABASE_NAME", &url, "ollin status"),
+            ("OLLIN_PORTS_SECRET_FILE", SECRET, "a file that exists"),
+            ("OLLIN_PORTS_SECRET_FILE", &"ab".repeat(32), "a file that exists"),
+            ("OLLIN_PORTS_SECRET_FILE", &format!("node-1 {SECRET}"), "a file that exists"),
+            ("OLLIN_PORTS_SECRET_FILE", "/etc/ollin/companion/none", "is /etc/ollin/companion/none, expected a file"),
+            ("AZTEC_PORT", "19000", "another port than ports.signer_port"),
+        ] {
+            let said = load(&[(name, value)]).unwrap_err().to_string();
+            assert!(said.contains(name) && said.contains(expected) && !said.contains(SECRET), "{said}");
+        }
+    }
+}

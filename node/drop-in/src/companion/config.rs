@@ -1,0 +1,167 @@
+//! The settings of a companion, and why they may be refused.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::sync::Arc;
+
+use rustls::pki_types::{ServerName, pem};
+use rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::TlsConnector;
+
+use super::replica::{Endpoint, Replica};
+use crate::config::{PortsError, read_certificates};
+use crate::secrets::Secrets;
+
+/// The number of lines that a companion's file of secrets may have: the node's own, and a second one while that secret is replaced.
+const SECRETS: usize = 2;
+
+/// The replicas that a companion asks, and the ports at which its node reaches it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CompanionConfig {
+    /// `OLLIN_REPLICA_HOSTS`. The first one is preferred until another one has answered in its place.
+    pub replica_hosts: Vec<ReplicaHost>,
+    /// `OLLIN_REPLICA_DATABASE_PORT`.
+    pub replica_database_port: u16,
+    /// `OLLIN_REPLICA_SIGNER_PORT`. Without it the companion offers no signer.
+    pub replica_signer_port: Option<u16>,
+    /// `OLLIN_DATABASE_NAME`, which `ollin cluster create` printed.
+    pub database_name: String,
+    /// `OLLIN_PORTS_AUTHORITY`, the only certificate authority that is trusted. It may be absent if all replicas are on loopback.
+    pub authority: Option<PathBuf>,
+    /// `OLLIN_PORTS_SECRET_FILE`, with the node's line.
+    pub secret_file: PathBuf,
+    /// `OLLIN_PORTS_LISTEN_ADDRESS`, for all three ports.
+    pub listen: IpAddr,
+    /// `OLLIN_DATABASE_PORT`, to which the node connects.
+    pub database_port: u16,
+    /// `OLLIN_SIGNER_PORT`, to which the node connects.
+    pub signer_port: u16,
+    /// `AZTEC_PORT`, for `/status` and `/metrics`.
+    pub status_port: u16,
+}
+
+/// The host name or IP address of a replica, as its certificate bears it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplicaHost(pub(super) ServerName<'static>);
+
+/// Text that is neither a host name nor an IP address.
+#[derive(Debug, thiserror::Error)]
+#[error("expected a host name or an IP address, without a port")]
+pub struct NoHost;
+
+/// The reason why a companion cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum CompanionError {
+    /// The node's secret would travel to another host without TLS.
+    #[error("OLLIN_REPLICA_HOSTS names {host}, which needs TLS: set OLLIN_PORTS_AUTHORITY to the cluster's ca.pem")]
+    NoAuthority {
+        /// The first host that is not on loopback.
+        host: ReplicaHost,
+    },
+    /// The authority's file cannot be read.
+    #[error("OLLIN_PORTS_AUTHORITY is {}, where no certificate is found: name the cluster's ca.pem", path.display())]
+    AuthorityFile {
+        /// The file.
+        path: PathBuf,
+        /// The reason.
+        source: pem::Error,
+    },
+    /// TLS does not accept the authority's certificate.
+    #[error("OLLIN_PORTS_AUTHORITY is {}, whose certificate cannot be used: name the cluster's ca.pem", path.display())]
+    AuthorityCertificate {
+        /// The file.
+        path: PathBuf,
+        /// The reason.
+        source: rustls::Error,
+    },
+    /// The file of secrets or a port cannot be used.
+    #[error(transparent)]
+    Ports(#[from] PortsError),
+}
+
+impl CompanionConfig {
+    /// The default of `OLLIN_DATABASE_PORT`.
+    pub const DEFAULT_DATABASE_PORT: u16 = 15432;
+    /// The default of `OLLIN_SIGNER_PORT`.
+    pub const DEFAULT_SIGNER_PORT: u16 = 19000;
+
+    pub(super) fn secrets(&self) -> Result<Secrets, PortsError> {
+        Secrets::open(&self.secret_file, SECRETS).map_err(|source| PortsError::Secrets { path: self.secret_file.clone(), source })
+    }
+
+    pub(super) fn replicas(&self) -> Result<Vec<Replica>, CompanionError> {
+        let tls = self.authority.as_deref().map(connector).transpose()?;
+        if let Some(host) = self.replica_hosts.iter().find(|host| tls.is_none() && !host.is_loopback()) {
+            return Err(CompanionError::NoAuthority { host: host.clone() });
+        }
+        let endpoint = |host: &ReplicaHost| Endpoint {
+            host: host.clone(),
+            database_port: self.replica_database_port,
+            signer_port: self.replica_signer_port,
+            database_name: self.database_name.clone(),
+            tls: tls.clone(),
+        };
+        Ok(self.replica_hosts.iter().map(endpoint).map(Replica::new).collect())
+    }
+}
+
+impl ReplicaHost {
+    /// Joins the host with a port, as a URL has them.
+    pub(super) fn with_port(&self, port: u16) -> String {
+        let host = self.to_string();
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+
+    fn is_loopback(&self) -> bool {
+        let host = self.to_string();
+        host.parse().map_or(host == "localhost", |address: IpAddr| address.is_loopback())
+    }
+}
+
+impl FromStr for ReplicaHost {
+    type Err = NoHost;
+
+    fn from_str(text: &str) -> Result<Self, NoHost> {
+        let bracketed = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+        let host = bracketed.filter(|inner| inner.contains(':')).unwrap_or(text);
+        ServerName::try_from(host.to_ascii_lowercase()).map(Self).map_err(|_| NoHost)
+    }
+}
+
+impl fmt::Display for ReplicaHost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.to_str())
+    }
+}
+
+fn connector(path: &Path) -> Result<TlsConnector, CompanionError> {
+    let unusable = |source| CompanionError::AuthorityCertificate { path: path.to_owned(), source };
+    let mut roots = RootCertStore::empty();
+    for certificate in
+        read_certificates(path).map_err(|source| CompanionError::AuthorityFile { path: path.to_owned(), source })?
+    {
+        roots.add(certificate).map_err(unusable)?;
+    }
+    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let config = builder.with_safe_default_protocol_versions().map_err(unusable)?;
+    Ok(Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_is_a_name_or_an_address_of_either_kind() {
+        let with_port = |text: &str| text.parse::<ReplicaHost>().ok().map(|host| host.with_port(1));
+        let hosts = [("One.Example", "one.example:1"), ("192.0.2.1", "192.0.2.1:1"), ("::1", "[::1]:1"), ("[::1]", "[::1]:1")];
+        for (text, expected) in hosts {
+            assert_eq!(with_port(text).as_deref(), Some(expected));
+        }
+        for text in ["", "one.example:7000", "[::1]:7000", "https://one.example", "one two", "[HOST]", "192.0.2"] {
+            assert_eq!(with_port(text), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The companion's database port, to which the node connects.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ollin_planted::{Fault, planted};
+use pgwire::messages::PgWireBackendMessage as Backend;
+use pgwire::messages::response::{CommandComplete, ReadyForQuery, TransactionStatus};
+use tokio::time::{Instant, timeout_at};
+
+use super::Shared;
+use super::database_connection::DatabaseConnection;
+use super::forwarder::NoAnswer;
+use super::frame::{Request, find_request};
+use crate::client_kind::ClientKind;
+use crate::database::{Client, Ended, SqlError, Wire, admit, close, report};
+use crate::listener::Arrival;
+
+/// The time that a node may take from the first byte of a request to its last.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Serves a connection until the node closes it.
+pub(super) async fn serve(arrival: Arrival, shared: Arc<Shared>) {
+    let Some((mut wire, client)) = admit(arrival, &shared.access, &shared.database_name, &shared.activity).await else { return };
+    if let Err(ended) = forward_requests(&mut wire, &client, &shared).await {
+        close(wire, client.peer, ended, &shared.activity).await;
+    }
+}
+
+async fn forward_requests(wire: &mut Wire, client: &Client, shared: &Shared) -> Result<(), Ended> {
+    let login = client.login.as_ref().ok_or(SqlError::Login)?;
+    loop {
+        shared.last_use.touch();
+        let request = read_request(wire).await?;
+        client.require_listed(&shared.access)?;
+        if client.kind == ClientKind::Companion {
+            // A companion that names its own port as a replica's would forward each request for ever.
+            return Err(SqlError::CompanionAsksCompanion.into());
+        }
+        shared.last_use.touch();
+        match shared.forwarder.forward::<DatabaseConnection>(login, request).await {
+            Ok(answer) => {
+                wire.write(&answer.frames).await?;
+                if answer.is_fatal {
+                    return Err(Ended::Closed);
+                }
+            }
+            Err(unanswered) => {
+                wire.outbox.push(error_frame(&unanswered, client.peer, shared));
+                wire.outbox.push(Backend::ReadyForQuery(ReadyForQuery::new(TransactionStatus::Idle)));
+                wire.flush().await?;
+            }
+        }
+    }
+}
+
+/// Reads the frames of one request. It waits for the first byte without a limit, because no idle connection is closed from here.
+async fn read_request(wire: &mut Wire) -> Result<Bytes, Ended> {
+    if wire.inbox.is_empty() {
+        wire.read_more().await?;
+    }
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
+    loop {
+        match find_request(&wire.inbox)? {
+            Request::Whole(bytes) => return Ok(wire.inbox.split_to(bytes).freeze()),
+            Request::Terminate => return Err(Ended::Closed),
+            Request::Partial => timeout_at(deadline, wire.read_more()).await.map_err(|_| SqlError::PartialRequest)??,
+        }
+    }
+}
+
+/// Returns the only frame that the companion makes up in answer to a statement.
+fn error_frame(unanswered: &NoAnswer, peer: SocketAddr, shared: &Shared) -> Backend {
+    if planted(Fault::UpdateMadeUp) {
+        return Backend::CommandComplete(CommandComplete::new("UPDATE 0".to_owned()));
+    }
+    let said = unanswered.to_string();
+    let error = if unanswered.is_misconfigured() { SqlError::NoReplicaAccepts(said) } else { SqlError::NoReplicaAnswers(said) };
+    report(&shared.activity, peer, &error);
+    error.response("ERROR", ClientKind::Direct)
+}

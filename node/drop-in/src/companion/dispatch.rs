@@ -1,0 +1,189 @@
+//! The rule that decides when a copy of one request goes to which replica. It has no IO, and the time is an argument.
+
+use std::time::Duration;
+
+use ollin_planted::{Fault, planted};
+
+/// The time after which the node gets an error.
+pub(super) const GIVE_UP_AFTER: Duration = Duration::from_secs(10);
+/// The pause before a replica that could not serve is asked again.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+
+/// The progress of one request. Replicas are numbered in the order in which they are asked, and times count from the request's arrival.
+#[derive(Debug)]
+pub(super) struct Dispatch {
+    replicas: Vec<ReplicaState>,
+    /// The time without an answer after which the next replica gets a copy too.
+    copy_delay: Duration,
+    next_copy_at: Duration,
+    /// The replica after the one that was asked last.
+    next_in_turn: usize,
+    is_answered: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ReplicaState {
+    /// The replica may get a copy from this time on.
+    Free { from: Duration },
+    /// The replica has a copy, and owes its answer.
+    Asked,
+    /// The replica does not accept this companion, so asking again would not help.
+    Misconfigured,
+}
+
+/// The way in which one copy ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// The replica gave a final answer, which may be a refusal.
+    Answered,
+    /// The connection failed, or the replica said "ask elsewhere".
+    Unavailable,
+    /// The secret, the certificate or the database's name does not fit this replica.
+    Misconfigured,
+}
+
+/// The next thing that the caller does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    /// Send a copy to this replica.
+    Send(usize),
+    /// Wait until this time, or until a copy ends.
+    WaitUntil(Duration),
+    /// Send nothing more. If no replica has answered, the node gets an error.
+    Stop,
+}
+
+impl Dispatch {
+    pub(super) fn new(replicas: usize, copy_delay: Duration) -> Self {
+        let replicas = vec![ReplicaState::Free { from: Duration::ZERO }; replicas];
+        Self { replicas, copy_delay, next_copy_at: Duration::ZERO, next_in_turn: 0, is_answered: false }
+    }
+
+    /// Decides what to do now.
+    pub(super) fn next(&mut self, now: Duration) -> Action {
+        let is_hopeless = self.replicas.iter().all(|state| *state == ReplicaState::Misconfigured);
+        if (self.is_answered && !planted(Fault::AsksOnAfterRefusal)) || is_hopeless || now >= GIVE_UP_AFTER {
+            return Action::Stop;
+        }
+        let in_turn = (0..self.replicas.len()).map(|step| (self.next_in_turn + step) % self.replicas.len());
+        let due = |replica| match self.replicas[replica] {
+            ReplicaState::Free { from } => Some((replica, from.max(self.next_copy_at).max(now))),
+            ReplicaState::Asked | ReplicaState::Misconfigured => None,
+        };
+        match in_turn.filter_map(due).min_by_key(|(_, at)| *at) {
+            Some((replica, at)) if at == now => {
+                self.replicas[replica] = ReplicaState::Asked;
+                (self.next_copy_at, self.next_in_turn) = (now + self.copy_delay, replica + 1);
+                Action::Send(replica)
+            }
+            Some((_, at)) => Action::WaitUntil(at.min(GIVE_UP_AFTER)),
+            None => Action::WaitUntil(GIVE_UP_AFTER),
+        }
+    }
+
+    /// Notes how the copy at `replica` ended.
+    pub(super) fn report(&mut self, replica: usize, outcome: Outcome, now: Duration) {
+        self.next_copy_at = now;
+        match outcome {
+            Outcome::Answered => self.is_answered = true,
+            Outcome::Unavailable => self.replicas[replica] = ReplicaState::Free { from: now + RETRY_BACKOFF },
+            Outcome::Misconfigured => self.replicas[replica] = ReplicaState::Misconfigured,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    const COPY_DELAY: Duration = Duration::from_millis(100);
+
+    /// The copies of one request, and the time at which the rule stopped.
+    #[derive(Debug, Default)]
+    struct Run {
+        /// The time in milliseconds and the replica of each copy.
+        copies: Vec<(u128, usize)>,
+        answered_by: Vec<usize>,
+        stopped_at: Duration,
+    }
+
+    /// Plays one request. The n-th copy ends after the time and with the outcome of the script's n-th entry; the script repeats.
+    fn play(replicas: usize, script: &[(u64, Outcome)]) -> Run {
+        let (mut dispatch, mut script) = (Dispatch::new(replicas, COPY_DELAY), script.iter().cycle());
+        let (mut run, mut now, mut pending) = (Run::default(), Duration::ZERO, BTreeMap::new());
+        let mut may_be_asked_from = vec![Duration::ZERO; replicas];
+        loop {
+            match dispatch.next(now) {
+                Action::Send(replica) => {
+                    assert_eq!(run.answered_by, [0; 0], "a copy was sent after a final answer");
+                    assert!(now >= may_be_asked_from[replica], "replica {replica} was asked again too early");
+                    let (after_ms, outcome) = script.next().unwrap();
+                    let earlier = pending.insert(replica, (now + Duration::from_millis(*after_ms), *outcome));
+                    assert_eq!(earlier, None, "replica {replica} has two copies");
+                    run.copies.push((now.as_millis(), replica));
+                }
+                Action::WaitUntil(until) => {
+                    assert!(until > now && until <= GIVE_UP_AFTER);
+                    now = pending.values().map(|(at, _)| *at).fold(until, Duration::min);
+                    let Some((&replica, &(_, outcome))) = pending.iter().find(|(_, (at, _))| *at == now) else { continue };
+                    pending.remove(&replica);
+                    dispatch.report(replica, outcome, now);
+                    match outcome {
+                        Outcome::Answered => run.answered_by.push(replica),
+                        Outcome::Unavailable => may_be_asked_from[replica] = now + RETRY_BACKOFF,
+                        Outcome::Misconfigured => may_be_asked_from[replica] = Duration::MAX,
+                    }
+                }
+                Action::Stop => {
+                    let is_hopeless = may_be_asked_from.iter().all(|from| *from == Duration::MAX);
+                    assert!(!run.answered_by.is_empty() || is_hopeless || now == GIVE_UP_AFTER, "it gave up early");
+                    return Run { stopped_at: now, ..run };
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_prompt_answer_needs_one_copy() {
+        assert_eq!(play(3, &[(99, Outcome::Answered)]).copies, [(0, 0)]);
+    }
+
+    #[test]
+    fn a_failure_moves_on_at_once_and_silence_after_the_delay() {
+        let run = play(
+            3,
+            &[(5, Outcome::Unavailable), (4000, Outcome::Unavailable), (300, Outcome::Answered), (4000, Outcome::Answered)],
+        );
+        assert_eq!((run.copies, run.answered_by), (vec![(0, 0), (5, 1), (105, 2), (205, 0)], vec![2]));
+    }
+
+    #[test]
+    fn the_node_hears_at_once_that_no_replica_accepts_the_companion() {
+        assert_eq!(play(3, &[(2, Outcome::Misconfigured)]).stopped_at, Duration::from_millis(6));
+    }
+
+    fn ending() -> impl Strategy<Value = (u64, Outcome)> {
+        let outcome =
+            prop_oneof![6 => Just(Outcome::Unavailable), 2 => Just(Outcome::Misconfigured), 1 => Just(Outcome::Answered)];
+        (prop_oneof![0..3_u64, 0..300_u64, Just(4000)], outcome)
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(29), failure_persistence: None, ..ProptestConfig::default() })]
+
+        #[test]
+        fn one_answer_comes_from_an_asked_replica_and_no_copy_follows_it(
+            replicas in 1..6_usize,
+            script in prop::collection::vec(ending(), 1..12),
+        ) {
+            let run = play(replicas, &script);
+            prop_assert!(run.answered_by.len() <= 1 && run.stopped_at <= GIVE_UP_AFTER);
+            prop_assert_eq!(run.copies[0], (0, 0));
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Sending a request to the replicas until one of them gives a final answer.
+
+use std::convert::Infallible;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+use super::dispatch::{Action, Dispatch, GIVE_UP_AFTER, Outcome};
+use super::failure::Failure;
+use super::latency::Latency;
+use super::pool::Connection;
+use super::replica::Replica;
+use crate::secrets::{Login, Secrets};
+
+/// All replicas of the cluster. Each lock is held for one read or update.
+pub(super) struct Forwarder {
+    pub(super) replicas: Vec<Arc<Replica>>,
+    /// The index of the replica whose answer was used last. A signer's call finds there the grant that its insert left.
+    preferred: AtomicUsize,
+    latency: Mutex<Latency>,
+    /// The tasks that read and drop late answers, so that their connections can be kept.
+    late_copies: Mutex<JoinSet<()>>,
+}
+
+/// The error for a request that no replica has answered. It names what each replica said last.
+#[derive(Debug)]
+pub(super) struct NoAnswer {
+    /// Each replica's host and latest failure; `None` if it was silent.
+    failures: Vec<(String, Option<Failure>)>,
+}
+
+impl Forwarder {
+    pub(super) fn new(replicas: Vec<Replica>) -> Self {
+        let replicas = replicas.into_iter().map(Arc::new).collect();
+        Self { replicas, preferred: AtomicUsize::new(0), latency: Mutex::default(), late_copies: Mutex::default() }
+    }
+
+    /// Returns the first final answer that a replica gives to `request`.
+    pub(super) async fn forward<C: Connection>(&self, login: &Login, request: Bytes) -> Result<C::Answer, NoAnswer> {
+        let (order, started, answered) = (self.order(), Instant::now(), CancellationToken::new());
+        let mut dispatch = Dispatch::new(order.len(), self.latency.lock().copy_delay());
+        let (mut copies, mut failures, mut answer) = (FuturesUnordered::new(), vec![None; order.len()], None);
+        let mut counter = "ollin_companion_requests_total";
+        loop {
+            match dispatch.next(started.elapsed()) {
+                Action::Send(turn) => {
+                    let replica = Arc::clone(&self.replicas[order[turn]]);
+                    metrics::counter!(counter, "replica" => replica.endpoint.host.to_string(), "port" => C::PORT).increment(1);
+                    counter = "ollin_companion_copies_total";
+                    let (login, request, answered, sent) = (login.clone(), request.clone(), answered.clone(), Instant::now());
+                    copies.push(async move { (turn, replica.ask::<C>(&login, request, &answered).await, sent) });
+                }
+                Action::WaitUntil(until) => tokio::select! {
+                    biased;
+                    Some((turn, Some(outcome), sent)) = copies.next() => {
+                        dispatch.report(turn, outcome.as_ref().map_or_else(Failure::outcome, |_| Outcome::Answered), started.elapsed());
+                        match outcome {
+                            Ok(given) => answer = Some((turn, given, sent)),
+                            Err(failure) => failures[turn] = Some(failure),
+                        }
+                    }
+                    () = sleep_until(started + until) => {}
+                },
+                Action::Stop => break,
+            }
+        }
+        answered.cancel();
+        if !copies.is_empty() {
+            self.finish_in_background(copies.for_each(async |_| ()));
+        }
+        let Some((turn, answer, sent)) = answer else {
+            metrics::counter!("ollin_companion_unanswered_total", "port" => C::PORT).increment(1);
+            let hosts = order.iter().map(|index| self.replicas[*index].endpoint.host.to_string());
+            return Err(NoAnswer { failures: hosts.zip(failures).collect() });
+        };
+        self.preferred.store(order[turn], Ordering::Relaxed);
+        self.latency.lock().record(sent, Instant::now());
+        Ok(answer)
+    }
+
+    /// Tells whether some replica answered its latest probe.
+    pub(super) fn is_served(&self) -> bool {
+        self.replicas.iter().any(|replica| replica.health().serves == Some(true))
+    }
+
+    /// Returns the indexes of the replicas in the order in which a request asks them.
+    ///
+    /// The preferred replica comes first, and those whose latest probe failed come last.
+    pub(super) fn order(&self) -> Vec<usize> {
+        let (preferred, count) = (self.preferred.load(Ordering::Relaxed), self.replicas.len());
+        let mut order: Vec<usize> = (0..count).map(|step| (preferred + step) % count).collect();
+        order.sort_by_cached_key(|index| self.replicas[*index].health().serves == Some(false));
+        order
+    }
+
+    pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {
+        let mut probes: FuturesUnordered<_> = self.replicas.iter().map(|replica| replica.probe_forever(secrets)).collect();
+        match probes.next().await {
+            Some(never) => never,
+            None => std::future::pending().await,
+        }
+    }
+
+    fn finish_in_background(&self, copies: impl Future<Output = ()> + Send + 'static) {
+        let mut late_copies = self.late_copies.lock();
+        while late_copies.try_join_next().is_some() {}
+        late_copies.spawn(copies);
+    }
+}
+
+impl NoAnswer {
+    /// Tells whether every replica refused the secret, the certificate or the database's name.
+    pub(super) fn is_misconfigured(&self) -> bool {
+        self.failures.iter().all(|(_, failure)| matches!(failure, Some(Failure::Misconfigured(_))))
+    }
+}
+
+impl fmt::Display for NoAnswer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_misconfigured() {
+            f.write_str("no replica accepts this companion's settings")?;
+        } else {
+            write!(f, "no replica has answered within {} s, see `ollin status`", GIVE_UP_AFTER.as_secs())?;
+        }
+        self.failures.iter().try_for_each(|(host, failure)| match failure {
+            Some(failure) => write!(f, "; {host}: {failure}"),
+            None => write!(f, "; {host}: no answer"),
+        })
+    }
+}

@@ -1,0 +1,30 @@
+//! Hostile frames from a node and from a replica.
+
+use ollin_fuzz::Fuzz;
+
+use super::frame::{Request, find_answer, find_request};
+use super::tests::{error, frame, ready};
+use crate::database::FRAME_BYTES;
+use crate::database::fuzz::{ANNOUNCED, answers_of_a_replica, statement_frames};
+
+/// A second answer to one request would stay on the connection, and the next request would get it.
+#[test]
+fn a_replica_gives_at_most_one_answer_to_a_request_and_nothing_after_it() {
+    Fuzz::new("companion-request").seeds(statement_frames()).free_bytes(ANNOUNCED).run(|bytes| {
+        let Ok(Request::Whole(size)) = find_request(bytes) else { return };
+        assert!(size <= FRAME_BYTES && find_request(&bytes[..size - 1]).is_ok_and(|start| start == Request::Partial));
+        let answers = answers_of_a_replica(&bytes[..size]);
+        assert!(find_answer(&answers).unwrap().is_none_or(|end| end.bytes == answers.len()));
+    });
+}
+
+#[test]
+fn the_end_of_an_answer_does_not_depend_on_what_follows_it() {
+    let seeds =
+        [[frame(b'C', b"UPDATE 1\0"), ready()].concat(), [error("ERROR", "57P03"), ready()].concat(), error("FATAL", "28P01")];
+    Fuzz::new("companion-answer").seeds(seeds).run(|bytes| {
+        let Ok(Some(end)) = find_answer(bytes) else { return };
+        assert!(matches!(find_answer(&bytes[..end.bytes - 1]), Ok(None)));
+        assert_eq!(find_answer(&bytes[..end.bytes]).ok().flatten(), Some(end));
+    });
+}

@@ -1,0 +1,183 @@
+//! One replica as the companion knows it: where it is, the connections to it, and how it has answered lately.
+
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::future::join_all;
+use ollin_planted::{Fault, planted};
+use parking_lot::Mutex;
+use tokio::net::TcpStream;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio_rustls::TlsConnector;
+use tokio_util::sync::CancellationToken;
+
+use super::config::ReplicaHost;
+use super::database_connection::DatabaseConnection;
+use super::failure::Failure;
+use super::pool::{Connection, Pool};
+use super::signer_connection::SignerConnection;
+use crate::listener::tune;
+use crate::secrets::{Login, Secrets};
+
+/// The time after which a connection that owes an answer is closed. A replica that runs ends all waits of a request before this.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// The frame of the simple query `SELECT 1`.
+const PROBE: Bytes = Bytes::from_static(b"Q\0\0\0\x0dSELECT 1\0");
+
+/// A replica and the companion's connections to it.
+pub(super) struct Replica {
+    pub(super) endpoint: Endpoint,
+    pub(super) database: Pool<DatabaseConnection>,
+    pub(super) signer: Pool<SignerConnection>,
+    /// Whether the latest use of the database port showed that the replica belongs to this cluster.
+    is_name_accepted: AtomicBool,
+    /// The lock is held for one read or update.
+    health: Mutex<Health>,
+}
+
+/// The address of a replica, and what it must prove.
+pub(super) struct Endpoint {
+    pub(super) host: ReplicaHost,
+    pub(super) database_port: u16,
+    pub(super) signer_port: Option<u16>,
+    pub(super) database_name: String,
+    /// `None` only for a replica on loopback.
+    pub(super) tls: Option<TlsConnector>,
+}
+
+/// The results of a replica's latest probe and requests.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Health {
+    /// Whether the replica answered the latest probe; `None` before the first probe has ended.
+    pub(super) serves: Option<bool>,
+    /// The latest failure of a probe or a request, and its time.
+    pub(super) last_error: Option<(String, Instant)>,
+}
+
+impl Replica {
+    pub(super) fn new(endpoint: Endpoint) -> Self {
+        let is_name_accepted = AtomicBool::new(false);
+        Self { endpoint, database: Pool::new(), signer: Pool::new(), is_name_accepted, health: Mutex::default() }
+    }
+
+    pub(super) fn health(&self) -> Health {
+        self.health.lock().clone()
+    }
+
+    /// Sends one copy of a request. Returns `None` if the request was `answered` elsewhere before this copy could be sent.
+    pub(super) async fn ask<C: Connection>(
+        &self,
+        login: &Login,
+        request: Bytes,
+        answered: &CancellationToken,
+    ) -> Option<Result<C::Answer, Failure>> {
+        let copy = async {
+            // A signer's call does not name the cluster, and another cluster may have the same certificate authority and secrets.
+            if C::PORT != DatabaseConnection::PORT && !self.is_name_accepted.load(Ordering::Relaxed) {
+                self.probe(login).await?;
+            }
+            self.exchange::<C>(login, request, answered).await
+        };
+        let outcome = copy.await.transpose()?;
+        if let Err(failure) = &outcome {
+            let labels =
+                [("replica", self.endpoint.host.to_string()), ("port", C::PORT.into()), ("reason", failure.reason().into())];
+            metrics::counter!("ollin_companion_failures_total", &labels).increment(1);
+        }
+        Some(outcome)
+    }
+
+    /// Probes the replica under each secret once a second, so that a wrong certificate or secret shows before a duty needs it.
+    pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {
+        let mut ticks = interval(PROBE_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            let logins = secrets.logins();
+            self.database.retain(&logins);
+            self.signer.retain(&logins);
+            let outcomes = join_all(logins.iter().map(|login| self.probe(login))).await;
+            // While a secret is replaced, a replica may know only one of the two.
+            self.note_probe(outcomes.into_iter().reduce(Result::or).and_then(Result::err));
+        }
+    }
+
+    async fn probe(&self, login: &Login) -> Result<(), Failure> {
+        self.exchange::<DatabaseConnection>(login, PROBE, &CancellationToken::new()).await.map(drop)
+    }
+
+    fn note_probe(&self, failure: Option<Failure>) {
+        let (replica, serves) = (self.endpoint.host.to_string(), failure.is_none());
+        metrics::gauge!("ollin_companion_replica_serves", "replica" => replica.clone()).set(u8::from(serves));
+        if self.health.lock().serves.replace(serves) == Some(serves) {
+            return;
+        }
+        match failure {
+            Some(failure) => tracing::warn!(replica, "a replica does not serve: {failure}"),
+            None => tracing::info!(replica, "a replica serves"),
+        }
+    }
+
+    /// Runs one request within [`ANSWER_TIMEOUT`], and notes what its outcome shows about the replica.
+    async fn exchange<C: Connection>(
+        &self,
+        login: &Login,
+        request: Bytes,
+        answered: &CancellationToken,
+    ) -> Result<Option<C::Answer>, Failure> {
+        let outcome = timeout(ANSWER_TIMEOUT, self.exchange_on_connection::<C>(login, request, answered)).await;
+        let outcome = outcome.unwrap_or_else(|_| {
+            // The host may have vanished, and then its other connections look open too.
+            self.database.retain(&[]);
+            self.signer.retain(&[]);
+            Err(Failure::broken(format!("no answer within {} s", ANSWER_TIMEOUT.as_secs())))
+        });
+        match &outcome {
+            Ok(Some(_)) if C::PORT == DatabaseConnection::PORT => self.is_name_accepted.store(true, Ordering::Relaxed),
+            Err(Failure::Connection(_) | Failure::Misconfigured(_)) => self.is_name_accepted.store(false, Ordering::Relaxed),
+            Ok(_) | Err(Failure::AskElsewhere(_)) => {}
+        }
+        outcome
+            .inspect_err(|failure| self.health.lock().last_error = Some((format!("{} port: {failure}", C::PORT), Instant::now())))
+    }
+
+    async fn exchange_on_connection<C: Connection>(
+        &self,
+        login: &Login,
+        request: Bytes,
+        answered: &CancellationToken,
+    ) -> Result<Option<C::Answer>, Failure> {
+        let pool = C::pool(self);
+        let Some(_place) = answered.run_until_cancelled(pool.reserve()).await else { return Ok(None) };
+        let mut connection = match pool.take(login) {
+            Some(connection) => connection,
+            None => C::open(&self.endpoint, login).await?,
+        };
+        let outcome = if answered.is_cancelled() {
+            // Opening the connection took its time, and no copy may follow a final answer.
+            None
+        } else if planted(Fault::LateAnswerReused) {
+            answered.run_until_cancelled(connection.exchange(request)).await
+        } else {
+            Some(connection.exchange(request).await)
+        };
+        match &outcome {
+            None | Some(Ok(_) | Err(Failure::AskElsewhere(_))) => pool.keep(login, connection),
+            // The replica's process has probably ended, and its other connections with it.
+            Some(Err(Failure::Connection(_))) => pool.retain(&[]),
+            Some(Err(Failure::Misconfigured(_))) => {}
+        }
+        outcome.transpose()
+    }
+}
+
+impl Endpoint {
+    /// Opens a TCP connection to one of the replica's ports.
+    pub(super) async fn connect(&self, port: u16) -> Result<TcpStream, Failure> {
+        let connected = TcpStream::connect((self.host.to_string(), port)).await.and_then(tune);
+        connected.map_err(|error| Failure::broken(format!("cannot connect to port {port}: {error}")))
+    }
+}

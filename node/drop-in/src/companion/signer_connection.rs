@@ -1,0 +1,82 @@
+//! A connection from the companion to a replica's signer port.
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::header::{CONTENT_TYPE, HOST, USER_AGENT};
+use hyper::{Request, StatusCode};
+use hyper_util::rt::TokioIo;
+use serde_json::Value;
+use tokio::task::JoinSet;
+
+use super::failure::Failure;
+use super::pool::{Connection, Pool};
+use super::replica::{Endpoint, Replica};
+use crate::client_kind::COMPANION_NAME;
+use crate::listener::Stream;
+use crate::secrets::Login;
+use crate::signer::ASK_ELSEWHERE;
+
+/// The size of the largest answer. The list of 20,000 accounts fits into it.
+const ANSWER_BYTES: usize = 1 << 20;
+
+/// An HTTP/1.1 connection whose requests carry the node's secret as their path.
+pub(super) struct SignerConnection {
+    sender: SendRequest<Full<Bytes>>,
+    host: String,
+    login: Login,
+    /// The task that reads and writes the socket. Dropping the set closes the connection.
+    _driver: JoinSet<hyper::Result<()>>,
+}
+
+/// A replica's answer to a signer's call, exactly as it was sent.
+#[derive(Debug)]
+pub(super) struct CallAnswer {
+    pub(super) status: StatusCode,
+    pub(super) body: Bytes,
+}
+
+impl Connection for SignerConnection {
+    type Answer = CallAnswer;
+
+    const PORT: &'static str = "signer";
+
+    fn pool(replica: &Replica) -> &Pool<Self> {
+        &replica.signer
+    }
+
+    async fn open(endpoint: &Endpoint, login: &Login) -> Result<Self, Failure> {
+        let port = endpoint.signer_port.ok_or_else(|| Failure::misconfigured("OLLIN_REPLICA_SIGNER_PORT is not set"))?;
+        let stream = endpoint.connect(port).await?;
+        let stream: Box<dyn Stream> = match &endpoint.tls {
+            Some(tls) => Box::new(tls.connect(endpoint.host.0.clone(), stream).await?),
+            None => Box::new(stream),
+        };
+        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(Failure::broken)?;
+        let mut driver = JoinSet::new();
+        driver.spawn(connection);
+        Ok(Self { sender, host: endpoint.host.with_port(port), login: login.clone(), _driver: driver })
+    }
+
+    async fn exchange(&mut self, body: Bytes) -> Result<CallAnswer, Failure> {
+        let request = Request::post(format!("/{}", self.login.secret())).header(HOST, &self.host);
+        let request = request.header(USER_AGENT, COMPANION_NAME).header(CONTENT_TYPE, "application/json");
+        self.sender.ready().await.map_err(Failure::broken)?;
+        let response = self.sender.send_request(request.body(Full::new(body)).map_err(Failure::broken)?).await;
+        let (head, body) = response.map_err(Failure::broken)?.into_parts();
+        let body = Limited::new(body, ANSWER_BYTES).collect().await.map_err(Failure::broken)?.to_bytes();
+        if head.status == StatusCode::NOT_FOUND {
+            return Err(Failure::misconfigured("404, for its OLLIN_PORTS_SECRET_FILE does not have this node's secret"));
+        }
+        let error =
+            serde_json::from_slice::<Value>(&body).unwrap_or_default().get_mut("error").map(Value::take).unwrap_or_default();
+        if error["code"] == ASK_ELSEWHERE {
+            return Err(Failure::ask_elsewhere(error["message"].as_str().unwrap_or("it cannot sign now")));
+        }
+        Ok(CallAnswer { status: head.status, body })
+    }
+
+    fn is_reusable(&mut self) -> bool {
+        !self.sender.is_closed()
+    }
+}

@@ -1,0 +1,51 @@
+//! The companion's `/status` and `/metrics`.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::server::conn::http1::Builder;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
+
+use super::Shared;
+use super::replica::Replica;
+use crate::listener::Arrival;
+use crate::signer::{HEAD_BYTES, JSON, TEXT, response};
+
+/// Answers one request, within the time that a client has for a log-in at the other ports.
+pub(super) async fn serve(arrival: Arrival, shared: Arc<Shared>) {
+    let Arrival { stream, peer, mut guest } = arrival;
+    let service = service_fn(|request| std::future::ready(Ok::<_, Infallible>(respond(&request, &shared))));
+    let serving = Builder::new().keep_alive(false).max_buf_size(HEAD_BYTES).serve_connection(TokioIo::new(stream), service);
+    if let Some(Err(error)) = guest.during(serving).await {
+        tracing::debug!(%peer, %error, "a connection of the status port has broken");
+    }
+}
+
+fn respond(request: &Request<Incoming>, shared: &Shared) -> Response<Full<Bytes>> {
+    match (request.method(), request.uri().path()) {
+        (&Method::GET | &Method::HEAD, "/status") => status(shared),
+        (&Method::GET | &Method::HEAD, "/metrics") => response(StatusCode::OK, TEXT, (shared.render_metrics)()),
+        (_, "/status" | "/metrics") => response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n"),
+        _ => response(StatusCode::NOT_FOUND, TEXT, "this port of a companion serves /status and /metrics\n"),
+    }
+}
+
+fn status(shared: &Shared) -> Response<Full<Bytes>> {
+    let (forwarder, serves) = (&shared.forwarder, shared.forwarder.is_served());
+    let preferred = forwarder.order().first().map(|index| forwarder.replicas[*index].endpoint.host.to_string());
+    let replicas: Vec<Value> = forwarder.replicas.iter().map(|replica| describe(replica)).collect();
+    let status = json!({"serves": serves, "database": shared.database_name, "preferred": preferred, "replicas": replicas});
+    response(if serves { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, JSON, format!("{status:#}\n"))
+}
+
+fn describe(replica: &Replica) -> Value {
+    let health = replica.health();
+    let last_error = health.last_error.map(|(message, at)| json!({"message": message, "ago_ms": at.elapsed().as_millis()}));
+    json!({"host": replica.endpoint.host.to_string(), "serves": health.serves == Some(true), "last_error": last_error})
+}

@@ -1,0 +1,212 @@
+//! A whole companion between a node and replicas whose answers each test gives by hand, in orders that real replicas cannot be made to keep.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use tempfile::NamedTempFile;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+
+use super::database_connection::DatabaseConnection;
+use super::frame::{ErrorFrame, Frame, Request, find_request};
+use super::replica::{Endpoint, Replica};
+use super::*;
+use crate::database::{FRAME_BYTES, Wire};
+use crate::secrets::Login;
+
+const SECRET: &str = "0123456789abcdef0123456789abcdef";
+const PATIENCE: Duration = Duration::from_secs(60);
+
+pub(super) fn frame(kind: u8, body: &[u8]) -> Vec<u8> {
+    [&[kind][..], &u32::try_from(body.len() + 4).unwrap().to_be_bytes(), body].concat()
+}
+
+pub(super) fn ready() -> Vec<u8> {
+    frame(b'Z', b"I")
+}
+
+pub(super) fn error(severity: &str, code: &str) -> Vec<u8> {
+    frame(b'E', format!("S{severity}\0C{code}\0Mthe replica's words\0\0").as_bytes())
+}
+
+fn done(tag: &str) -> Vec<u8> {
+    [frame(b'C', format!("{tag}\0").as_bytes()), ready()].concat()
+}
+
+fn query(text: &str) -> Vec<u8> {
+    frame(b'Q', format!("{text}\0").as_bytes())
+}
+
+fn endpoint(port: u16) -> Endpoint {
+    Endpoint { host: "127.0.0.1".parse().unwrap(), database_port: port, signer_port: None, database_name: "db".into(), tls: None }
+}
+
+/// A request that has reached a replica, and the way to answer it.
+struct Received {
+    replica: usize,
+    request: Vec<u8>,
+    answer: oneshot::Sender<Vec<u8>>,
+}
+
+/// A companion without probes, its replicas, and a node that is logged in.
+struct Setup {
+    shared: Arc<Shared>,
+    node: DatabaseConnection,
+    received: mpsc::Receiver<Received>,
+    _secrets: NamedTempFile,
+    _tasks: JoinSet<()>,
+}
+
+impl Setup {
+    async fn new(replicas: usize) -> Self {
+        let (mut tasks, mut endpoints, (sender, received)) = (JoinSet::new(), Vec::new(), mpsc::channel(64));
+        for replica in 0..replicas {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+            endpoints.push(endpoint(listener.local_addr().unwrap().port()));
+            tasks.spawn(accept_as_replica(listener, replica, sender.clone()));
+        }
+        let secrets = NamedTempFile::new().unwrap();
+        std::fs::write(secrets.path(), format!("node-1 {SECRET}")).unwrap();
+        let shared = Arc::new(Shared {
+            access: Arc::new(Access { tls: None, secrets: Some(Secrets::open(secrets.path(), 1).unwrap()) }),
+            database_name: "db".into(),
+            forwarder: Forwarder::new(endpoints.into_iter().map(Replica::new).collect()),
+            activity: Activity::default(),
+            last_use: LastUse::default(),
+            render_metrics: Box::new(String::new),
+            stop: CancellationToken::new(),
+        });
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let (companion, served) = (endpoint(listener.local_addr().unwrap().port()), Arc::clone(&shared));
+        tasks.spawn(async move { database_port::serve(Listener::of(listener).accept().await, served).await });
+        let node = DatabaseConnection::open_as("node", &companion, &Login::new("node-1", SECRET)).await.unwrap();
+        Self { shared, node, received, _secrets: secrets, _tasks: tasks }
+    }
+
+    async fn send(&mut self, bytes: &[u8]) {
+        self.node.wire.write(bytes).await.unwrap();
+    }
+
+    async fn next_request(&mut self) -> Received {
+        timeout(PATIENCE, self.received.recv()).await.unwrap().unwrap()
+    }
+
+    /// Reads the node's next answer. Every request that a replica gets meanwhile is answered by `replicas`.
+    async fn answer(&mut self, mut replicas: impl FnMut(&Received) -> Option<Vec<u8>>) -> Vec<u8> {
+        let (wire, mut unanswered) = (&mut self.node.wire, Vec::new());
+        loop {
+            if let Some(end) = frame::find_answer(&wire.inbox).unwrap() {
+                return wire.inbox.split_to(end.bytes).to_vec();
+            }
+            tokio::select! {
+                read = timeout(PATIENCE, wire.read_more()) => read.unwrap().unwrap(),
+                Some(received) = self.received.recv() => match replicas(&received) {
+                    Some(answer) => drop(received.answer.send(answer)),
+                    None => unanswered.push(received),
+                },
+            }
+        }
+    }
+}
+
+async fn accept_as_replica(listener: TcpListener, replica: usize, received: mpsc::Sender<Received>) {
+    let mut connections = JoinSet::new();
+    while let Ok((stream, _)) = listener.accept().await {
+        connections.spawn(serve_as_replica(stream, replica, received.clone()));
+    }
+}
+
+/// Asks for no password, and answers requests in their order.
+async fn serve_as_replica(mut stream: TcpStream, replica: usize, received: mpsc::Sender<Received>) -> Option<()> {
+    let mut startup = vec![0; usize::try_from(stream.read_u32().await.ok()?).ok()? - 4];
+    stream.read_exact(&mut startup).await.ok()?;
+    stream.write_all(&[frame(b'R', &[0; 4]), ready()].concat()).await.ok()?;
+    let mut wire = Wire::new(stream, &[]);
+    loop {
+        let Request::Whole(size) = find_request(&wire.inbox).ok()? else {
+            wire.read_more().await.ok()?;
+            continue;
+        };
+        let (answer, answered) = oneshot::channel();
+        received.send(Received { replica, request: wire.inbox.split_to(size).to_vec(), answer }).await.ok()?;
+        wire.write(&answered.await.ok()?).await.ok()?;
+    }
+}
+
+fn error_in(answer: &[u8]) -> Option<ErrorFrame> {
+    Frame::at(answer, 0, usize::MAX).unwrap().filter(|frame| frame.kind == b'E').map(|frame| ErrorFrame::read(frame.body))
+}
+
+#[tokio::test]
+async fn a_request_goes_on_unchanged_until_a_replica_answers_and_that_replica_is_preferred() {
+    let mut setup = Setup::new(3).await;
+    let request = [frame(b'P', b"\0update\0\0\0"), frame(b'E', &[0; 5]), frame(b'S', &[])].concat();
+    setup.send(&request).await;
+    let answer = setup.answer(|received| {
+        assert_eq!(received.request, request);
+        [Some([error("ERROR", "57P03"), ready()].concat()), None, Some(done("UPDATE 1"))][received.replica].clone()
+    });
+    assert_eq!(answer.await, done("UPDATE 1"));
+    assert_eq!(setup.shared.forwarder.order(), [2, 0, 1]);
+}
+
+#[tokio::test]
+async fn a_refusal_is_final_whatever_its_code() {
+    for code in ["55000", "XX999"] {
+        let (mut setup, refusal) = (Setup::new(3).await, [error("ERROR", code), ready()].concat());
+        setup.send(&query("update")).await;
+        assert_eq!(setup.answer(|received| (received.replica == 0).then(|| refusal.clone())).await, refusal);
+    }
+}
+
+#[tokio::test]
+async fn a_late_answer_never_reaches_the_next_request() {
+    let mut setup = Setup::new(2).await;
+    setup.send(&query("first")).await;
+    let (one, other) = (setup.next_request().await, setup.next_request().await);
+    let (slow, slow_replica) = (one.answer, one.replica);
+    other.answer.send(done("first")).unwrap();
+    assert_eq!(setup.answer(|_| None).await, done("first"));
+
+    // The preferred replica cannot serve the second request, which so goes to the one that still owes the first answer.
+    setup.send(&query("second")).await;
+    drop(setup.next_request().await.answer.send([error("ERROR", "57P03"), ready()].concat()));
+    // Whichever replica gets the next copy, the slow one has been sent the second request by then.
+    let next = setup.next_request().await;
+    drop(slow.send(done("first, late")));
+    if next.replica == slow_replica {
+        drop(next.answer.send(done("second")));
+    }
+    let answer = setup.answer(|received| (received.replica == slow_replica).then(|| done("second"))).await;
+    assert_eq!(answer, done("second"), "the answer to another request");
+}
+
+#[tokio::test]
+async fn without_any_answer_the_node_gets_an_error_and_keeps_its_connection() {
+    let mut setup = Setup::new(2).await;
+    setup.send(&query("update")).await;
+    let answer = setup.answer(|_| Some(error("FATAL", "28P01"))).await;
+    let error = error_in(&answer).expect("an answer was made up");
+    assert_eq!((error.code.as_str(), error.message.matches("127.0.0.1: 28P01 the replica's words").count()), ("08001", 2));
+    setup.send(&query("update")).await;
+    assert_eq!(setup.answer(|_| Some(done("UPDATE 1"))).await, done("UPDATE 1"));
+}
+
+#[tokio::test]
+async fn a_request_that_is_too_large_or_no_statement_reaches_no_replica() {
+    let many_small_frames = frame(b'H', &[]).repeat(FRAME_BYTES / 5 + 1);
+    for bytes in [
+        frame(b'Q', &vec![0; FRAME_BYTES])[..5].to_vec(),
+        many_small_frames,
+        frame(b'F', &[]),
+        [frame(b'H', &[]), query("after other frames")].concat(),
+        b"Q\0\0\0\x03".to_vec(),
+    ] {
+        let mut setup = Setup::new(1).await;
+        setup.send(&bytes).await;
+        let answer = setup.answer(|_| panic!("it was forwarded")).await;
+        assert_eq!(error_in(&answer).unwrap().code, "08P01");
+    }
+}

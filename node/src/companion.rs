@@ -1,0 +1,56 @@
+//! `ollin companion`: reads its settings, and runs the companion of one official node until a signal.
+
+use anyhow::Context;
+use clap::Args;
+use metrics_exporter_prometheus::PrometheusBuilder;
+use ollin_config::{CompanionRequest, CompanionSettings};
+use ollin_drop_in::Companion;
+
+use crate::start::Signals;
+use crate::telemetry;
+
+/// `ollin companion`.
+#[derive(Debug, Args)]
+pub(crate) struct CompanionArgs {
+    /// Print the settings in force and stop
+    #[arg(long)]
+    print_config: bool,
+    #[command(flatten)]
+    request: CompanionRequest,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// The setting that kept the companion from starting.
+pub(crate) fn run(arguments: &CompanionArgs) -> anyhow::Result<()> {
+    let settings = CompanionSettings::load(&arguments.request, &ollin_config::environment())?;
+    if arguments.print_config {
+        print!("{}", settings.print());
+        return Ok(());
+    }
+    telemetry::init(&settings.log)?;
+    // A companion only passes bytes on, and waking a second thread would take longer than that.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let ended = runtime.block_on(serve(&settings));
+    // A look-up of a replica's name may still hang.
+    runtime.shutdown_background();
+    ended
+}
+
+async fn serve(settings: &CompanionSettings) -> anyhow::Result<()> {
+    let (mut signals, config) = (Signals::listen()?, &settings.companion);
+    settings.notes.iter().for_each(|note| tracing::warn!("{note}"));
+    let (metrics, process) =
+        (PrometheusBuilder::new().install_recorder().context("metrics")?, metrics_process::Collector::default());
+    process.describe();
+    let render_metrics = Box::new(move || {
+        process.collect();
+        metrics.render()
+    });
+    let companion = Companion::open(config, render_metrics).await?;
+    let signer_port = config.replica_signer_port.map(|_| config.signer_port);
+    tracing::info!(address = %config.listen, config.database_port, signer_port, config.status_port, "companion started");
+    companion.run(signals.stop()).await;
+    Ok(())
+}
