@@ -5,6 +5,7 @@ mod create;
 mod duties;
 mod family;
 mod members;
+mod node_settings;
 mod refusal;
 mod sources;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
 use ollin_rpc::view::ClusterStatus;
-use ollin_rpc::{ClusterCreated, CommandRefused, CreateOrder};
+use ollin_rpc::{ClusterCreated, CommandRefused, CompanionSetup, CreateOrder};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -96,14 +96,29 @@ async fn created(arguments: &CreateArgs) -> Result<(), Refusal> {
     }
     if let (Some(family), Some(database)) = (created.family, &created.database) {
         println!("official nodes of {family} sign by the database {database}");
-        match &created.database_url {
-            Some(url) => println!(
-                "give each its own NAME and SECRET, and as host a name that has the addresses of all replicas:\nVALIDATOR_HA_DATABASE_URL={url}"
-            ),
-            None => println!("this replica has no port for them yet: set OLLIN_DATABASE_PORT"),
+        match (&created.companion, &created.database_url) {
+            (Some(companion), _) => print_companion(companion),
+            (None, Some(url)) => {
+                println!("give each its own NAME and SECRET; this URL names one replica only:\nVALIDATOR_HA_DATABASE_URL={url}")
+            }
+            (None, None) => println!("this replica has no port for them yet: set OLLIN_DATABASE_PORT"),
         }
     }
     Ok(())
+}
+
+fn print_companion(companion: &CompanionSetup) {
+    println!(
+        "\n# Run `ollin companion` beside each node with these settings. Its directory holds the cluster's ca.pem, and a file"
+    );
+    println!("# `secret` with that node's line `NAME SECRET`.\n{}", companion.settings.join("\n"));
+    println!(
+        "\n# Give the node these, with its own NAME and SECRET. With Compose, write `ollin-companion` in place of 127.0.0.1."
+    );
+    println!("VALIDATOR_HA_DATABASE_URL={}", companion.database_url);
+    if let Some(url) = &companion.signer_url {
+        println!("# In its keystore: \"remoteSigner\": \"{url}\"");
+    }
 }
 
 /// Gives an order to a replica's admin port. `undone` is said before the reason of a refusal.

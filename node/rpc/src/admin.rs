@@ -181,4 +181,19 @@ pub struct ClusterCreated {
     /// Its URL at this replica, with `NAME:SECRET` for a log-in; absent if the replica has no database port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database_url: Option<String>,
+    /// The settings of a node's companion; absent if this replica has no database port with TLS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub companion: Option<CompanionSetup>,
+}
+
+/// The settings of `ollin companion`, and the URLs of the official node beside it. `NAME` and `SECRET` stand for the node's own.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CompanionSetup {
+    /// The lines of the companion's environment file.
+    pub settings: Vec<String>,
+    /// The node's `VALIDATOR_HA_DATABASE_URL`.
+    pub database_url: String,
+    /// The `remoteSigner` of the node's keystore; absent if the keys stay on the nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signer_url: Option<String>,
 }

@@ -36,7 +36,8 @@ pub mod view;
 mod worker;
 
 pub use admin::{
-    AdminCommand, ClusterCreated, CommandRefused, CommandReply, CreateOrder, MemberChange, MembersChanged, RulesUpgraded,
+    AdminCommand, ClusterCreated, CommandRefused, CommandReply, CompanionSetup, CreateOrder, MemberChange, MembersChanged,
+    RulesUpgraded,
 };
 pub use admin_key::{AdminKey, AdminKeyError, AdminKeySource, KeyHash};
 pub use chain_api::ChainApi;

@@ -1,18 +1,18 @@
 //! The one way into a new cluster: at most one import, then the creation (rules R7 and R9).
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{Binding, ClusterView, CreateError, Phase, Usage, in_full};
-use ollin_drop_in::{PortsConfig, database_name};
+use ollin_drop_in::database_name;
 use ollin_evidence::listen::{Before, Hearing, UNHEARD};
 use ollin_guard::interchange::{Doubt, Interchange};
 use ollin_protocol::official::Family;
 use ollin_rpc::view::DutiesImported;
 use ollin_rpc::{ClusterCreated, CommandRefused, CreateOrder, DropInOrder};
 
+use super::node_settings;
 use super::refusal::{UNREACHABLE, of_creation, refused};
 use super::sources::Sources;
 
@@ -78,8 +78,10 @@ impl Sources {
         let floor = view.floor.unwrap_or(floor);
         tracing::info!(%floor, attesters = attesters.len(), "cluster created");
         let database = family.map(|_| database_name(&view.cluster_id));
-        let database_url = family.and(self.ports.as_ref()).and_then(|ports| database_url(ports, &view));
-        Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url })
+        let ports = family.and(self.ports.as_ref());
+        let database_url = ports.and_then(|ports| node_settings::database_url(ports, &view));
+        let companion = ports.and_then(|ports| node_settings::companion(ports, &view));
+        Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url, companion })
     }
 
     /// What an import, or a creation that was cut short, has bound; else the attesters of the order and of the keystore.
@@ -193,16 +195,4 @@ impl Import {
             stop_line: self.file.stop_line(),
         }
     }
-}
-
-/// With a `query_timeout` above the longest wait of a statement.
-fn database_url(ports: &PortsConfig, view: &ClusterView) -> Option<String> {
-    let port = ports.database_port?;
-    let own = view.members.iter().find(|member| member.id == view.replica).and_then(|member| member.address.rsplit_once(':'));
-    let address = match own.filter(|_| !ports.listen.is_loopback()) {
-        Some((host, _)) => format!("{host}:{port}"),
-        None => SocketAddr::new(ports.listen, port).to_string(),
-    };
-    let tls = if ports.certificate.is_some() { "sslmode=verify-full&" } else { "" };
-    Some(format!("postgresql://NAME:SECRET@{address}/{}?{tls}query_timeout=4000", database_name(&view.cluster_id)))
 }

@@ -1,0 +1,44 @@
+//! The settings that `ollin cluster create` prints for official nodes and their companions.
+
+use std::net::SocketAddr;
+
+use ollin_consensus::{ClusterView, MemberKind, MemberView};
+use ollin_drop_in::{CompanionConfig, PortsConfig, database_name};
+use ollin_rpc::CompanionSetup;
+
+/// Returns the database's URL at this replica alone, with a `query_timeout` above the longest wait of a statement.
+pub(super) fn database_url(ports: &PortsConfig, view: &ClusterView) -> Option<String> {
+    let port = ports.database_port?;
+    let own = view.members.iter().find(|member| member.id == view.replica).map(host);
+    let address = match own.filter(|_| !ports.listen.is_loopback()) {
+        Some(host) => format!("{host}:{port}"),
+        None => SocketAddr::new(ports.listen, port).to_string(),
+    };
+    let tls = if ports.certificate.is_some() { "sslmode=verify-full&" } else { "" };
+    Some(format!("postgresql://NAME:SECRET@{address}/{}?{tls}query_timeout=4000", database_name(&view.cluster_id)))
+}
+
+/// Returns the settings of a companion and of its node, on the assumption that all replicas have this one's port numbers.
+///
+/// Ports without a certificate are on loopback, where a companion could reach this replica only. They get `None`.
+pub(super) fn companion(ports: &PortsConfig, view: &ClusterView) -> Option<CompanionSetup> {
+    let database_port = ports.database_port.filter(|_| ports.certificate.is_some())?;
+    let mut hosts: Vec<&str> = view.members.iter().filter(|member| member.kind == MemberKind::Full).map(host).collect();
+    hosts.sort_unstable();
+    hosts.dedup();
+    let database = database_name(&view.cluster_id);
+    let mut settings =
+        vec![format!("OLLIN_REPLICA_HOSTS={}", hosts.join(",")), format!("OLLIN_REPLICA_DATABASE_PORT={database_port}")];
+    settings.extend(ports.signer_port.map(|port| format!("OLLIN_REPLICA_SIGNER_PORT={port}")));
+    settings.push(format!("OLLIN_DATABASE_NAME={database}"));
+    settings.extend(["OLLIN_PORTS_AUTHORITY=ca.pem", "OLLIN_PORTS_SECRET_FILE=secret"].map(String::from));
+    Some(CompanionSetup {
+        settings,
+        database_url: format!("postgresql://NAME:SECRET@127.0.0.1:{}/{database}", CompanionConfig::DEFAULT_DATABASE_PORT),
+        signer_url: ports.signer_port.map(|_| format!("http://127.0.0.1:{}/SECRET", CompanionConfig::DEFAULT_SIGNER_PORT)),
+    })
+}
+
+fn host(member: &MemberView) -> &str {
+    member.address.rsplit_once(':').map_or(&member.address, |(host, _)| host)
+}
