@@ -10,7 +10,8 @@ use std::sync::{Mutex, PoisonError};
 use anyhow::{Context, Result, bail};
 
 /// Ports lie below those that the kernel gives to connections (from 32768), one of which could take a port before its server listens.
-const FIRST: u16 = 10_000;
+/// They lie above 10080, the highest port to which `fetch` in Node.js and in browsers refuses to connect.
+const FIRST: u16 = 10_112;
 const BLOCKS: u16 = 128;
 const PORTS_IN_BLOCK: u16 = 128;
 
