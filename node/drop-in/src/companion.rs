@@ -53,7 +53,10 @@ use crate::drain::{self, LastUse};
 use crate::listener::{Access, Listener};
 use crate::secrets::Secrets;
 pub use config::{CompanionConfig, CompanionError, NoHost, ReplicaHost};
+use database_connection::DatabaseConnection;
 use forwarder::Forwarder;
+use pool::Connection;
+use signer_connection::SignerConnection;
 
 /// A function that renders the process's metrics in Prometheus' text format.
 pub type RenderMetrics = Box<dyn Fn() -> String + Send + Sync>;
@@ -112,6 +115,10 @@ impl Companion {
 
     /// Serves until `stop` completes, and then until the node has closed its connections, for at most [`crate::DRAIN`].
     pub async fn run(mut self, stop: impl Future<Output = ()>) {
+        // An alert on a counter's increase would miss the first error if the counter appeared only with it.
+        for port in [DatabaseConnection::PORT, SignerConnection::PORT] {
+            metrics::counter!("ollin_companion_unanswered_total", "port" => port).increment(0);
+        }
         let shared = Arc::clone(&self.shared);
         let serve_and_drain = async {
             tokio::select! {

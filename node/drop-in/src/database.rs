@@ -27,6 +27,7 @@ use harmless::Names;
 use login::LoggedIn;
 pub use login::database_name;
 use session::{Next, Session};
+use statement::Statement;
 pub(crate) use wire::{Ended, FRAME_BYTES, Wire};
 
 /// A client that has logged in, at a replica or at a companion.
@@ -104,6 +105,11 @@ async fn answer_statements(wire: &mut Wire, client: &Client, access: &Access, de
             Ok(Next::End) => return Ok(()),
             Ok(Next::Execute(portal)) => {
                 client.require_listed(access)?;
+                if client.kind == ClientKind::Companion && matches!(portal.statement, Statement::Harmless(_)) {
+                    // A companion probes with `SELECT 1` every second. Its failure refuses no duty, so it is not reported.
+                    session.conclude(execute::probe(desk, &portal).await, &mut wire.outbox);
+                    continue;
+                }
                 execute::execute(desk, &portal).await
             }
             Err(error) => Err(error),

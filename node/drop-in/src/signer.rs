@@ -29,6 +29,12 @@ pub(crate) async fn serve(arrival: Arrival, access: Arc<Access>, desk: Arc<Desk>
 impl Backend for Desk {
     async fn answer(&self, caller: &Caller, body: Bytes) -> (StatusCode, Bytes) {
         let (id, call) = call::read(&body);
+        if let (ClientKind::Companion, Ok(Call::Accounts)) = (caller.kind, &call)
+            && let Err(error) = self.require_some_key()
+        {
+            // A companion probes with this call every second. Its failure refuses no duty, so it is not reported.
+            return (StatusCode::OK, error_body(&id, ASK_ELSEWHERE, &error.to_string()));
+        }
         let answer = match async { execute(self, call?).await }.await {
             Ok(result) => json!({"jsonrpc": "2.0", "id": id, "result": result}).to_string().into(),
             Err(error) => http::refuse(&self.activity, caller, &id, &error),

@@ -27,6 +27,8 @@ pub(super) struct StatementAnswer {
     pub(super) frames: Bytes,
     /// Whether they end with a fatal error, after which the node's connection ends too.
     pub(super) is_fatal: bool,
+    /// The message of the answer's error, if it has one.
+    pub(super) error: Option<String>,
 }
 
 impl Connection for DatabaseConnection {
@@ -55,7 +57,7 @@ impl Connection for DatabaseConnection {
             Some(error) if error.code == ASK_ELSEWHERE => Err(Failure::ask_elsewhere(&error.message)),
             // The replica's file of secrets has lost this node's line since the log-in, or the host runs another companion.
             Some(error) if [WRONG_PASSWORD, NO_REPLICA].contains(&error.code.as_str()) => Err(refused_login(&error)),
-            Some(_) | None => Ok(StatementAnswer { frames, is_fatal: end.is_fatal }),
+            error => Ok(StatementAnswer { frames, is_fatal: end.is_fatal, error: error.map(|error| error.message) }),
         }
     }
 
@@ -94,7 +96,7 @@ impl DatabaseConnection {
                 }
                 (b'R', [0, 0, 0, 12, proof @ ..]) => scram.finish(proof)?,
                 (b'R', [0, 0, 0, 0]) => {}
-                (b'R', _) => return Err(Failure::misconfigured("it is no replica, for it does not ask for SCRAM-SHA-256")),
+                (b'R', _) => return Err(Failure::misconfigured("it is no replica, because it does not ask for SCRAM-SHA-256")),
                 (b'E', fields) => return Err(refused_login(&ErrorFrame::read(fields))),
                 (b'Z', _) => return Ok(()),
                 _ => {}
@@ -141,7 +143,6 @@ fn refused_login(error: &ErrorFrame) -> Failure {
     match error.code.as_str() {
         ASK_ELSEWHERE | TOO_MANY_CONNECTIONS => Failure::ask_elsewhere(&said),
         "28000" => Failure::misconfigured("28000 it demands TLS: set OLLIN_PORTS_AUTHORITY to the cluster's ca.pem"),
-        "3D000" => Failure::misconfigured(&format!("{said}; compare OLLIN_DATABASE_NAME")),
         _ => Failure::misconfigured(&said),
     }
 }

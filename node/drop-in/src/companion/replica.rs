@@ -25,7 +25,8 @@ use crate::secrets::{Login, Secrets};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The frame of the simple query `SELECT 1`.
-const PROBE: Bytes = Bytes::from_static(b"Q\0\0\0\x0dSELECT 1\0");
+const DATABASE_PROBE: Bytes = Bytes::from_static(b"Q\0\0\0\x0dSELECT 1\0");
+const SIGNER_PROBE: Bytes = Bytes::from_static(br#"{"jsonrpc":"2.0","id":1,"method":"eth_accounts","params":[]}"#);
 
 /// A replica and the companion's connections to it.
 pub(super) struct Replica {
@@ -75,9 +76,8 @@ impl Replica {
         answered: &CancellationToken,
     ) -> Option<Result<C::Answer, Failure>> {
         let copy = async {
-            // A signer's call does not name the cluster, and another cluster may have the same certificate authority and secrets.
-            if C::PORT != DatabaseConnection::PORT && !self.is_name_accepted.load(Ordering::Relaxed) {
-                self.probe(login).await?;
+            if C::PORT != DatabaseConnection::PORT {
+                self.require_accepted_name(login).await?;
             }
             self.exchange::<C>(login, request, answered).await
         };
@@ -90,7 +90,7 @@ impl Replica {
         Some(outcome)
     }
 
-    /// Probes the replica under each secret once a second, so that a wrong certificate or secret shows before a duty needs it.
+    /// Probes the replica under each secret once a second, so that a wrong port, certificate or secret shows before a duty needs it.
     pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {
         let mut ticks = interval(PROBE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -105,8 +105,41 @@ impl Replica {
         }
     }
 
+    /// Asks both ports whether they would serve a duty now.
     async fn probe(&self, login: &Login) -> Result<(), Failure> {
-        self.exchange::<DatabaseConnection>(login, PROBE, &CancellationToken::new()).await.map(drop)
+        self.probe_database(login).await?;
+        if self.endpoint.signer_port.is_none() {
+            return Ok(());
+        }
+        match self.exchange::<SignerConnection>(login, SIGNER_PROBE, &CancellationToken::new()).await? {
+            Some(answer) if !answer.status.is_success() => {
+                Err(self.note_failure::<SignerConnection>(Failure::broken(answer.status)))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    async fn probe_database(&self, login: &Login) -> Result<(), Failure> {
+        let answer = self.exchange::<DatabaseConnection>(login, DATABASE_PROBE, &CancellationToken::new()).await?;
+        let error = answer.and_then(|answer| answer.error);
+        error.map_or(Ok(()), |message| Err(self.note_failure::<DatabaseConnection>(Failure::ask_elsewhere(&message))))
+    }
+
+    /// Makes sure that the replica belongs to this cluster before its signer port is used.
+    ///
+    /// A signer's call does not name the cluster, and a cluster made by `ollin cluster recover` has the old one's authority and secrets.
+    async fn require_accepted_name(&self, login: &Login) -> Result<(), Failure> {
+        let is_accepted = || self.is_name_accepted.load(Ordering::Relaxed);
+        if is_accepted() {
+            return Ok(());
+        }
+        self.probe_database(login).await.or_else(|failure| if is_accepted() { Ok(()) } else { Err(failure) })
+    }
+
+    /// Keeps a failure as the replica's latest error, and returns it.
+    fn note_failure<C: Connection>(&self, failure: Failure) -> Failure {
+        self.health.lock().last_error = Some((format!("{} port: {failure}", C::PORT), Instant::now()));
+        failure
     }
 
     fn note_probe(&self, failure: Option<Failure>) {
@@ -136,12 +169,14 @@ impl Replica {
             Err(Failure::broken(format!("no answer within {} s", ANSWER_TIMEOUT.as_secs())))
         });
         match &outcome {
-            Ok(Some(_)) if C::PORT == DatabaseConnection::PORT => self.is_name_accepted.store(true, Ordering::Relaxed),
+            // A replica answers, and says "ask elsewhere", only after it has accepted the database's name.
+            Ok(Some(_)) | Err(Failure::AskElsewhere(_)) if C::PORT == DatabaseConnection::PORT => {
+                self.is_name_accepted.store(true, Ordering::Relaxed);
+            }
             Err(Failure::Connection(_) | Failure::Misconfigured(_)) => self.is_name_accepted.store(false, Ordering::Relaxed),
             Ok(_) | Err(Failure::AskElsewhere(_)) => {}
         }
-        outcome
-            .inspect_err(|failure| self.health.lock().last_error = Some((format!("{} port: {failure}", C::PORT), Instant::now())))
+        outcome.map_err(|failure| self.note_failure::<C>(failure))
     }
 
     async fn exchange_on_connection<C: Connection>(

@@ -66,7 +66,7 @@ impl Connection for SignerConnection {
         let (head, body) = response.map_err(Failure::broken)?.into_parts();
         let body = Limited::new(body, ANSWER_BYTES).collect().await.map_err(Failure::broken)?.to_bytes();
         if head.status == StatusCode::NOT_FOUND {
-            return Err(Failure::misconfigured("404, for its OLLIN_PORTS_SECRET_FILE does not have this node's secret"));
+            return Err(Failure::misconfigured("404, because its OLLIN_PORTS_SECRET_FILE does not have this node's secret"));
         }
         let error =
             serde_json::from_slice::<Value>(&body).unwrap_or_default().get_mut("error").map(Value::take).unwrap_or_default();

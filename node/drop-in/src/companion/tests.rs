@@ -9,7 +9,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::database_connection::DatabaseConnection;
 use super::frame::{ErrorFrame, Frame, Request, find_request};
 use super::replica::{Endpoint, Replica};
 use super::*;

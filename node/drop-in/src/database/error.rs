@@ -47,7 +47,8 @@ pub(crate) enum SqlError {
     #[error("this port demands TLS: add sslmode=verify-full to the URL")]
     NoTls,
     #[error(
-        "this cluster's database is {name}, and the URL names another: see that its host has the addresses of one cluster only"
+        "the database here is {name}, and another was asked for: compare the node's URL and its companion's OLLIN_DATABASE_NAME with \
+         `ollin status`, and see that each host name leads to one cluster only"
     )]
     OtherDatabase { name: String },
     #[error("more than {CONNECTIONS} connections: lower VALIDATOR_HA_POOL_MAX")]

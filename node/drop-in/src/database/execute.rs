@@ -9,11 +9,17 @@ use super::parameters::Parameters;
 use super::row;
 use super::session::{Answer, Portal};
 use super::statement::Statement;
-use crate::desk::Desk;
+use crate::desk::{Desk, Unavailable};
 
 /// Duties that the guide's queries look at: an hour of a whole committee is some 3,000.
 const LISTED: usize = 20_000;
 const NOTHING_DELETED: Answer = Answer::Done("DELETE 0");
+
+/// Executes a companion's probe, which succeeds only while this replica would take an insert.
+pub(super) async fn probe(desk: &Desk, portal: &Portal) -> Result<Answer, SqlError> {
+    desk.availability()?;
+    execute(desk, portal).await
+}
 
 pub(super) async fn execute(desk: &Desk, portal: &Portal) -> Result<Answer, SqlError> {
     let (family, mut parameters) = (portal.family, Parameters::new(&portal.values));
@@ -29,6 +35,10 @@ pub(super) async fn execute(desk: &Desk, portal: &Portal) -> Result<Answer, SqlE
         Statement::Update => {
             let (signature, held) = (parameters.signature()?, parameters.held()?);
             let is_taken = held.rollup == desk.chain()?.rollup && desk.update(held.duty, signature).await?;
+            if !is_taken {
+                // A replica that has halted meanwhile cannot tell whether the signature is withdrawn, so a companion may ask another.
+                desk.log.ready().map_err(Unavailable::from)?;
+            }
             // A node of 4.x uses its signature after `UPDATE 0`, and throws it away after an error.
             if !is_taken && family == Family::V4 && desk.log.is_withdrawn(&held.duty) {
                 return Err(SqlError::Withdrawn(held.duty));

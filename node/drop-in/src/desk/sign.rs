@@ -77,6 +77,15 @@ impl Desk {
         drop_in.map(|(address, _)| address).filter(|address| self.keystore(*address).is_ok()).collect()
     }
 
+    /// Fails if attesters are bound for official nodes, and this replica has the key of none.
+    ///
+    /// Its list of accounts is then empty, and a node that got that list would refuse to start.
+    pub(crate) fn require_some_key(&self) -> Result<(), NotSigned> {
+        let attesters = self.parts.log.attesters().into_iter();
+        let in_use = attesters.filter(|(_, standing)| standing.usage == Usage::DropIn && standing.released.is_none());
+        in_use.map(|(address, _)| self.keystore(address).map(drop)).reduce(Result::or).unwrap_or(Ok(()))
+    }
+
     /// Whether keys are here and none of them can sign, as when this host does not reach the operator's remote signer.
     pub(crate) fn signers_fail(&self) -> bool {
         let Some(keystore) = &self.parts.keystore else { return false };
@@ -101,7 +110,12 @@ impl Desk {
         let grant = self.grant(attester, message, deadline).await?;
         let signed = keystore.sign_as_asked(grant, typed_data, deadline).await.map_err(Box::new)?;
         // A remote signer takes its time, in which a slot may be closed.
-        if self.log.may_leave(&signed.duty, &signed.root) { Ok(signed.signature) } else { Err(NotSigned::Withdrawn(signed.duty)) }
+        if self.log.may_leave(&signed.duty, &signed.root) {
+            return Ok(signed.signature);
+        }
+        // A replica that has halted meanwhile cannot tell whether the signature is withdrawn, so a companion may ask another.
+        self.log.ready().map_err(Unavailable::from)?;
+        Err(NotSigned::Withdrawn(signed.duty))
     }
 
     async fn grant(&self, attester: Address, message: Message, deadline: Instant) -> Result<Grant, NotSigned> {
