@@ -1,4 +1,4 @@
-//! `chaos drill`, `chaos drills`, `chaos gate`, `chaos tally`: passed on to the program `chaos-drill` beside this one.
+//! `chaos drill`, `chaos drills`, `chaos gate`, `chaos tally`, `chaos companion`: passed on to the program `chaos-drill` beside this one.
 //!
 //! Drills need whole replicas and a development L1, and rooms that hold those rest on this crate's oracles: arrows point one way.
 

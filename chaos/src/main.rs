@@ -52,6 +52,8 @@ enum Command {
     Simulate(SimulateArguments),
     /// Does harm to real replicas on a development L1, as often as is asked for, and judges what left them.
     Drill(drill::PassedOn),
+    /// Plays faults on real replicas while official signers work, with companions and without.
+    Companion(drill::PassedOn),
     /// Lists the drills.
     Drills(drill::PassedOn),
     /// Plays all drills before a release, and prints one table.
@@ -78,6 +80,7 @@ fn main() -> ExitCode {
         Command::Museum(museum) => museum.run(),
         Command::Simulate(arguments) => simulate::simulate(&arguments),
         Command::Drill(words) => words.run("drill"),
+        Command::Companion(words) => words.run("companion"),
         Command::Drills(words) => words.run("drills"),
         Command::Gate(words) => words.run("gate"),
         Command::Tally(words) => words.run("tally"),

@@ -14,6 +14,7 @@ pub mod chain;
 pub mod child;
 pub mod classify;
 pub mod clock;
+pub mod companion_drill;
 pub mod dial;
 pub mod drill;
 pub mod drop_in;

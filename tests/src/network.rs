@@ -150,6 +150,22 @@ impl Network {
         self.lose(other, one)
     }
 
+    /// Takes a host off the bridge, so that it neither answers nor resets any connection.
+    ///
+    /// # Errors
+    /// When there is no such host.
+    pub fn unplug(&self, id: u64) -> Result<()> {
+        ip(&["link", "set", &format!("ollin{id}"), "down"])
+    }
+
+    /// Undoes [`Self::unplug`].
+    ///
+    /// # Errors
+    /// When there is no such host.
+    pub fn plug_in(&self, id: u64) -> Result<()> {
+        ip(&["link", "set", &format!("ollin{id}"), "up"])
+    }
+
     /// Loses nothing any more.
     ///
     /// # Errors

@@ -54,6 +54,7 @@ impl Postgres {
     /// What a node is told of a database.
     pub fn access(&self, database: &str) -> Access {
         Access {
+            client_name: "",
             hosts: vec![Ipv4Addr::LOCALHOST],
             database_port: self.port,
             signer_port: None,

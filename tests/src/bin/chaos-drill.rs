@@ -1,4 +1,4 @@
-//! The part of `chaos` that plays with real replicas: `chaos drill`, `chaos drills`, `chaos gate`, `chaos tally`.
+//! The part of `chaos` that plays with real replicas: `chaos drill`, `chaos drills`, `chaos gate`, `chaos tally`, `chaos companion`.
 
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -7,6 +7,7 @@ use std::process::{Command, ExitCode};
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use ollin_chaos::Sample;
+use ollin_tests::companion_drill;
 use ollin_tests::drill::{Form, Name, PROFILE, Report, Request, close, kept, play};
 use ollin_tests::network::which;
 
@@ -31,6 +32,14 @@ enum Action {
         /// Rounds of each.
         #[arg(long, default_value_t = 3)]
         times: u32,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Plays faults under a steady stream of duties of official signers, with companions and without. It needs OLLIN_OFFICIAL_NODE, which
+    /// deploy/setup/official-node prints. Exit codes as for `drill`.
+    Companion {
+        #[command(flatten)]
+        plan: companion_drill::Plan,
         #[command(flatten)]
         common: Common,
     },
@@ -80,6 +89,7 @@ async fn main() -> ExitCode {
             let names: Vec<Name> = drawn.into_iter().filter(|name| !without.contains(name)).collect();
             drill(&names, |name| name.rounds(form), &common).await
         }
+        Action::Companion { plan, common } => companion(&plan, &common).await,
         Action::Tally { directory } => kept(&directory).map(|reports| verdict(&reports)),
         Action::Drills => {
             list();
@@ -105,6 +115,19 @@ async fn drill(names: &[Name], times: impl Fn(Name) -> u32, common: &Common) -> 
     let requests: Vec<Request> = names.iter().map(|name| Request { name: *name, times: times(*name), seed }).collect();
     let reports = play(&requests, &common.place()?).await;
     Ok(verdict(&reports))
+}
+
+async fn companion(plan: &companion_drill::Plan, common: &Common) -> Result<ExitCode> {
+    apart().await?;
+    let (seed, place) = (common.seed.unwrap_or_else(rand::random), common.place()?);
+    println!("seed {seed}; logs are in {}, and are kept if the drill fails", place.display());
+    let outcome = companion_drill::play(plan, seed, &place).await?;
+    print!("{outcome}");
+    if !ollin_tests::report::close(&[outcome]) {
+        return Ok(ExitCode::FAILURE);
+    }
+    std::fs::remove_dir_all(&place)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn verdict(reports: &[Report]) -> ExitCode {

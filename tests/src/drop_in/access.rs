@@ -28,6 +28,8 @@ pub struct Access {
     pub database: String,
     /// The certificate that vouches for the servers; `None`: no TLS.
     pub authority: Option<PathBuf>,
+    /// The `application_name` and `User-Agent` of the project's own client.
+    pub client_name: &'static str,
 }
 
 impl Access {

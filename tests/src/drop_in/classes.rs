@@ -3,9 +3,11 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use ollin_protocol::official::Family;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::duty::{Duty, Rollup};
 use super::setup::Setup;
 use super::site::PATIENCE;
 use crate::child::{Child, Recipe};
@@ -50,6 +52,23 @@ impl Classes {
     /// What the classes threw.
     pub async fn order<T: DeserializeOwned>(&self, order: &str, parameters: Value) -> Result<T> {
         self.rpc.call(order, parameters).await
+    }
+
+    /// Starts a node in the process. Like a supervisor it tries again, since a node does not start while its replica fails.
+    ///
+    /// # Errors
+    /// When the node does not start within [`PATIENCE`].
+    pub async fn start_node(&self, setup: &Setup, rollup: &Rollup) -> Result<()> {
+        let start = || async { self.order::<()>("start", json!([setup, rollup.address])).await.ok() };
+        until("the start of an official signer", PATIENCE, start).await.with_context(|| self.child.tail(20))
+    }
+
+    /// Returns a duty as the script's orders take it.
+    pub fn stated(duty: &Duty, rollup: &Rollup) -> Value {
+        let (kind, index) = (duty.kind.name(), duty.kind.index());
+        let context = json!({"slot": duty.slot, "blockNumber": 7, "dutyType": kind, "blockIndexWithinCheckpoint": index});
+        let typed = duty.typed_data(Family::V4, rollup);
+        json!({"attester": duty.attester.address, "hash": duty.payload, "typed": typed, "context": context})
     }
 
     /// Whether it answers no more because its pool of connections threw an error that nobody handled.

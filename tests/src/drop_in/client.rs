@@ -57,7 +57,11 @@ impl Client {
     pub fn new(access: Access, family: Family, rollup: Rollup) -> Result<Self> {
         let addresses: Vec<SocketAddr> = access.hosts.iter().map(|host| (*host, 0).into()).collect();
         let http = reqwest::Client::builder().no_proxy().http1_only().timeout(PATIENCE).resolve_to_addrs(HOST_NAME, &addresses);
-        let http = http.pool_idle_timeout(Duration::from_secs(4)).tls_backend_preconfigured(access.tls()?).build()?;
+        let http = http
+            .user_agent(access.client_name)
+            .pool_idle_timeout(Duration::from_secs(4))
+            .tls_backend_preconfigured(access.tls()?)
+            .build()?;
         Ok(Self { family, rollup, access, connection: None, http })
     }
 
@@ -201,9 +205,19 @@ impl Client {
 
     /// Any body, to the signer's path.
     pub async fn post(&self, body: String) -> Result<reqwest::Response> {
-        let scheme = if self.access.authority.is_some() { "https" } else { "http" };
-        let url = format!("{scheme}://{HOST_NAME}:{}/{}", self.access.signer_port.context("no signer port")?, self.access.secret);
+        let url = self.signer_url(&format!("/{}", self.access.secret))?;
         Ok(self.http.post(url).header("content-type", "application/json").body(body).send().await?)
+    }
+
+    /// Asks the signer port for a health check at `path`, and returns the HTTP status and the body.
+    pub async fn upcheck(&self, path: &str) -> Result<(u16, String)> {
+        let response = self.http.get(self.signer_url(path)?).send().await?;
+        Ok((response.status().as_u16(), response.text().await?))
+    }
+
+    fn signer_url(&self, path: &str) -> Result<String> {
+        let scheme = if self.access.authority.is_some() { "https" } else { "http" };
+        Ok(format!("{scheme}://{HOST_NAME}:{}{path}", self.access.signer_port.context("no signer port")?))
     }
 
     /// The signing root of a duty in this node's family.

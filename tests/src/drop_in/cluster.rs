@@ -17,6 +17,7 @@ use tempfile::TempDir;
 use super::access::{Access, HOST_NAME};
 use super::site::{PATIENCE, Site};
 use crate::child::run;
+use crate::network::Network;
 use crate::replica::{Ports, Replica};
 use crate::wait::until;
 use crate::world::{ADMIN_KEY, command, last_json, member, shared_environment};
@@ -32,6 +33,8 @@ pub struct Cluster {
     pub replicas: Vec<Replica>,
     /// Holds `cluster/` with the certificates, `secrets`, `keystore.json` and each replica's directory.
     pub directory: PathBuf,
+    /// The address of each replica's two ports.
+    hosts: Vec<Ipv4Addr>,
     database_port: u16,
     signer_port: Option<u16>,
     database: String,
@@ -53,6 +56,22 @@ pub struct Said {
 impl Cluster {
     /// Writes certificates, secrets and a keystore with `keys`; without keys there is no signer port. Nothing is started.
     pub async fn lay_out(site: &Site, name: &str, keys: &[Account]) -> Result<Self> {
+        Self::lay_out_on(site, name, keys, None).await
+    }
+
+    /// The same, with each replica in a network namespace of its own.
+    pub async fn lay_out_apart(site: &Site, name: &str, keys: &[Account], network: &mut Network) -> Result<Self> {
+        for id in 1..=3 {
+            network.host(id).await?;
+        }
+        Self::lay_out_on(site, name, keys, Some(network)).await
+    }
+
+    async fn lay_out_on(site: &Site, name: &str, keys: &[Account], network: Option<&Network>) -> Result<Self> {
+        let hosts: Vec<Ipv4Addr> = match network {
+            Some(_) => (1..=3).map(Network::address).collect::<Result<_>>()?,
+            None => (11..=13).map(|last| Ipv4Addr::new(127, 0, 0, last)).collect(),
+        };
         let directory = site.directory.join(name);
         std::fs::create_dir_all(&directory)?;
         let path = |file: &str| directory.join(file).display().to_string();
@@ -60,7 +79,7 @@ impl Cluster {
         let (database_port, signer_port) = (free[12], (!keys.is_empty()).then_some(free[13]));
         write_private(&directory.join("admin-key"), ADMIN_KEY)?;
         write_private(&directory.join("secrets"), &NODES.map(|node| format!("{node} {}\n", secret(node))).concat())?;
-        let mut environment = shared_environment(site.facts(), &directory.join("keystore.json"), None);
+        let mut environment = shared_environment(site.facts(), &directory.join("keystore.json"), network);
         environment.retain(|name, _| !["SEQ_", "P2P_", "BLOB_", "TEST_"].iter().any(|of_builders| name.starts_with(of_builders)));
         environment.insert("OLLIN_DATABASE_PORT".into(), database_port.to_string());
         environment.insert("OLLIN_PORTS_SECRET_FILE".into(), path("secrets"));
@@ -73,23 +92,33 @@ impl Cluster {
         let mut words =
             ["cluster", "certificates", "--out", &path("cluster"), "--port-name", HOST_NAME].map(String::from).to_vec();
         let (mut replicas, anchors) = (Vec::new(), tempfile::tempdir_in("/dev/shm")?);
-        for (id, free) in (1..).zip(free.chunks_exact(4)) {
-            let ports = Ports { host: Ipv4Addr::LOCALHOST, public: free[0], admin: free[1], p2p: free[2], cluster: free[3] };
+        for ((id, free), host) in (1..).zip(free.chunks_exact(4)).zip(&hosts) {
+            if network.is_none() {
+                // The replicas' own host is 127.0.0.1, and their two ports need three addresses.
+                words.extend(["--port-name".into(), host.to_string()]);
+            }
+            let ports = Ports {
+                host: network.map_or(Ipv4Addr::LOCALHOST, |_| *host),
+                public: free[0],
+                admin: free[1],
+                p2p: free[2],
+                cluster: free[3],
+            };
             words.extend(["--replica".into(), format!("{id}={}:{}", ports.host, ports.cluster)]);
             let mut replica = member(id, &directory, ports, &environment)?;
             replica.set_arguments(&["start", "--node"]);
-            replica.set("OLLIN_PORTS_LISTEN_ADDRESS", Self::host(id).to_string());
+            replica.set("OLLIN_PORTS_LISTEN_ADDRESS", host.to_string());
             replica.set("OLLIN_PORTS_CERTIFICATE", path(&format!("cluster/replica-{id}/ports-cert.pem")));
             replica.set("OLLIN_PORTS_KEY", path(&format!("cluster/replica-{id}/ports-key.pem")));
             replica.set("OLLIN_ANCHOR_DIRECTORY", anchors.path().join(id.to_string()).display().to_string());
-            replicas.push(replica);
+            replicas.push(replica.with_prefix(network.map(|network| network.prefix(id)).transpose()?.unwrap_or_default()));
         }
         let (status, output) =
             run(command("cluster certificates", &words, directory.join("certificates.log"))?, PATIENCE).await?;
         ensure!(status.success(), "ollin cluster certificates: {status}\n{output}");
         let file: Value = serde_json::from_slice(&std::fs::read(path("cluster/cluster.json"))?)?;
         let database = format!("ollin-{:.8}", file["cluster_id"].as_str().context("a cluster file without an id")?);
-        Ok(Self { replicas, directory, database_port, signer_port, database, anchors })
+        Ok(Self { replicas, directory, hosts, database_port, signer_port, database, anchors })
     }
 
     /// Starts the replicas that do not run, and waits until all answer.
@@ -184,13 +213,14 @@ impl Cluster {
     /// What `node-1`, `node-2` or `node-3` is told: the addresses of these replicas, in this order.
     pub fn access(&self, node: &str, replicas: &[u64]) -> Access {
         Access {
-            hosts: replicas.iter().copied().map(Self::host).collect(),
+            hosts: replicas.iter().map(|id| self.host(*id)).collect(),
             database_port: self.database_port,
             signer_port: self.signer_port,
             user: node.to_owned(),
             secret: secret(node),
             database: self.database.clone(),
             authority: Some(self.directory.join("cluster/ca.pem")),
+            client_name: "",
         }
     }
 
@@ -210,8 +240,16 @@ impl Cluster {
     }
 
     /// The address of a replica's two ports.
-    pub fn host(id: u64) -> Ipv4Addr {
-        Ipv4Addr::new(127, 0, 0, 10 + u8::try_from(id).expect("an id from 1 to 3"))
+    pub fn host(&self, id: u64) -> Ipv4Addr {
+        *(1..).zip(&self.hosts).find(|(own, _)| *own == id).expect("an id from 1 to 3").1
+    }
+
+    /// Gives the replicas the timers of a profile from their next start on, in place of the tests' own.
+    pub fn use_timer_profile(&mut self, profile: &str) {
+        for replica in &mut self.replicas {
+            ["OLLIN_HEARTBEAT_INTERVAL_MS", "OLLIN_ELECTION_TIMEOUT_MS"].into_iter().for_each(|name| replica.unset(name));
+            replica.set("OLLIN_TIMER_PROFILE", profile);
+        }
     }
 
     /// As [`Self::shows`]; a replica that found the machine too slow for its timers is started again, as a supervisor would.

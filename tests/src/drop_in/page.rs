@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use ollin_dev_l1::Account;
-use serde_json::Value;
 
 use super::access::Access;
+use super::setup::Setup;
 
-const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/official-nodes.md");
+const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs");
 
 /// What stands under one heading. A method fails when the page lacks what it is asked for.
 #[derive(Debug)]
@@ -17,8 +17,13 @@ pub struct Section(String);
 impl Section {
     /// Reads the text from `heading` to the next heading.
     pub fn read(heading: &str) -> Result<Self> {
-        let page = std::fs::read_to_string(PATH).context(PATH)?;
-        let (_, rest) = page.split_once(&format!("## {heading}\n")).with_context(|| format!("{PATH} has no '{heading}'"))?;
+        Self::read_of("official-nodes.md", heading)
+    }
+
+    /// The same on another page of the manual.
+    pub fn read_of(file: &str, heading: &str) -> Result<Self> {
+        let page = std::fs::read_to_string(format!("{MANUAL}/{file}")).with_context(|| format!("reading {MANUAL}/{file}"))?;
+        let (_, rest) = page.split_once(&format!("## {heading}\n")).with_context(|| format!("{file} has no '{heading}'"))?;
         Ok(Self(rest.split_once("\n##").map_or(rest, |(section, _)| section).to_owned()))
     }
 
@@ -38,8 +43,7 @@ impl Section {
     /// Its variables, with the page's examples replaced by own values.
     pub fn settings(&self, own: &[(&str, String)]) -> Result<BTreeMap<String, String>> {
         let [block] = self.blocks("ini")?;
-        let pairs = block.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once('='));
-        Ok(pairs.map(|(name, value)| (name.to_owned(), fill(value, own))).collect())
+        Ok(variables(&block, own))
     }
 
     /// The number in its "at most N slots and one L1 slot".
@@ -49,34 +53,34 @@ impl Section {
     }
 }
 
-/// The variables that the page gives a node of a cluster.
-///
-/// # Errors
-/// When the page has none.
-pub fn node_settings(access: &Access) -> Result<BTreeMap<String, String>> {
-    Section::read("Set up the nodes")?.settings(&[
-        ("node-1", access.user.clone()),
-        (":5432", format!(":{}", access.database_port)),
-        ("SECRET", access.secret.clone()),
-        ("ollin-1f3a9c07", access.database.clone()),
-        ("/ca.pem", access.authority.as_ref().context("the page's nodes use TLS")?.display().to_string()),
-    ])
+/// Reads the lines `NAME=value` of a text, with the page's examples replaced by own values.
+pub fn variables(text: &str, own: &[(&str, String)]) -> BTreeMap<String, String> {
+    let pairs = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once('='));
+    pairs.map(|(name, value)| (name.to_owned(), fill(value, own))).collect()
 }
 
-/// The keystore that the page gives a node whose attester keys are in the cluster.
+/// Returns the variables and the keystore that a section gives a node whose attester keys are in the cluster.
 ///
 /// # Errors
-/// When the page has none.
-pub fn node_keystore(access: &Access, attesters: &[Account], publisher: &Account) -> Result<Value> {
-    let [block] = Section::read("Set up the nodes")?.blocks("json")?;
+/// When the section has none.
+pub fn node_setup(heading: &str, access: &Access, attesters: &[Account], publisher: &Account) -> Result<Setup> {
+    let (database_port, signer_port) = (access.database_port, access.signer_port.context("no signer port")?);
     let own = [
-        (":9000", format!(":{}", access.signer_port.context("no signer port")?)),
+        ("node-1", access.user.clone()),
+        (":5432", format!(":{database_port}")),
+        (":15432", format!(":{database_port}")),
+        (":9000", format!(":{signer_port}")),
+        (":19000", format!(":{signer_port}")),
         ("SECRET", access.secret.clone()),
+        ("ollin-1f3a9c07", access.database.clone()),
+        ("/ca.pem", access.authority.as_ref().map(|file| file.display().to_string()).unwrap_or_default()),
         ("ADDRESS", attesters.iter().map(|account| account.address.to_string()).collect::<Vec<_>>().join("\",\"")),
         ("PUBLISHER_KEY", publisher.private_key.to_string()),
         ("FEE_RECIPIENT", format!("{:#066x}", 0)),
     ];
-    Ok(serde_json::from_str(&fill(&block, &own))?)
+    let section = Section::read(heading)?;
+    let [keystore] = section.blocks("json")?;
+    Ok(Setup { environment: section.settings(&own)?, keystore: serde_json::from_str(&fill(&keystore, &own))? })
 }
 
 /// Replaces in one pass: an own value may contain another example.

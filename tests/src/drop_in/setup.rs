@@ -36,13 +36,20 @@ impl Setup {
         setup.with("VALIDATOR_HA_NODE_ID", id).with("VALIDATOR_HA_DATABASE_URL", &database.url())
     }
 
-    /// A node without attester keys, as the manual sets it up.
+    /// A node without attester keys behind its companion, as the manual sets it up.
+    ///
+    /// # Errors
+    /// When the manual does not say how.
+    pub fn on_companion(companion: &Access, attesters: &[Account], publisher: &Account) -> Result<Self> {
+        page::node_setup("Set up the nodes", companion, attesters, publisher)
+    }
+
+    /// A node without attester keys that connects to the replicas directly, as the manual sets it up.
     ///
     /// # Errors
     /// When the manual does not say how.
     pub fn on_ollin(access: &Access, attesters: &[Account], publisher: &Account) -> Result<Self> {
-        let setup =
-            Self { environment: page::node_settings(access)?, keystore: page::node_keystore(access, attesters, publisher)? };
+        let setup = page::node_setup("Connect without a companion", access, attesters, publisher)?;
         Ok(setup.with("REPLICA_ADDRESSES", &access.hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")))
     }
 

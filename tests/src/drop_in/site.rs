@@ -35,8 +35,15 @@ impl Site {
     /// # Errors
     /// When it does not come up.
     pub async fn start(profile: Profile, directory: &Path) -> Result<Self> {
+        Self::start_with(Options { funded: Funded::TestAccounts, ..Options::new(profile) }, directory).await
+    }
+
+    /// Starts the L1 with these options.
+    ///
+    /// # Errors
+    /// When it does not come up.
+    pub async fn start_with(options: Options, directory: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
-        let options = Options { funded: Funded::TestAccounts, ..Options::new(profile) };
         let l1 = ollin_dev_l1::start(options).await.context("the development L1")?;
         let (clock, rollup) = (SlotClock::of(l1.info()), Rollup::read(l1.info()).await?);
         Ok(Self { l1, clock, rollup, directory: directory.to_owned() })

@@ -111,7 +111,8 @@ impl Connection {
     /// # Errors
     /// A fault of the connection.
     pub async fn greet(&mut self, access: &Access) -> Result<()> {
-        let pairs = format!("user\0{}\0database\0{}\0client_encoding\0UTF8\0\0", access.user, access.database);
+        let Access { user, database, client_name, .. } = access;
+        let pairs = format!("user\0{user}\0database\0{database}\0application_name\0{client_name}\0client_encoding\0UTF8\0\0");
         self.send(&[&length(pairs.len() + 8), &PROTOCOL_3, pairs.as_bytes()].concat()).await
     }
 

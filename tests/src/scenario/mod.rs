@@ -5,6 +5,7 @@ mod blocks;
 mod bytecode;
 mod cold_restart;
 mod commands;
+mod companion;
 mod dead_endpoint;
 mod duties;
 mod failover;
@@ -201,6 +202,8 @@ pub enum Name {
     OfficialMove,
     /// Attesters come to a cluster that only signs: imports, public chains, the next rollup, a silent L1.
     Adoption,
+    /// A node behind its companion while replicas fail; wrong settings and bad input at the companion.
+    Companion,
 }
 
 impl Name {
@@ -247,6 +250,7 @@ impl Name {
             | Self::Ports
             | Self::OfficialSigner
             | Self::PortFaults
+            | Self::Companion
             | Self::OfficialMove
             | Self::Stores
             | Self::Members
@@ -294,11 +298,12 @@ impl Name {
     fn on_site(self) -> Option<OnSite> {
         Some(match self {
             Self::Ports => |site, _| Box::pin(ports::play(site)),
-            Self::OfficialSigner => |site, _| Box::pin(official_signer::play(site)),
+            Self::OfficialSigner => |site, request| Box::pin(official_signer::play(site, request.form)),
             Self::PortFaults => |site, _| Box::pin(port_faults::play(site)),
             Self::OfficialNodes => |site, request| Box::pin(official_nodes::play(site, request.form)),
             Self::OfficialMove => |site, _| Box::pin(official_move::play(site)),
             Self::Adoption => |site, _| Box::pin(adoption::play(site)),
+            Self::Companion => |site, _| Box::pin(companion::play(site)),
             _ => return None,
         })
     }
@@ -354,7 +359,13 @@ impl Name {
             Self::Rolling => rolling::play(world).await,
             Self::Blocks => blocks::play(world, request).await,
             Self::Tips => tips::play(world).await,
-            Self::Ports | Self::OfficialSigner | Self::PortFaults | Self::OfficialNodes | Self::OfficialMove | Self::Adoption => {
+            Self::Ports
+            | Self::OfficialSigner
+            | Self::PortFaults
+            | Self::OfficialNodes
+            | Self::OfficialMove
+            | Self::Adoption
+            | Self::Companion => {
                 bail!("{} makes its own clusters", self.word())
             }
         }

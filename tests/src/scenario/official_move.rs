@@ -8,11 +8,12 @@ use ollin_protocol::official::Family;
 
 use crate::child::{Recipe, run};
 use crate::clock::now_ms;
-use crate::drop_in::page::Section;
+use crate::drop_in::page::{Section, variables};
 use crate::drop_in::wire::{Connection, SqlError};
-use crate::drop_in::{Access, CallError, Client, Cluster, Duty, Kind, PATIENCE, Setup, Site, statement, token};
+use crate::drop_in::{Access, CallError, Client, Cluster, Companion, Duty, Kind, PATIENCE, Setup, Site, statement, token};
 use crate::network::which;
 use crate::official::{Official, Peers, wrapper};
+use crate::port;
 use crate::postgres::Postgres;
 use crate::report::Outcome;
 use crate::wait::until;
@@ -42,8 +43,8 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
     Connection::open(&old).await?.query(&statement::schema(Family::V4), &[]).await?;
     operator.set_up_replicas().await.context("setting up the replicas")?;
     let pair = operator.pair_on(&old).await.context("before the move")?;
-    let (pair, access) = operator.go_there(pair, &old).await.context("the way there")?;
-    operator.go_back(pair, access, &new).await.context("the way back")?;
+    let (pair, companions) = operator.go_there(pair, &old).await.context("the way there")?;
+    operator.go_back(pair, companions[0].access.clone(), &new).await.context("the way back")?;
     Ok(operator.outcome)
 }
 
@@ -52,31 +53,42 @@ impl Operator<'_> {
         let (section, directory) = (Section::read("Set up the replicas")?, self.cluster.directory.clone());
         self.set("OLLIN", program("ollin")?.display());
         self.set("AZTEC", wrapper()?.display());
+        let (facts, replica_port) = (self.site.facts(), port::free(1)?[0]);
+        (1..=3).for_each(|id| self.set(&format!("HOST{id}"), self.cluster.host(id)));
+        self.set("NETWORK", "local");
+        self.set("L1_CHAIN_ID", facts.chain_id);
+        self.set("ETHEREUM_HOSTS", &facts.rpc_url);
+        self.set("REGISTRY_CONTRACT_ADDRESS", facts.registry);
+        // The other blocks name the machines and use Docker: `tests/manual official` follows those.
+        let [_, files, _, _] = section.blocks("sh")?;
+        self.type_in(&files.replace(":7000", &format!(":{replica_port}"))).await?;
         std::fs::copy(directory.join("admin-key"), directory.join("admin.key"))?;
         for id in 1..=3 {
-            self.set(&format!("REPLICA{id}"), format!("127.0.0.1:{}", self.cluster.replica(id).ports().cluster));
-            let (files, access) =
-                (format!("{}/certificates/replica-{id}", directory.display()), self.cluster.access(PAIR[0], &[id]));
-            let replica = self.cluster.replica_mut(id);
-            replica.set("OLLIN_CLUSTER_DIRECTORY", &files);
+            let (folder, access) = (format!("{}/host-{id}", directory.display()), self.cluster.access(PAIR[0], &[id]));
             let own = [
-                ("/var/lib/cluster", files),
-                ("0.0.0.0", Cluster::host(id).to_string()),
+                ("/var/lib/cluster", format!("{folder}/cluster")),
+                ("0.0.0.0", access.hosts[0].to_string()),
                 ("5432", access.database_port.to_string()),
                 ("9000", access.signer_port.context("no signer port")?.to_string()),
             ];
-            section.settings(&own)?.into_iter().for_each(|(name, value)| replica.set(&name, value));
+            let replica = self.cluster.replica_mut(id);
+            let settings = variables(&std::fs::read_to_string(format!("{folder}/.env"))?, &own);
+            // The harness keeps its own admin key, and has already set L1, whose numbers may contain a port of the page.
+            settings
+                .into_iter()
+                .filter(|(name, _)| name.starts_with("OLLIN_"))
+                .for_each(|(name, value)| replica.set(&name, value));
+            replica.set("OLLIN_CLUSTER_DIRECTORY", format!("{folder}/cluster"));
+            replica.set("OLLIN_CLUSTER_LISTEN", format!("{}:{replica_port}", access.hosts[0]));
+            replica.set("KEY_STORE_DIRECTORY", format!("{folder}/keys"));
         }
-        let [files] = section.blocks("sh")?;
-        self.type_in(&files).await?;
         self.cluster.start().await
     }
 
-    async fn go_there(&mut self, pair: Vec<Official>, old: &Access) -> Result<(Vec<Official>, Access)> {
+    async fn go_there(&mut self, pair: Vec<Official>, old: &Access) -> Result<(Vec<Official>, [Companion; 2])> {
         let (site, section) = (self.site, Section::read("Move from PostgreSQL")?);
         self.set("ADMIN_URL", self.cluster.replica(2).admin().url().to_owned());
         self.set("POSTGRES", old.url());
-        self.set("L1_CHAIN_ID", site.facts().chain_id);
         let ([commands], begun_s) = (section.blocks("sh")?, now_ms() / 1000);
         let said = self.type_in(&commands).await?;
         let (bound_s, created_s) = (self.pause_end_s(&section)?, now_ms() / 1000);
@@ -89,8 +101,10 @@ impl Operator<'_> {
         );
 
         self.stop(pair).await;
-        let access = [self.access(0, &said)?, self.access(1, &said)?];
-        let setup = |index: usize| Setup::on_ollin(&access[index], &site.facts().validators, &site.facts().publisher_keys[index]);
+        let companions = [self.companion(PAIR[0], &said).await?, self.companion(PAIR[1], &said).await?];
+        let setup = |index: usize| {
+            Setup::on_companion(&companions[index].access, &site.facts().validators, &site.facts().publisher_keys[index])
+        };
         let pair = start_pair(site, setup).await?;
         let back = site.clock.slot_now() + 1;
         let (landed, last) = (site.checkpoint_from(first).await?.slot(), slot_in(old, "max").await?);
@@ -108,7 +122,7 @@ impl Operator<'_> {
         let [check] = Section::read("Set up the nodes")?.blocks("sh")?;
         let said = self.type_in(&check).await?;
         self.outcome.check("the check from a node says 'No migrations to apply'", said.contains("No migrations to apply"));
-        Ok((pair, access[0].clone()))
+        Ok((pair, companions))
     }
 
     async fn go_back(&mut self, pair: Vec<Official>, access: Access, new: &Access) -> Result<()> {
@@ -163,17 +177,23 @@ impl Operator<'_> {
         );
     }
 
-    /// A node's access from the files that the page has made and the URL that `create` has printed.
-    fn access(&self, index: usize, created: &str) -> Result<Access> {
-        let secrets = std::fs::read_to_string(self.cluster.directory.join("secrets"))?;
-        let secret = secrets.lines().find_map(|line| line.strip_prefix(PAIR[index])).context("no secret")?.trim().to_owned();
-        let url = created
-            .split_whitespace()
-            .find(|word| word.contains("postgresql://"))
-            .with_context(|| format!("no URL in: {created}"))?;
-        let database = url.split(['/', '?']).nth(3).context("a URL without a database")?.to_owned();
-        let authority = Some(self.cluster.directory.join("certificates/ca.pem"));
-        Ok(Access { secret, database, authority, ..self.cluster.access(PAIR[index], &Cluster::order([1, 2][index])) })
+    /// Starts a node's companion in the folder that the page has made, with the very settings that `create` has printed.
+    async fn companion(&self, node: &str, created: &str) -> Result<Companion> {
+        let folder = self.cluster.directory.join(node).join("companion");
+        let settings: BTreeMap<_, _> =
+            variables(created, &[]).into_iter().filter(|(name, _)| name.starts_with("OLLIN_")).collect();
+        let of_page = Section::read("Set up the companions")?.settings(&[])?;
+        ensure!(settings.keys().eq(of_page.keys()), "`create` prints other settings than the page shows: {created}");
+        let database = settings["OLLIN_DATABASE_NAME"].clone();
+        let url = format!("VALIDATOR_HA_DATABASE_URL=postgresql://NAME:SECRET@127.0.0.1:15432/{database}\n");
+        ensure!(
+            created.contains(&url) && created.contains("http://127.0.0.1:19000/SECRET"),
+            "other URLs than the page's: {created}"
+        );
+        let secret = std::fs::read_to_string(folder.join("secret"))?.split_whitespace().nth(1).context("no secret")?.to_owned();
+        let companion = Companion::launch(&Access { secret, database, ..self.cluster.access(node, &[1]) }, &folder, settings)?;
+        companion.reaches_all().await?;
+        Ok(companion)
     }
 
     /// The second at which a section's pause is over, counted from now.

@@ -1,5 +1,5 @@
-//! A committee of four in three official nodes. Two nodes are an HA pair for two attesters whose keys are only in our cluster, so no
-//! checkpoint gets its three signatures without it.
+//! A committee of four in three official nodes. Two nodes are an HA pair with companions, for two attesters whose keys are only in our
+//! cluster, so no checkpoint gets its three signatures without it.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::Form;
 use crate::drop_in::page::Section;
 use crate::drop_in::wire::Connection;
-use crate::drop_in::{Access, Cluster, PATIENCE, Setup, Site, statement};
+use crate::drop_in::{Access, Cluster, Companion, PATIENCE, Setup, Site, statement};
 use crate::official::{Official, Peers};
 use crate::postgres::Postgres;
 use crate::report::Outcome;
@@ -48,7 +48,9 @@ pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
 
     let order = Cluster::order(cluster.serving().await?);
     let access = [0, 1].map(|index| cluster.access(PAIR[index], &Cluster::order(order[index])));
-    committee.start_pair(|index| Setup::on_ollin(&access[index], shared, &facts.publisher_keys[index])).await?;
+    let directories = [1, 2].map(|number| site.directory.join(format!("companion-{number}")));
+    let companions = try_join_all(access.iter().zip(&directories).map(|(access, at)| Companion::start(access, at))).await?;
+    committee.start_pair(|index| Setup::on_companion(&companions[index].access, shared, &facts.publisher_keys[index])).await?;
     let landed = committee.watch("on Ollin", slots).await?;
     if let Some(on_postgres) = on_postgres {
         committee.outcome.check(format!("{landed} of {slots} slots land, {on_postgres} on PostgreSQL"), landed >= on_postgres);
@@ -63,7 +65,7 @@ pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
         cluster.replica_mut(leader).kill()
     };
     tokio::try_join!(kill, committee.watch("our leader is killed", 3))?;
-    committee.both_sign(&access[0]).await?;
+    committee.both_sign(&companions[0].access).await?;
     if form == Form::Full {
         cluster.start().await?;
         committee.no_offences().await;

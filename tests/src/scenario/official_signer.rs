@@ -1,4 +1,4 @@
-//! The official signer classes against PostgreSQL and against three replicas, case by case; the project's own client for 5 and 6.
+//! The official signer classes against PostgreSQL and against three replicas, directly and behind companions, case by case; the project's own client for 5 and 6.
 
 mod bout;
 mod case;
@@ -15,6 +15,7 @@ use serde_json::json;
 use self::bout::{Played, Ring};
 use self::case::{AT_STAKE, DIFFERENT_BLOCKS, SIDE_BY_SIDE, Step};
 use self::server::{Servers, Side};
+use super::Form;
 use crate::drop_in::page::Section;
 use crate::drop_in::{Cluster, Site, attester, statement};
 use crate::report::Outcome;
@@ -22,8 +23,10 @@ use crate::report::Outcome;
 /// A case depends on the 2 s of a take-over and the 3 s of a statement, which a stalled machine can use up.
 const TRIES: usize = 3;
 
-pub(super) async fn play(site: &Site) -> Result<Outcome> {
-    let mut outcome = Outcome::new("official-signer", &["case", "PostgreSQL", "Ollin"]);
+pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
+    let sides = &Side::ALL[..form.pick(2, 3)];
+    let mut outcome =
+        Outcome::new("official-signer", &["case", "PostgreSQL", "Ollin, direct", "Ollin, companion"][..=sides.len()]);
     let keys: Vec<_> = (0..96).map(attester).collect();
     let mut cluster = Cluster::lay_out(site, "4", &keys).await?;
     cluster.start().await?;
@@ -34,15 +37,19 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
     site.reach(floor + 1).await?;
 
     for (name, steps, postgres, ollin) in SIDE_BY_SIDE {
-        let case = Case { name, steps, expected: [postgres, ollin.unwrap_or(postgres)], told: Played::answers };
-        case.play(&mut ring, &mut outcome).await?;
+        let ollin = ollin.unwrap_or(postgres);
+        Case { name, steps, expected: [postgres, ollin, ollin], told: Played::answers }
+            .play(&mut ring, sides, &mut outcome)
+            .await?;
     }
     for (heading, hazards) in [("A duty is at stake", AT_STAKE), ("Two nodes want different blocks", DIFFERENT_BLOCKS)] {
         let rows = Section::read(heading)?.rows();
         outcome.check(format!("the manual's table '{heading}' has no row that is not played"), rows.len() == hazards.len());
         for (name, steps) in hazards {
             let row = rows.iter().find(|row| row[0] == *name).with_context(|| format!("the manual has no row '{name}'"))?;
-            Case { name, steps, expected: [&row[1], &row[2]], told: Played::fate }.play(&mut ring, &mut outcome).await?;
+            Case { name, steps, expected: [&row[1], &row[2], &row[3]], told: Played::fate }
+                .play(&mut ring, sides, &mut outcome)
+                .await?;
         }
     }
     Ok(outcome)
@@ -51,15 +58,15 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
 struct Case<'a> {
     name: &'a str,
     steps: &'a [Step],
-    /// Of PostgreSQL, and of Ollin.
-    expected: [&'a str; 2],
+    /// The result at each of [`Side::ALL`].
+    expected: [&'a str; 3],
     told: fn(&Played) -> String,
 }
 
 impl Case<'_> {
-    async fn play(&self, ring: &mut Ring<'_>, outcome: &mut Outcome) -> Result<()> {
+    async fn play(&self, ring: &mut Ring<'_>, sides: &[Side], outcome: &mut Outcome) -> Result<()> {
         let mut row = vec![self.name.to_owned()];
-        for (side, expected) in [Side::Postgres, Side::Ollin].into_iter().zip(self.expected) {
+        for (side, expected) in sides.iter().copied().zip(self.expected) {
             for left in (0..TRIES).rev() {
                 let played = ring.play(side, self.steps).await.with_context(|| format!("{}, {side:?}", self.name))?;
                 let told = (self.told)(&played);
@@ -73,7 +80,7 @@ impl Case<'_> {
                 }
             }
         }
-        outcome.check(self.name, row[1..] == self.expected);
+        outcome.check(self.name, row[1..] == self.expected[..sides.len()]);
         outcome.table.row(row);
         Ok(())
     }

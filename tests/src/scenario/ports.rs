@@ -2,8 +2,10 @@
 
 mod calls;
 mod connections;
+mod error_classes;
 mod probe;
 mod statements;
+mod tools;
 
 use std::time::Duration;
 
@@ -23,20 +25,22 @@ const PROTECTION: [&str; 3] = ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_CERTIFICA
 
 pub(super) async fn play(site: &Site) -> Result<Outcome> {
     let mut outcome = Outcome::new("ports", &[]);
-    let keys = [attester(0), attester(1), attester(2)];
+    let keys = [0, 1, 2, 4].map(attester);
     let (mut earlier, mut later) = (Cluster::lay_out(site, "4", &keys).await?, Cluster::lay_out(site, "5", &keys).await?);
     unprotected_start(&earlier, &mut outcome).await?;
     PROTECTION.into_iter().for_each(|name| later.replica_mut(connections::UNGUARDED).unset(name));
     tokio::try_join!(earlier.start(), later.start())?;
     before_creation(&earlier, &mut outcome).await?;
     // Attester 2 has a key and is not bound; attester 3 is bound without a key.
-    let bound = [attester(0), attester(1), attester(3)];
+    let bound = [0, 1, 3, 4].map(attester);
     let floors = tokio::try_join!(earlier.create(Family::V4, &bound), later.create(Family::V5, &bound))?;
 
     let mut probe = Probe::new(site, &later, Family::V5, &mut outcome)?;
     // A node that is ready in time asks for the floor itself first.
     site.reach(floors.1 - 1).await?;
     statements::leaves(&mut probe, "a slot at the floor", &Duty::new(&bound[0], floors.1, Kind::Attestation), "floor").await?;
+    tools::harmless_statements(&mut probe).await?;
+    tools::health_checks(&mut probe).await?;
     connections::play(&mut probe).await?;
     let stray = Access { database: earlier.access("node-1", &[1]).database, ..later.access("node-1", &[1]) };
     probe.refused("a node that strays to another cluster with the same secret", &Connection::open(&stray).await, &["3D000"]);
@@ -47,11 +51,13 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
         statements::play(&mut probe).await?;
         calls::play(&mut probe).await?;
         statements::by_psql(&mut probe).await?;
+        error_classes::play(&mut probe).await?;
         measured(&mut probe, begun).await?;
     }
     for (cluster, family) in [(&mut earlier, Family::V4), (&mut later, Family::V5)] {
         closed_while_signing(site, cluster, family, &mut outcome).await?;
     }
+    error_classes::draining(&mut Probe::new(site, &later, Family::V5, &mut outcome)?).await?;
     drop(later);
     let (served, ()) = tokio::try_join!(connections::served_after_sigterm(&earlier), first_rules(site, &mut outcome))?;
     let fits = (Duration::from_secs(20)..Duration::from_secs(30)).contains(&served);
@@ -107,17 +113,22 @@ async fn before_creation(cluster: &Cluster, outcome: &mut Outcome) -> Result<()>
 /// A power cut of all replicas closes the slot between a node's insert and its update. 4.x ignores `UPDATE 0`, so it gets an error.
 async fn closed_while_signing(site: &Site, cluster: &mut Cluster, family: Family, outcome: &mut Outcome) -> Result<()> {
     let mut probe = Probe::new(site, cluster, family, outcome)?;
-    let (duty, token) = (probe.duty(3, Kind::Bundle), token());
+    let (duty, token) = (probe.duty(4, Kind::Bundle), token());
     probe.node.insist(&duty, &token).await?;
     (1..=3).try_for_each(|id| cluster.power_off(id))?;
     cluster.start().await?;
     cluster.serving().await?;
     cluster.shows(probe::ASKED, "a closing", |status| status["closed"].as_u64() >= Some(duty.slot)).await?;
     let mut probe = Probe::new(site, cluster, family, outcome)?;
-    let answer = probe.node.update(&duty, &probe.node.own_signature(&duty)?, &token).await;
-    match family {
-        Family::V4 => probe.refused("an update in a closed slot", &answer, &["55000"]),
-        Family::V5 => probe.check(format!("an update in a closed slot: {answer:?}"), answer.is_ok_and(|tag| tag == "UPDATE 0")),
+    // The refusal is final for a companion too, at both ports: it must not search for a replica that has not heard of the closing.
+    for (whose, mut client) in [("a node's", probe.client("")?), ("a companion's", probe.companion()?)] {
+        let (what, answer) =
+            (format!("{whose} update in a closed slot"), client.update(&duty, &client.own_signature(&duty)?, &token).await);
+        match family {
+            Family::V4 => probe.refused(&what, &answer, &["55000"]),
+            Family::V5 => probe.check(format!("{what}: {answer:?}"), answer.is_ok_and(|tag| tag == "UPDATE 0")),
+        }
+        probe.refused(&format!("{whose} signer's call in a closed slot"), &client.signature(&duty).await, &["-32000"]);
     }
     Ok(())
 }

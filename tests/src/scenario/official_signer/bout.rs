@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::case::{Payload, Step, Variant};
 use super::server::{Servers, Side};
-use crate::drop_in::{Classes, Duty, Kind, Setup, Site, signer_of};
+use crate::drop_in::{Classes, Companion, Duty, Kind, Setup, Site, signer_of};
 
 const URL: &str = "VALIDATOR_HA_DATABASE_URL";
 /// The last answer of a case in which a step failed.
@@ -40,6 +40,8 @@ pub(super) struct Played {
 struct Bout<'a, 'site> {
     ring: &'a mut Ring<'site>,
     side: Side,
+    /// The companion of each node; empty on the other sides.
+    companions: Vec<Companion>,
     /// Taken when the first duty is asked for.
     slot: Option<u64>,
     started: [bool; 2],
@@ -57,9 +59,16 @@ impl<'a> Ring<'a> {
     pub(super) async fn play(&mut self, side: Side, steps: &[Step]) -> Result<Played> {
         self.attesters.rotate_left(2);
         self.site.reach(self.servers.closed().await?.map_or(0, |closed| closed + 1)).await?;
-        let mut bout = Bout { ring: self, side, slot: None, started: [false; 2], begun: [None, None], played: Played::default() };
+        let mut companions = Vec::new();
+        for node in (0..2).filter(|_| side == Side::Companion) {
+            companions
+                .push(Companion::start(&self.servers.ollin(node), &self.site.directory.join(format!("companion-{node}"))).await?);
+        }
+        let (started, begun, played) = ([false; 2], [None, None], Played::default());
+        let mut bout = Bout { ring: self, side, companions, slot: None, started, begun, played };
         let ended = bout.take_all(steps).await;
-        let mut played = bout.played;
+        // The companions must outlive their nodes' connections.
+        let Bout { mut played, companions: _companions, .. } = bout;
         for (index, node) in self.nodes.iter_mut().enumerate() {
             if node.died_of_its_pool().await {
                 played.has_lost_a_node = true;
@@ -190,8 +199,11 @@ impl Bout<'_, '_> {
         let Ring { site, servers, attesters, .. } = &*self.ring;
         let attesters = &attesters[..if variants.contains(&Variant::TwoAttesters) { 2 } else { 1 }];
         let publisher = &site.facts().publisher_keys[node];
-        let mut setup =
-            Setup::on_ollin(&servers.ollin(node), attesters, publisher)?.with("VALIDATOR_HA_OLD_DUTIES_MAX_AGE_H", "24");
+        let setup = match self.companions.get(node) {
+            Some(companion) => Setup::on_companion(&companion.access, attesters, publisher)?,
+            None => Setup::on_ollin(&servers.ollin(node), attesters, publisher)?,
+        };
+        let mut setup = setup.with("VALIDATOR_HA_OLD_DUTIES_MAX_AGE_H", "24");
         if self.side == Side::Postgres {
             setup = setup.with(URL, &format!("{}?query_timeout=4000", servers.postgres(node).url()));
         }
@@ -223,9 +235,7 @@ impl Bout<'_, '_> {
 
     /// A duty as `classes.mjs` takes it.
     fn stated(&self, duty: &Duty) -> Value {
-        let context = json!({"slot": duty.slot, "blockNumber": 7, "dutyType": duty.kind.name(), "blockIndexWithinCheckpoint": duty.kind.index()});
-        let typed = duty.typed_data(Family::V4, &self.ring.site.rollup);
-        json!({"attester": duty.attester.address, "hash": duty.payload, "typed": typed, "context": context})
+        Classes::stated(duty, &self.ring.site.rollup)
     }
 
     fn note(&mut self, duty: &Duty, result: &Value) -> Result<()> {

@@ -15,7 +15,14 @@ const LOG: &str = "data/consensus";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
     Postgres,
+    /// The nodes connect to the replicas directly.
     Ollin,
+    /// Each node has a companion.
+    Companion,
+}
+
+impl Side {
+    pub(super) const ALL: [Self; 3] = [Self::Postgres, Self::Ollin, Self::Companion];
 }
 
 /// What is done to the primary, or to the leader.
@@ -68,7 +75,7 @@ impl Servers {
     pub(super) async fn harm(&mut self, side: Side, harm: Harm) -> Result<()> {
         match side {
             Side::Postgres => self.harm_postgres(harm).await,
-            Side::Ollin => self.harm_ollin(harm).await,
+            Side::Ollin | Side::Companion => self.harm_ollin(harm).await,
         }
     }
 

@@ -1,5 +1,7 @@
 //! Calls at the signer port.
 
+use std::collections::BTreeSet;
+
 use alloy::primitives::{Address, B256, eip191_hash_message};
 use anyhow::{Context, Result};
 use ollin_protocol::official::Family;
@@ -19,8 +21,8 @@ pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
 async fn accounts(probe: &mut Probe<'_>) -> Result<()> {
     let call = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_accounts", "params": []});
     let answer: Value = probe.node.post(call.to_string()).await?.json().await?;
-    let [one, other] = [0, 1].map(|number| format!("{:#x}", attester(number).address));
-    let is_right = [json!([one, other]), json!([other, one])].contains(&answer["result"]);
+    let expected = BTreeSet::from([0, 1, 4].map(|number| format!("{:#x}", attester(number).address)));
+    let is_right = serde_json::from_value(answer["result"].clone()).is_ok_and(|accounts: BTreeSet<String>| accounts == expected);
     probe.check(format!("eth_accounts: the bound attesters with a key here: {answer}"), is_right && answer["id"] == 1);
     Ok(())
 }

@@ -23,6 +23,16 @@ impl<'a> Probe<'a> {
         Ok(Self { site, cluster, node: Client::new(access.clone(), family, site.rollup)?, access, outcome })
     }
 
+    /// Returns a new client of the asked replica that gives this name.
+    pub(super) fn client(&self, client_name: &'static str) -> Result<Client> {
+        Client::new(Access { client_name, ..self.access.clone() }, self.node.family, self.site.rollup)
+    }
+
+    /// Returns a new client that the asked replica takes for a companion.
+    pub(super) fn companion(&self) -> Result<Client> {
+        self.client("ollin-companion")
+    }
+
     /// How far ahead the family builds.
     pub(super) fn slots_ahead(&self) -> u64 {
         (self.node.family == Family::V5).into()

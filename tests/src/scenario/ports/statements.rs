@@ -5,11 +5,11 @@ use anyhow::Result;
 use ollin_protocol::official::Family;
 
 use super::probe::{ASKED, Probe};
-use crate::child::{Recipe, run};
+use super::tools::psql;
 use crate::drop_in::page::Section;
 use crate::drop_in::wire::{Connection, Format, request};
-use crate::drop_in::{Client, Duty, HOST_NAME, Kind, PATIENCE, Verdict, statement, token};
-use crate::postgres::{self, Postgres};
+use crate::drop_in::{Client, Duty, Kind, Verdict, statement, token};
+use crate::postgres::Postgres;
 
 pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
     probe.node.start().await?;
@@ -22,17 +22,12 @@ pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
 /// The manual's queries, after duties of every kind were signed.
 pub(super) async fn by_psql(probe: &mut Probe<'_>) -> Result<()> {
     let [queries] = Section::read("Look at the duties")?.blocks("sql")?;
-    let expected = ["1\n", "f\n", "|node-1|signed|2", "CHECKPOINT_PROPOSAL|node-1|1|1\n", "ollin duties list"];
-    let queries: Vec<&str> = queries.trim().split_inclusive(';').chain(["\\dt"]).map(str::trim).collect();
+    let expected = ["1\n", "f\n", "|node-1|signed|2", "CHECKPOINT_PROPOSAL|node-1|1|1\n"];
+    let queries: Vec<&str> = queries.trim().split_inclusive(';').map(str::trim).collect();
     probe.check("every query of the manual has an expected answer", queries.len() == expected.len());
-    for (index, (query, expected)) in queries.into_iter().zip(expected).enumerate() {
-        let address = probe.access.hosts[0].to_string();
-        let url = format!("{}&hostaddr={address}", probe.access.url().replace(&address, HOST_NAME));
-        let arguments = ["-XAtc", query, &url].map(Into::into).into();
-        let log = probe.cluster.directory.join(format!("psql-{index}.log"));
-        let recipe = Recipe { name: "psql".into(), program: postgres::program("psql")?, arguments, environment: [].into(), log };
-        let (status, said) = run(recipe, PATIENCE).await?;
-        let holds = said.contains(expected) && status.success() == query.starts_with("SELECT");
+    for (query, expected) in queries.into_iter().zip(expected) {
+        let (succeeded, said) = psql(probe.cluster, &probe.access, "", query).await?;
+        let holds = succeeded && said.contains(expected);
         probe.check(format!("psql {query:.30}: {:.200}", said.replace('\n', " ")), holds);
     }
     Ok(())

@@ -1,0 +1,156 @@
+//! The companion drill: official signers work through a steady stream of duties while replicas are killed, frozen, unplugged and restarted.
+//!
+//! Two pairs of nodes run the official signer classes of 4.1.2 through the same faults. One pair has companions, and must lose no duty. The
+//! other pair connects directly, and shows that the faults do cost duties. Each replica has a network namespace of its own.
+
+mod fault;
+mod stream;
+
+use std::cell::Cell;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use clap::Args;
+use ollin_chaos::invariant::one_root;
+use ollin_chaos::{History, SignerKind};
+use ollin_dev_l1::Options;
+use ollin_protocol::official::Family;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+
+use crate::drill::PROFILE;
+use crate::drop_in::{Cluster, Companion, Setup, Site, attester};
+use crate::network::Network;
+use crate::report::Outcome;
+use fault::{Fault, Hosts};
+use stream::{Pair, Tally};
+
+/// The number of each kind of fault, and the replicas' timers.
+#[derive(Clone, Debug, Args)]
+pub struct Plan {
+    /// Replicas that get SIGKILL.
+    #[arg(long, default_value_t = 200)]
+    kills: usize,
+    /// Replicas that get SIGSTOP for 10 s.
+    #[arg(long, default_value_t = 50)]
+    freezes: usize,
+    /// Hosts that lose their link and their power, so that no connection is reset.
+    #[arg(long, default_value_t = 50)]
+    vanished_hosts: usize,
+    /// Restarts of all three replicas, one after the other.
+    #[arg(long, default_value_t = 20)]
+    rolling_restarts: usize,
+    /// The replicas' `OLLIN_TIMER_PROFILE`.
+    #[arg(long, default_value = "one-region", value_parser = ["one-region", "multi-region"])]
+    timers: String,
+}
+
+/// One fault that was played.
+struct Round {
+    fault: Fault,
+    began: Instant,
+    ended: Instant,
+}
+
+/// Plays the drill. The process must be alone in its network namespace.
+///
+/// # Errors
+/// When the cluster or the nodes do not start, or a replica does not come back.
+pub async fn play(plan: &Plan, seed: u64, directory: &Path) -> Result<Outcome> {
+    std::fs::create_dir_all(directory)?;
+    let mut network = Network::start(directory, directory)?;
+    let site = Site::start_with(Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(PROFILE) }, directory).await?;
+    let attesters = [attester(0), attester(1)];
+    let mut cluster = Cluster::lay_out_apart(&site, "cluster", &attesters, &mut network).await?;
+    cluster.use_timer_profile(&plan.timers);
+    cluster.start().await?;
+    let floor = cluster.create(Family::V4, &attesters).await?;
+
+    let replicas = [cluster.access("node-1", &[1, 2, 3]), cluster.access("node-2", &[2, 3, 1])];
+    let companions = [
+        Companion::start(&replicas[0], &directory.join("companion-1")).await?,
+        Companion::start(&replicas[1], &directory.join("companion-2")).await?,
+    ];
+    let publisher = &site.facts().publisher_keys[0];
+    let behind_companion = |node: usize| Setup::on_companion(&companions[node].access, &attesters[..1], publisher);
+    let direct = |node: usize| Setup::on_ollin(&replicas[node], &attesters[1..], publisher);
+    let (with, without) = tokio::try_join!(
+        Pair::start(&site, "with", &attesters[0], [behind_companion(0)?, behind_companion(1)?]),
+        Pair::start(&site, "without", &attesters[1], [direct(0)?, direct(1)?]),
+    )?;
+    site.reach(floor + 1).await?;
+
+    let (is_over, steps) = (Cell::new(false), [Cell::new(0), Cell::new(0)]);
+    let mut hosts = Hosts { cluster, network, companions: &companions, steps: &steps[0] };
+    let faults = async {
+        let rounds = play_faults(&mut hosts, &plan.faults(seed)).await;
+        is_over.set(true);
+        rounds
+    };
+    let (rounds, with, without) = tokio::try_join!(faults, with.run(&is_over, &steps[0]), without.run(&is_over, &steps[1]))?;
+    judge(plan, &rounds, [&with, &without], &hosts.cluster)
+}
+
+impl Plan {
+    /// Returns all faults in an order that follows from the seed.
+    fn faults(&self, seed: u64) -> Vec<Fault> {
+        let counts = [self.kills, self.freezes, self.vanished_hosts, self.rolling_restarts];
+        let mut faults: Vec<Fault> = Fault::ALL.into_iter().zip(counts).flat_map(|(fault, count)| vec![fault; count]).collect();
+        faults.shuffle(&mut StdRng::seed_from_u64(seed));
+        faults
+    }
+}
+
+async fn play_faults(hosts: &mut Hosts<'_>, faults: &[Fault]) -> Result<Vec<Round>> {
+    let mut rounds = Vec::new();
+    for (number, fault) in faults.iter().copied().enumerate() {
+        let (victim, began) = (hosts.victim(number).await?, Instant::now());
+        hosts.suffer(fault, victim).await.with_context(|| format!("round {}, {fault} of replica {victim}", number + 1))?;
+        println!("  {}/{} {:.1} s  {fault} of replica {victim}", number + 1, faults.len(), began.elapsed().as_secs_f64());
+        rounds.push(Round { fault, began, ended: Instant::now() });
+    }
+    Ok(rounds)
+}
+
+fn judge(plan: &Plan, rounds: &[Round], [with, without]: [&Tally; 2], cluster: &Cluster) -> Result<Outcome> {
+    let heads =
+        ["fault", "times", "cost a duty with companions", "without", "slowest duty with companions: median", "99 %", "most"];
+    let mut outcome = Outcome::new(&format!("companion drill, {}", plan.timers), &heads);
+    for fault in Fault::ALL {
+        let rounds: Vec<&Round> = rounds.iter().filter(|round| round.fault == fault).collect();
+        let costly = |tally: &Tally| rounds.iter().filter(|round| tally.lost_between(round.began, round.ended) > 0).count();
+        let mut delays: Vec<Duration> = rounds.iter().map(|round| with.slowest_between(round.began, round.ended)).collect();
+        delays.sort_unstable();
+        let percentile = |percent: usize| delays.get((delays.len() * percent).div_ceil(100).saturating_sub(1)).copied();
+        let delays = [50, 99, 100].map(|percent| format!("{} ms", percentile(percent).unwrap_or_default().as_millis()));
+        let counts = [rounds.len(), costly(with), costly(without)].map(|count| count.to_string());
+        outcome.table.row([fault.to_string()].into_iter().chain(counts).chain(delays));
+    }
+    outcome.check(
+        format!("with companions: {with} {:?}", with.errors),
+        with.duties() > 0 && with.lost() == 0 && with.node_ends == 0,
+    );
+    let limit = Duration::from_millis(if plan.timers == "one-region" { 500 } else { 4000 });
+    let prompt = rounds.iter().filter(|round| with.slowest_between(round.began, round.ended) <= limit).count();
+    outcome.figure(
+        format!("faults that delay no duty by more than {} ms", limit.as_millis()),
+        format!("{prompt} of {}", rounds.len()),
+    );
+    outcome.check(format!("without companions the same faults cost duties: {without}"), without.lost() > 0);
+    outcome.check("no duty has two roots at the nodes", with.equivocations + without.equivocations == 0);
+
+    let mut history = History::default();
+    for replica in &cluster.replicas {
+        history.add_record(&replica.id().to_string(), &std::fs::read(replica.outlet_path())?)?;
+    }
+    let violations: Vec<String> = one_root(&history, SignerKind::Deterministic).iter().map(ToString::to_string).collect();
+    let signatures = history.emissions.len();
+    outcome.check(
+        format!("no duty has two roots in {signatures} signatures of the replicas {violations:?}"),
+        signatures > 0 && violations.is_empty(),
+    );
+    Ok(outcome)
+}

@@ -1,0 +1,151 @@
+//! A pair of official signers that race for a steady stream of duties.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use futures::future::join;
+use ollin_dev_l1::Account;
+use ollin_protocol::official::Family;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::drop_in::{Classes, Duty, Kind, Setup, Site, signer_of};
+
+/// The pause between two steps. It is the pace of the load, and waits for nothing.
+const PAUSE: Duration = Duration::from_millis(30);
+/// The number of different error messages that are kept.
+const ERRORS: usize = 5;
+
+/// Two nodes that share one attester.
+pub(super) struct Pair<'a> {
+    site: &'a Site,
+    attester: Account,
+    nodes: Vec<Node>,
+}
+
+struct Node {
+    classes: Classes,
+    setup: Setup,
+    directory: PathBuf,
+}
+
+/// The results of a pair's duties.
+#[derive(Debug, Default)]
+pub(super) struct Tally {
+    duties: Vec<Attempted>,
+    /// The number of duties for which the nodes got signatures of two roots.
+    pub(super) equivocations: usize,
+    /// The number of times that a node's process ended.
+    pub(super) node_ends: usize,
+    /// The first errors that lost a duty.
+    pub(super) errors: BTreeSet<String>,
+}
+
+#[derive(Debug)]
+struct Attempted {
+    began: Instant,
+    took: Duration,
+    is_signed: bool,
+}
+
+impl<'a> Pair<'a> {
+    pub(super) async fn start(site: &'a Site, name: &str, attester: &Account, setups: [Setup; 2]) -> Result<Self> {
+        let mut nodes = Vec::new();
+        for (number, setup) in (1..).zip(setups) {
+            nodes.push(Node::start(site, setup, site.directory.join(format!("{name}-{number}"))).await?);
+        }
+        Ok(Self { site, attester: attester.clone(), nodes })
+    }
+
+    /// Signs until the drill `is_over`, and counts its `steps`.
+    ///
+    /// In each step both nodes want one duty, and they take turns at asking first. The first duty of a slot is an attestation, for which
+    /// both have the same payload. All others are blocks with different payloads, so that a block is lost if its winner fails.
+    pub(super) async fn run(mut self, is_over: &Cell<bool>, steps: &Cell<u64>) -> Result<Tally> {
+        let (mut tally, mut slot, mut index) = (Tally::default(), 0, 0);
+        while !is_over.get() {
+            let now = self.site.clock.slot_now();
+            let kind = if now == slot { Kind::Block(index) } else { Kind::Attestation };
+            (slot, index) = (now, if now == slot { index + 1 } else { 0 });
+            let duty = Duty::new(&self.attester, slot, kind);
+            let rival = if kind == Kind::Attestation { duty.clone() } else { duty.rival() };
+            self.nodes.swap(0, 1);
+            self.race([duty, rival], &mut tally).await?;
+            steps.set(steps.get() + 1);
+            sleep(PAUSE).await;
+        }
+        Ok(tally)
+    }
+
+    async fn race(&mut self, duties: [Duty; 2], tally: &mut Tally) -> Result<()> {
+        let (began, rollup) = (Instant::now(), self.site.rollup);
+        let sign =
+            |node: usize| self.nodes[node].classes.order::<Value>("sign", json!([Classes::stated(&duties[node], &rollup)]));
+        let results: [Result<Value>; 2] = join(sign(0), sign(1)).await.into();
+        let (took, mut roots, mut errors) = (began.elapsed(), BTreeSet::new(), Vec::new());
+        for ((result, duty), node) in results.into_iter().zip(&duties).zip(&mut self.nodes) {
+            let Ok(result) = result else {
+                tally.node_ends += 1;
+                node.restart(self.site).await?;
+                continue;
+            };
+            errors.extend(result["message"].as_str().map(str::to_owned));
+            if let Some(signature) = result["signature"].as_str() {
+                let root = duty.root(Family::V4, &rollup);
+                ensure!(signer_of(signature, root) == Some(duty.attester.address), "{signature} is not the attester's signature");
+                roots.insert(root);
+            }
+        }
+        if roots.is_empty() && tally.errors.len() < ERRORS {
+            tally.errors.extend(errors);
+        }
+        tally.equivocations += usize::from(roots.len() > 1);
+        tally.duties.push(Attempted { began, took, is_signed: !roots.is_empty() });
+        Ok(())
+    }
+}
+
+impl Node {
+    async fn start(site: &Site, setup: Setup, directory: PathBuf) -> Result<Self> {
+        let classes = Classes::start(setup.clone(), &directory).await?;
+        classes.start_node(&setup, &site.rollup).await?;
+        Ok(Self { classes, setup, directory })
+    }
+
+    async fn restart(&mut self, site: &Site) -> Result<()> {
+        *self = Self::start(site, self.setup.clone(), self.directory.clone()).await?;
+        Ok(())
+    }
+}
+
+impl Tally {
+    pub(super) fn duties(&self) -> usize {
+        self.duties.len()
+    }
+
+    pub(super) fn lost(&self) -> usize {
+        self.duties.iter().filter(|duty| !duty.is_signed).count()
+    }
+
+    pub(super) fn lost_between(&self, from: Instant, until: Instant) -> usize {
+        self.under_way(from, until).filter(|duty| !duty.is_signed).count()
+    }
+
+    pub(super) fn slowest_between(&self, from: Instant, until: Instant) -> Duration {
+        self.under_way(from, until).map(|duty| duty.took).max().unwrap_or_default()
+    }
+
+    fn under_way(&self, from: Instant, until: Instant) -> impl Iterator<Item = &Attempted> {
+        self.duties.iter().filter(move |duty| duty.began < until && duty.began + duty.took > from)
+    }
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {} duties are lost, and a node has ended {} times", self.lost(), self.duties(), self.node_ends)
+    }
+}

@@ -1,0 +1,123 @@
+//! An `ollin companion` process, set up as the manual says.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use serde_json::Value;
+
+use super::access::Access;
+use super::page::Section;
+use super::site::PATIENCE;
+use crate::child::{Child, Recipe};
+use crate::network::which;
+use crate::port;
+use crate::wait::until;
+use crate::world::program;
+
+/// A companion that runs. Dropping it kills the process.
+#[derive(Debug)]
+pub struct Companion {
+    /// The process.
+    pub child: Child,
+    /// The ports and the log-in that its node uses.
+    pub access: Access,
+    /// The working directory, with `ca.pem`, `secret` and `log`.
+    pub directory: PathBuf,
+    status_port: u16,
+    http: reqwest::Client,
+}
+
+impl Companion {
+    /// Starts a companion for the node and the replicas of `replicas`, and waits until it reaches all of them.
+    ///
+    /// # Errors
+    /// When it does not within [`PATIENCE`].
+    pub async fn start(replicas: &Access, directory: &Path) -> Result<Self> {
+        let companion = Self::launch(replicas, directory, Self::prepare(replicas, directory)?)?;
+        companion.reaches_all().await?;
+        Ok(companion)
+    }
+
+    /// Writes a companion's files into `directory`, and returns the manual's settings with the values of `replicas`.
+    ///
+    /// # Errors
+    /// When a file cannot be written, or the manual has no such settings.
+    pub fn prepare(replicas: &Access, directory: &Path) -> Result<BTreeMap<String, String>> {
+        std::fs::create_dir_all(directory)?;
+        std::fs::copy(replicas.authority.as_ref().context("the manual's replicas have TLS")?, directory.join("ca.pem"))?;
+        std::fs::write(directory.join("secret"), format!("{} {}\n", replicas.user, replicas.secret))?;
+        let hosts: Vec<String> = replicas.hosts.iter().map(ToString::to_string).collect();
+        Section::read("Set up the companions")?.settings(&[
+            ("one.example,two.example,three.example", hosts.join(",")),
+            ("5432", replicas.database_port.to_string()),
+            ("9000", replicas.signer_port.map(|port| port.to_string()).unwrap_or_default()),
+            ("ollin-1f3a9c07", replicas.database.clone()),
+        ])
+    }
+
+    /// Starts the process in `directory` with these settings, and does not wait. Its own ports are free ones, unless the settings name some.
+    ///
+    /// # Errors
+    /// When the program cannot be started.
+    pub fn launch(replicas: &Access, directory: &Path, mut settings: BTreeMap<String, String>) -> Result<Self> {
+        let mut ports = port::free(3)?;
+        for (name, port) in ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT", "AZTEC_PORT"].into_iter().zip(&mut ports) {
+            *port = settings.entry(name.to_owned()).or_insert_with(|| port.to_string()).parse()?;
+        }
+        let child = Child::start(Recipe {
+            name: format!("companion of {}", replicas.user),
+            program: which("env")?,
+            arguments: vec!["--chdir".into(), directory.into(), program("ollin")?.into(), "companion".into()],
+            environment: settings,
+            log: directory.join("log"),
+        })?;
+        let access = Access {
+            hosts: vec![Ipv4Addr::LOCALHOST],
+            database_port: ports[0],
+            signer_port: replicas.signer_port.and(Some(ports[1])),
+            authority: None,
+            ..replicas.clone()
+        };
+        let http = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build()?;
+        Ok(Self { child, access, directory: directory.to_owned(), status_port: ports[2], http })
+    }
+
+    /// Returns the HTTP status and the body of a page of its status port.
+    ///
+    /// # Errors
+    /// When the port does not answer.
+    pub async fn get(&self, path: &str) -> Result<(u16, String)> {
+        let response = self.http.get(format!("http://127.0.0.1:{}{path}", self.status_port)).send().await?;
+        Ok((response.status().as_u16(), response.text().await?))
+    }
+
+    /// Waits until its `/status` shows `what`, and returns that status.
+    ///
+    /// # Errors
+    /// When it does not within [`PATIENCE`].
+    pub async fn shows(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
+        let look = || async { serde_json::from_str(&self.get("/status").await.ok()?.1).ok().filter(&holds) };
+        until(format!("{what} at the companion"), PATIENCE, look).await.with_context(|| self.child.tail(8))
+    }
+
+    /// Waits until every replica has answered its latest probe.
+    ///
+    /// # Errors
+    /// As [`Self::shows`].
+    pub async fn reaches_all(&self) -> Result<()> {
+        let all_serve =
+            |status: &Value| status["replicas"].as_array().is_some_and(|all| all.iter().all(|one| one["serves"] == true));
+        self.shows("replicas that all serve", all_serve).await.map(drop)
+    }
+
+    /// Returns the address of the replica that it asks first.
+    ///
+    /// # Errors
+    /// As [`Self::shows`].
+    pub async fn preferred(&self) -> Result<Ipv4Addr> {
+        let status = self.shows("its status", Value::is_object).await?;
+        Ok(status["preferred"].as_str().context("a status without a preferred replica")?.parse()?)
+    }
+}

@@ -1,0 +1,127 @@
+//! The companion before three replicas of 5/6: duties through failures of the replicas, wrong settings, and bad input.
+
+mod bad_input;
+mod failures;
+mod settings;
+
+use anyhow::{Result, ensure};
+use ollin_dev_l1::Account;
+use ollin_protocol::official::Family;
+
+use super::metrics::series;
+use crate::drop_in::page::Section;
+use crate::drop_in::{Client, Cluster, Companion, Duty, Kind, Site, Verdict, attester};
+use crate::report::Outcome;
+
+/// Each duty has an attester of its own, so that duties can share a slot.
+const ATTESTERS: usize = 48;
+
+/// The cluster, and the checks that were made on it.
+struct Setup<'a> {
+    site: &'a Site,
+    cluster: Cluster,
+    attesters: Vec<Account>,
+    /// The number of companions that were started. Each has a directory of its own.
+    companions: usize,
+    outcome: Outcome,
+}
+
+pub(super) async fn play(site: &Site) -> Result<Outcome> {
+    let attesters: Vec<_> = (0..ATTESTERS).map(attester).collect();
+    let mut cluster = Cluster::lay_out(site, "cluster", &attesters).await?;
+    cluster.start().await?;
+    site.reach(cluster.create(Family::V5, &attesters).await?).await?;
+    let mut setup = Setup { site, cluster, attesters, companions: 0, outcome: Outcome::new("companion", &[]) };
+    whole_slot(&mut setup).await?;
+    settings::play(&mut setup).await?;
+    bad_input::play(&mut setup).await?;
+    failures::play(&mut setup).await?;
+    setup.no_line_shows_a_secret()?;
+    for row in Section::read_of("companion.md", "Errors")?.rows() {
+        let error = row[0].trim_matches('`');
+        let was_seen = setup.outcome.checks.iter().any(|check| check.passed && check.what.contains(error));
+        setup.outcome.check(format!("the manual's error '{error}' was seen"), was_seen);
+    }
+    Ok(setup.outcome)
+}
+
+async fn whole_slot(setup: &mut Setup<'_>) -> Result<()> {
+    let (companion, mut node) = setup.node_at(2).await?;
+    let first = setup.duty(Kind::Block(0));
+    let mut verdicts = Vec::new();
+    for kind in Kind::OF_A_SLOT {
+        verdicts.push(node.sign(&Duty::new(&first.attester, first.slot, kind)).await?);
+    }
+    setup
+        .outcome
+        .check(format!("all duties of a slot: {verdicts:?}"), verdicts.iter().all(|verdict| *verdict == Verdict::Signed));
+    let rival = node.sign(&first.rival()).await?;
+    setup.outcome.check(format!("another block: {rival:?}"), rival == Verdict::OtherData);
+    setup.refused("a signer's call without a claim", &node.signature(&first.rival()).await, &["-32000", "no duty"]);
+
+    let (code, metrics) = companion.get("/metrics").await?;
+    let signer_calls: f64 = series(&metrics, "ollin_companion_requests_total")
+        .filter(|(labels, _)| labels.contains("signer"))
+        .map(|(_, count)| count)
+        .sum();
+    let serving = series(&metrics, "ollin_companion_replica_serves").filter(|(_, serves)| *serves > 0.0).count();
+    setup.outcome.check(
+        format!("the metrics count {signer_calls} signer's calls and {serving} replicas"),
+        code == 200 && signer_calls == 8.0 && serving == 3,
+    );
+    setup.outcome.check("/status answers 200", companion.get("/status").await?.0 == 200);
+    setup.outcome.check("/upcheck answers OK", node.upcheck("/upcheck").await? == (200, "OK".to_owned()));
+    Ok(())
+}
+
+impl Setup<'_> {
+    /// Waits until all replicas serve, and starts a companion that asks the replica `first` first, and a node before it.
+    async fn node_at(&mut self, first: u64) -> Result<(Companion, Client)> {
+        self.cluster.start().await?;
+        self.cluster.serving().await?;
+        let companion = Companion::start(&self.cluster.access("node-1", &Cluster::order(first)), &self.next_directory()).await?;
+        let mut node = self.node(&companion)?;
+        node.start().await?;
+        Ok((companion, node))
+    }
+
+    fn node(&self, companion: &Companion) -> Result<Client> {
+        Client::new(companion.access.clone(), Family::V5, self.site.rollup)
+    }
+
+    fn next_directory(&mut self) -> std::path::PathBuf {
+        self.companions += 1;
+        self.site.directory.join(format!("companion-{}", self.companions))
+    }
+
+    /// Returns a duty that nobody has claimed.
+    fn duty(&mut self, kind: Kind) -> Duty {
+        self.attesters.rotate_left(1);
+        Duty::new(&self.attesters[0], self.site.clock.slot_now() + 1, kind)
+    }
+
+    /// Has a node sign a new block, and checks that it gets the signature.
+    async fn signs(&mut self, node: &mut Client, what: &str) {
+        let verdict = node.sign(&self.duty(Kind::Block(0))).await;
+        self.outcome.check(format!("{what}: {verdict:?}"), matches!(verdict, Ok(Verdict::Signed)));
+    }
+
+    /// Checks that `result` is an error with all these words, and without a secret.
+    fn refused<T>(&mut self, what: &str, result: &Result<T>, words: &[&str]) {
+        let said = result.as_ref().map_or_else(|fault| format!("{fault:#}"), |_| "taken".to_owned());
+        let is_clear = words.iter().all(|word| said.contains(word));
+        self.outcome.check(format!("{what}: {said:.400}"), result.is_err() && is_clear);
+    }
+
+    fn no_line_shows_a_secret(&mut self) -> Result<()> {
+        ensure!(self.companions > 0, "no companion has run");
+        let mut showing = Vec::new();
+        for number in 1..=self.companions {
+            let read = |file: &str| std::fs::read_to_string(self.site.directory.join(format!("companion-{number}/{file}")));
+            let (log, secrets) = (read("log")?, read("secret")?);
+            showing.extend(secrets.split_whitespace().filter(|word| word.len() >= 32 && log.contains(word)).map(|_| number));
+        }
+        self.outcome.check(format!("no log of {} companions shows a secret {showing:?}", self.companions), showing.is_empty());
+        Ok(())
+    }
+}
