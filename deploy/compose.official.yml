@@ -1,4 +1,5 @@
 # On top of compose.yml, for ./deploy/demo --official: the replicas only sign, and two official nodes without attester keys build.
+# Each node reaches the replicas through a companion of its own.
 #
 # For Compose v2 and docker-compose 1.29 alike.
 
@@ -14,8 +15,26 @@ x-replica: &replica
     # The nodes keep the processors busy.
     OLLIN_TIMER_PROFILE: multi-region
   volumes: ["${DEMO_OFFICIAL:?start this with ./deploy/demo --official}/secrets:/var/lib/secrets:ro"]
-  # One name with the addresses of all replicas that run.
-  networks: {ollin: {aliases: [ollin]}}
+
+# As in compose.companion.yml. ./deploy/demo writes companion.env when the cluster is created.
+x-companion: &companion
+  image: ollin:${DEMO_NAME:-demo}
+  restart: "no"
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  mem_limit: 256m
+  stop_grace_period: 30s
+  logging:
+    driver: json-file
+    options: {max-size: 20m, max-file: "3"}
+  networks: [ollin]
+  working_dir: /etc/ollin/companion
+  command: [companion]
+  environment:
+    OLLIN_PORTS_LISTEN_ADDRESS: 0.0.0.0
+    AZTEC_PORT: "18080"
+    LOG_LEVEL: ${DEMO_LOG_LEVEL:-info}
 
 x-node: &node
   image: ${DEMO_NODE_IMAGE}
@@ -37,9 +56,6 @@ x-node: &node
   # The node's id and its database's URL are in /node/env, which is written when the cluster is created.
   environment:
     VALIDATOR_HA_SIGNING_ENABLED: "true"
-    VALIDATOR_HA_POOL_CONNECTION_TIMEOUT_MS: "2000"
-    VALIDATOR_HA_POOL_IDLE_TIMEOUT_MS: "1"
-    NODE_EXTRA_CA_CERTS: /node/ca.pem
     KEY_STORE_DIRECTORY: /node/keys
     HOME: /tmp
     DATA_DIRECTORY: /tmp/data
@@ -69,6 +85,14 @@ services:
   replica-1: *replica
   replica-2: *replica
   replica-3: *replica
+  companion-1:
+    <<: *companion
+    env_file: ${DEMO_OFFICIAL}/companion.env
+    volumes: ["${DEMO_OFFICIAL}/companion-1:/etc/ollin/companion:ro"]
+  companion-2:
+    <<: *companion
+    env_file: ${DEMO_OFFICIAL}/companion.env
+    volumes: ["${DEMO_OFFICIAL}/companion-2:/etc/ollin/companion:ro"]
   node-1:
     <<: *node
     ports: ["127.0.0.1:${DEMO_PORT_4}:8080"]

@@ -67,7 +67,7 @@ services:
       - |
         [ ! -f /made/3/cluster.json ] || exit 0
         rm -rf /made/authority/new
-        ollin cluster certificates --out /made/authority/new --port-name ollin \
+        ollin cluster certificates --out /made/authority/new \
           --replica 1=replica-1:7000 --replica 2=replica-2:7000 --replica 3=replica-3:7000
         for id in 1 2 3; do
           cp /made/authority/new/replica-$$id/* /made/$$id/
