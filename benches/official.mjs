@@ -1,8 +1,11 @@
 // Drives the official HA signer: node official.mjs NODE_MODULES DATABASE_URL...
-// Reads orders {database, callers, millis}, one JSON a line; answers {spent_us, elapsed_us}, the time of every signWithProtection.
+// Reads orders {database, callers, millis, pause}, one JSON a line; answers {spent_us, elapsed_us}, the time of every signWithProtection.
 // {chain} makes the duties fit a running chain, and {settings} adds a database: both for a cluster of ours.
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { setDefaultCACertificates } from 'node:tls';
 import { pathToFileURL } from 'node:url';
 
 const [modules, ...urls] = process.argv.slice(2);
@@ -14,6 +17,7 @@ const { DutyType } = await official('@aztec/validator-ha-signer/types');
 const { EthAddress } = await official('@aztec/foundation/eth-address');
 const { Buffer32 } = await official('@aztec/foundation/buffer');
 const { Secp256k1Signer } = await official('@aztec/foundation/crypto/secp256k1-signer');
+const { RemoteSigner } = await official('@aztec/node-keystore');
 
 // As many attesters as the other side has, and its defaults everywhere.
 let attesters = Array.from({ length: 500 }, (_, at) => new Secp256k1Signer(Buffer32.fromBigInt(BigInt(at + 1))));
@@ -23,7 +27,7 @@ let contextOf = round => ({ slot: 10 + round, blockNumber: 10 + round, dutyType:
 let next = 0;
 const signers = [];
 
-async function add(settings) {
+async function add({ signerUrl, ...settings }) {
   await runMigrations(settings.databaseUrl);
   const { signer } = await createHASigner({
     ...settings,
@@ -34,13 +38,15 @@ async function add(settings) {
     signingTimeoutMs: 3000,
   });
   await signer.start();
-  return signers.push(signer) - 1;
+  const sign = async (attester, hash) => (signerUrl ? new RemoteSigner(attester.address, signerUrl) : attester).signMessage(hash);
+  return signers.push({ signer, sign }) - 1;
 }
 
 // A cluster grants only the present slot, so its many duties are blocks, numbered anew in each slot.
 function useChain(chain) {
   attesters = chain.keys.map(key => new Secp256k1Signer(Buffer32.fromString(key)));
   rollup = chain.rollup;
+  setDefaultCACertificates([readFileSync(chain.authority, 'utf8')]);
   const firstRounds = {};
   contextOf = round => {
     const slot = Math.floor((Date.now() / 1000 - chain.genesis) / chain.seconds);
@@ -50,22 +56,23 @@ function useChain(chain) {
   return null;
 }
 
-async function call(signer, until, spent) {
+async function call({ signer, sign }, until, pause, spent) {
   while (performance.now() < until) {
     const number = next++;
     const attester = attesters[number % attesters.length];
     const message = Buffer32.fromBigInt(BigInt(number + 1));
     const context = contextOf(Math.floor(number / attesters.length));
     const started = performance.now();
-    await signer.signWithProtection(attester.address, message, context, hash => Promise.resolve(attester.signMessage(hash)));
+    await signer.signWithProtection(attester.address, message, context, hash => sign(attester, hash));
     spent.push(Math.round((performance.now() - started) * 1000));
+    if (pause > 0) await sleep(pause);
   }
 }
 
-async function load({ database, callers, millis }) {
+async function load({ database, callers, millis, pause }) {
   const spent_us = [];
   const started = performance.now();
-  await Promise.all(Array.from({ length: callers }, () => call(signers[database], started + millis, spent_us)));
+  await Promise.all(Array.from({ length: callers }, () => call(signers[database], started + millis, pause, spent_us)));
   return { spent_us, elapsed_us: Math.round((performance.now() - started) * 1000) };
 }
 

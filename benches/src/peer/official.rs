@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{ChildStdin, ChildStdout, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
@@ -65,7 +66,7 @@ impl Official {
         self.line().map(drop)
     }
 
-    /// Makes one more signer, with these of the official settings.
+    /// Makes one more signer, with these of the official settings. With a `signerUrl` it calls that remote signer for each signature.
     pub(crate) fn add(&mut self, settings: &Value) -> Result<Database> {
         writeln!(self.orders, "{}", json!({ "settings": settings }))?;
         Ok(Database::Added(self.line()?.trim().parse()?))
@@ -73,12 +74,17 @@ impl Official {
 
     /// `signWithProtection` by so many callers at a time, in one process, as the official node does it.
     pub(crate) fn load(&mut self, database: Database, load: Load) -> Result<Timed> {
+        self.load_with_pauses(database, load, Duration::ZERO)
+    }
+
+    /// The same, with a pause after each duty of a caller. The pause is no part of a duty's time.
+    pub(crate) fn load_with_pauses(&mut self, database: Database, load: Load, pause: Duration) -> Result<Timed> {
         let at = match database {
             Database::Alone => 0,
             Database::WithStandby => 1,
             Database::Added(at) => at,
         };
-        let order = json!({ "database": at, "callers": load.callers, "millis": load.millis });
+        let order = json!({ "database": at, "callers": load.callers, "millis": load.millis, "pause": pause.as_millis() });
         writeln!(self.orders, "{order}")?;
         let Spent { spent_us, elapsed_us } = serde_json::from_str(&self.line()?).context("the official signer's answer")?;
         Ok(Timed { total_us: spent_us.clone(), claim_us: spent_us, elapsed_us })

@@ -1,4 +1,4 @@
-//! The official signer with three replicas as its database, beside PostgreSQL.
+//! The official signer's duties on three replicas, directly and through a companion, beside PostgreSQL.
 
 use std::time::Duration;
 
@@ -6,19 +6,39 @@ use alloy_primitives::B256;
 use anyhow::{Context, Result};
 use ollin_dev_l1::Profile;
 use ollin_protocol::official::Family;
-use ollin_tests::drop_in::{Access, Cluster, Site, attester};
+use ollin_tests::drop_in::{Access, Cluster, Companion, Site, attester};
 use serde_json::json;
 
-use crate::peer::Database;
-use crate::report::{Section, met, ms, ratio};
+use crate::order::Load;
+use crate::peer::{Database, Official};
+use crate::report::{Section, ms, ratio};
 use crate::rounds::Rounds;
-use crate::setting::{CALLERS, Setting};
+use crate::setting::Setting;
 
-const ALONE: &str = "PostgreSQL alone";
-const STANDBY: &str = "PostgreSQL, one synchronous standby";
-const LEADER: &str = "Ollin, at the leader";
-const FOLLOWER: &str = "Ollin, at a follower";
-const MANUAL: &str = "Ollin, at the leader, with TLS, password and the idle time-out of 1 ms";
+/// The pause between the duties of one caller. A real node's duties are at least this far apart, so its idle timeout of 1 ms closes its
+/// connection after each.
+const PAUSE: Duration = Duration::from_millis(20);
+/// The number of callers that sign without a pause, as a node with a whole committee does.
+const BURST: usize = 48;
+
+const POSTGRES: &str = "PostgreSQL";
+const KEPT: &str = "direct, connections kept";
+const IDLE: &str = "direct, idle timeout of 1 ms";
+const COMPANION: &str = "companion";
+
+/// One row of the table.
+struct Subject {
+    keys: Keys,
+    connection: &'static str,
+    database: Database,
+}
+
+/// The place of the attesters' keys.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Keys {
+    Node,
+    SignerPort,
+}
 
 pub(super) fn answer(setting: &Setting) -> Result<Section> {
     // Another question may have installed it.
@@ -34,63 +54,106 @@ async fn measure(setting: &Setting) -> Result<Section> {
     };
     let site = Site::start(Profile::Failover, &setting.at("ours")).await?;
     let attesters: Vec<_> = (0..500).map(attester).collect();
-    let mut cluster = cluster(&site).await?;
+    let mut cluster = Cluster::lay_out(&site, "cluster", &attesters).await?;
+    for replica in &mut cluster.replicas {
+        ["OLLIN_FAILPOINTS", "OLLIN_OUTLET_RECORD"].into_iter().for_each(|name| replica.unset(name));
+    }
+    cluster.start().await?;
     site.reach(cluster.create(Family::V4, &attesters).await? + 1).await?;
+
+    let direct = cluster.access("node-1", &Cluster::order(cluster.leader().await?));
+    let companion = Companion::start(&direct, &setting.at("companion")).await?;
     let keys: Vec<B256> = attesters.iter().map(|account| account.private_key).collect();
-    let chain = json!({"rollup": site.rollup.address, "genesis": site.clock.genesis_time, "seconds": site.clock.slot_duration, "keys": keys});
+    let (genesis, seconds) = (site.clock.genesis_time, site.clock.slot_duration);
+    let chain = json!({"rollup": site.rollup.address, "genesis": genesis, "seconds": seconds, "keys": keys, "authority": direct.authority});
     official.signer.use_chain(&chain)?;
-    let plain = |id| json!({"databaseUrl": Access { authority: None, ..cluster.access("node-1", &[id]) }.url()});
-    let url = cluster.access("node-1", &[3]).url().replace("verify-full", "no-verify");
-    let subjects = [
-        (ALONE, Database::Alone, 1),
-        (STANDBY, Database::WithStandby, 1),
-        (LEADER, official.signer.add(&plain(1))?, 1),
-        (FOLLOWER, official.signer.add(&plain(2))?, 1),
-        (MANUAL, official.signer.add(&json!({"databaseUrl": url, "poolIdleTimeoutMs": 1}))?, 3),
-    ];
+    let subjects = subjects(&mut official.signer, &direct, &companion.access)?;
+
     let mut rounds = Rounds::default();
-    for _ in 0..setting.rounds() {
-        for (subject, database, leader) in subjects {
-            if cluster.leader().await? != leader {
-                cluster.ollin(leader, &["cluster", "transfer", "--to", &leader.to_string()]).await?.done()?;
-            }
-            for callers in CALLERS {
-                rounds.add(subject, callers, &official.signer.load(database, setting.load(callers))?)?;
-            }
+    // The bursts come last: one of them can move the companion to another replica than the one that the direct connections use.
+    for (callers, pause) in [(1, PAUSE), (BURST, Duration::ZERO)] {
+        let load = setting.load(callers);
+        let load = Load { millis: load.millis * 2, ..load };
+        for subject in (0..setting.rounds()).flat_map(|_| &subjects) {
+            rounds.add(&subject.name(), callers, &official.signer.load_with_pauses(subject.database, load, pause)?)?;
+        }
+        if callers == 1 {
+            let is_at_leader =
+                companion.preferred().await? == direct.hosts[0] && cluster.host(cluster.leader().await?) == direct.hosts[0];
+            anyhow::ensure!(is_at_leader, "the leader or the companion has moved while it was measured: use an idle machine");
         }
     }
-    tables(&rounds, &mut section)?;
+    tables(&subjects, &rounds, &mut section)?;
     Ok(section)
 }
 
-/// Replicas 1 and 2 ask for neither TLS nor a password, like the PostgreSQL that they are compared with.
-async fn cluster(site: &Site) -> Result<Cluster> {
-    let mut cluster = Cluster::lay_out(site, "cluster", &[]).await?;
-    for replica in &mut cluster.replicas {
-        replica.unset("OLLIN_FAILPOINTS");
-        if replica.id() != 3 {
-            ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_CERTIFICATE", "OLLIN_PORTS_KEY"]
-                .into_iter()
-                .for_each(|name| replica.unset(name));
+fn subjects(official: &mut Official, direct: &Access, companion: &Access) -> Result<Vec<Subject>> {
+    let mut subjects = vec![
+        Subject { keys: Keys::Node, connection: POSTGRES, database: Database::Alone },
+        Subject { keys: Keys::Node, connection: "PostgreSQL, one synchronous standby", database: Database::WithStandby },
+    ];
+    for keys in [Keys::Node, Keys::SignerPort] {
+        for (connection, access, idle_timeout_ms) in [(KEPT, direct, 600_000), (IDLE, direct, 1), (COMPANION, companion, 10_000)]
+        {
+            let scheme = if access.authority.is_some() { "https" } else { "http" };
+            let signer_url = access.signer_port.map(|port| format!("{scheme}://{}:{port}/{}", access.hosts[0], access.secret));
+            let database = official.add(&json!({
+                // The npm package `pg` cannot verify a certificate for an IP address.
+                "databaseUrl": access.url().replace("verify-full", "no-verify"),
+                "poolIdleTimeoutMs": idle_timeout_ms,
+                "signerUrl": signer_url.filter(|_| keys == Keys::SignerPort),
+            }))?;
+            subjects.push(Subject { keys, connection, database });
         }
     }
-    cluster.start().await?;
-    Ok(cluster)
+    Ok(subjects)
 }
 
-fn tables(rounds: &Rounds, section: &mut Section) -> Result<()> {
-    let of = |subject, callers| rounds.median(subject, callers).with_context(|| format!("{subject} was not measured"));
-    section.head(["database", "one caller: p50, ms", "p99", "16 callers: duties a second", "64 callers"]);
-    for subject in [ALONE, STANDBY, LEADER, FOLLOWER, MANUAL] {
-        let (one, some, many) = (of(subject, 1)?.total, of(subject, 16)?.per_second, of(subject, 64)?.per_second);
-        section.row([subject.to_owned(), ms(one.p50_us), ms(one.p99_us), some.to_string(), many.to_string()]);
+fn tables(subjects: &[Subject], rounds: &Rounds, section: &mut Section) -> Result<()> {
+    let figures = |keys: Keys, connection, callers| {
+        let name = keys.with(connection);
+        rounds.median(&name, callers).with_context(|| format!("{name} was not measured"))
+    };
+    let p50_us = |keys, connection| figures(keys, connection, 1).map(|figures| figures.total.p50_us);
+    section.head(["keys", "database", "a duty: p50, ms", "p99", "p50 over PostgreSQL's", "48 callers: duties a second"]);
+    for Subject { keys, connection, .. } in subjects {
+        let (one, burst) = (figures(*keys, connection, 1)?.total, figures(*keys, connection, BURST)?.per_second);
+        let over_postgres = ratio(one.p50_us, p50_us(Keys::Node, POSTGRES)?);
+        section.row([
+            keys.name().to_owned(),
+            (*connection).to_owned(),
+            ms(one.p50_us),
+            ms(one.p99_us),
+            over_postgres,
+            burst.to_string(),
+        ]);
     }
-    section.head(["goal, at the leader", "measured", ""]);
-    for (peer, percent) in [(ALONE, 60), (STANDBY, 45)] {
-        let (ours, theirs) = (of(LEADER, 1)?.total.p50_us, of(peer, 1)?.total.p50_us);
-        section.row([format!("p50 at most 0.{percent} x {peer}"), ratio(ours, theirs), met(ours * 100 <= theirs * percent)]);
-        let (ours, theirs) = (of(LEADER, 64)?.per_second, of(peer, 64)?.per_second);
-        section.row([format!("64 callers: at least 2 x {peer}"), ratio(ours, theirs), met(ours >= theirs * 2)]);
+    section.head(["keys", "p50 of the companion minus that of kept direct connections, ms"]);
+    for keys in [Keys::Node, Keys::SignerPort] {
+        let (companion, kept) = (p50_us(keys, COMPANION)?, p50_us(keys, KEPT)?);
+        section.row([
+            keys.name().to_owned(),
+            format!("{}{}", if companion < kept { "-" } else { "" }, ms(companion.abs_diff(kept))),
+        ]);
     }
     Ok(())
+}
+
+impl Subject {
+    fn name(&self) -> String {
+        self.keys.with(self.connection)
+    }
+}
+
+impl Keys {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Node => "on the node",
+            Self::SignerPort => "at the signer port",
+        }
+    }
+
+    fn with(self, connection: &str) -> String {
+        format!("{}, {connection}", self.name())
+    }
 }
