@@ -99,14 +99,13 @@ async fn the_advised_lock_fails_if_a_node_has_signed_meanwhile() {
 }
 
 #[tokio::test]
-async fn the_advice_for_a_table_of_other_rollups_locks_only_the_named_one() {
+async fn the_advice_for_a_table_of_other_rollups_locks_it_for_all() {
     let (server, host) = (database(), Host::new());
     let refused = host.refused(&import(&server, &format!("--rollup {OTHER_ROLLUP} --out duties.json")), "postgres").await;
     refused.says(&format!("only of {ROLLUP}")).says("--family 4.x");
     server.told("aztec", advised(&refused, "ALTER TABLE"));
     assert_locked(&server, OTHER_ROLLUP);
-    assert_locked(&server, &OTHER_ROLLUP.parse::<Address>().unwrap().to_string());
-    server.told("signer", &insert(ROLLUP));
+    assert_locked(&server, ROLLUP);
 }
 
 #[tokio::test]

@@ -16,17 +16,19 @@ pub(super) fn empty_table(family: Family) -> String {
     format!(
         "the table validator_duties is empty, so there is nothing to import. Nodes of version 6 keep rows for only 24 hours.\n\
          Check that this is the database in the nodes' VALIDATOR_HA_DATABASE_URL. If it is:\n{}",
-        steps("false", family)
+        steps("ADD CHECK (false)", family)
     )
 }
 
-/// Explains how to move from a table that has rows only of the `others`. Their nodes can go on signing.
+/// Explains how to move from a table that has rows only of the `others`.
+///
+/// Like an import, the lock stops the nodes of every rollup. Otherwise a mistyped `--rollup` would leave the real nodes signing.
 pub(super) fn absent_rollup(rollup: Address, others: &[String], family: Family) -> String {
     format!(
         "the table validator_duties holds no duty of rollup {rollup}, only of {}. Nodes of version 6 keep rows for only 24 hours.\n\
          Check that --rollup names the cluster's rollup, and that this is the database in the nodes' VALIDATOR_HA_DATABASE_URL. If so:\n{}",
         others.join(", "),
-        steps(&format!("lower(rollup_address) <> '{rollup:#x}'"), family)
+        steps(&format!("ADD CHECK (lower(rollup_address) <> '{rollup:#x}'), ADD CHECK (false) NOT VALID"), family)
     )
 }
 
@@ -46,16 +48,16 @@ pub(super) fn only_rollup(found: Address) -> String {
     )
 }
 
-/// Lists the steps of a move without an import. `allowed` is the SQL condition for the rows that nodes may still write.
-fn steps(allowed: &str, family: Family) -> String {
+/// Lists the steps of a move without an import. `lock` is the part of `ALTER TABLE` that adds the constraints.
+fn steps(lock: &str, family: Family) -> String {
     let options = format!("--family {family} --accept unheard");
     format!(
-        "1. Lock the table, so that the nodes cannot sign by it any more. As the same role, run \
-         `ALTER TABLE validator_duties ADD CHECK ({allowed})`. If that fails because of a row, a node has signed meanwhile: \
+        "1. Lock the table, so that no node of any rollup can sign by it any more. As the same role, run \
+         `ALTER TABLE validator_duties {lock}`. If that fails because of a row, a node has signed meanwhile: \
          skip the other steps and repeat the import.\n\
          2. To keep the nodes, bind the attesters of their keystores with `ollin cluster create --drop-in ADDRESS,... {options}`, \
-         or each with `ollin attester add ADDRESS --drop-in {options}` if the cluster exists. Then give every node the cluster's \
-         database URL.\n\
+         or each with `ollin attester add ADDRESS --drop-in {options}` if the cluster exists. Then set up the companions and the \
+         nodes with the settings that `create` prints.\n\
          3. To replace the nodes instead, stop them for good and run `ollin cluster create`, or `ollin attester add ADDRESS` if the \
          cluster exists"
     )
