@@ -9,7 +9,7 @@ use ollin_protocol::units::ReplicaId;
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
-const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/first-release.tar.gz");
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
 
 pub(crate) const REPLICAS: [ReplicaId; 3] = [ReplicaId::new(1), ReplicaId::new(2), ReplicaId::new(3)];
 
@@ -21,11 +21,18 @@ pub(crate) struct Kept {
 }
 
 impl Kept {
+    /// Unpacks the stores of the first release.
     pub(crate) fn unpack() -> Self {
+        Self::unpack_from("first-release.tar.gz")
+    }
+
+    /// Unpacks the file of that name in `fixtures/`.
+    pub(crate) fn unpack_from(name: &str) -> Self {
+        let archive = format!("{FIXTURES}/{name}");
         let directory = tempfile::tempdir().unwrap();
-        let unpacked = Command::new("tar").args(["--no-same-owner", "-xzf", ARCHIVE, "-C"]).arg(directory.path()).output();
+        let unpacked = Command::new("tar").args(["--no-same-owner", "-xzf", &archive, "-C"]).arg(directory.path()).output();
         let unpacked = unpacked.expect("the program `tar` unpacks the stored files");
-        assert!(unpacked.status.success(), "{ARCHIVE}: {}", String::from_utf8_lossy(&unpacked.stderr));
+        assert!(unpacked.status.success(), "{archive}: {}", String::from_utf8_lossy(&unpacked.stderr));
         Self { directory, anchors: tempfile::tempdir_in("/dev/shm").unwrap() }
     }
 

@@ -10,7 +10,7 @@ use axum::routing::post;
 use axum::{Json, Router};
 use ollin_l1::contract::{IRegistry, IRollup};
 use ollin_l1::{L1, L1Config};
-use ollin_protocol::chain::ChainState;
+use ollin_protocol::genesis::Genesis;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -30,11 +30,15 @@ struct Rollup {
     epoch_duration: u64,
     ethereum_slot_duration: u64,
     committee_size: u64,
+    /// The root of the archive before the first block. The file does not hold it.
+    #[serde(skip)]
+    genesis_archive: B256,
 }
 
-/// L1 as that endpoint shows it.
-pub(crate) async fn connect(kept: &Kept) -> L1 {
+/// Starts the endpoint for a rollup that began with `genesis`, and connects to it.
+pub(crate) async fn connect(kept: &Kept, genesis: &Genesis) -> L1 {
     let rollup: Rollup = serde_json::from_slice(&fs::read(kept.path("l1.json")).unwrap()).unwrap();
+    let rollup = Rollup { genesis_archive: genesis.archive().root.to_be_bytes().into(), ..rollup };
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let answer = move |Json(call): Json<Value>| async move {
@@ -81,7 +85,7 @@ impl Rollup {
             IRollup::getSlotDurationCall::SELECTOR => number(self.slot_duration),
             IRollup::getEpochDurationCall::SELECTOR => number(self.epoch_duration),
             IRollup::getTargetCommitteeSizeCall::SELECTOR => number(self.committee_size),
-            IRollup::archiveAtCall::SELECTOR => ChainState::genesis().archive().root.to_be_bytes().into(),
+            IRollup::archiveAtCall::SELECTOR => self.genesis_archive,
             _ => number(1),
         }
     }

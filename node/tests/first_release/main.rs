@@ -1,12 +1,13 @@
 //! What three replicas of the first release stored, opened by this program: all of it is there, and they go on with it.
 //!
-//! `fixtures/README.md` says what they had done.
+//! The module `rules_2` does the same with the stores of a later version. `fixtures/README.md` says what each cluster had done.
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
 mod cluster;
 mod kept;
 mod l1;
+mod rules_2;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -170,7 +171,7 @@ async fn the_replicas_go_on_and_sign_again_what_they_had_signed_and_nothing_in_i
 #[tokio::test]
 async fn an_archive_opens_whole_or_is_begun_anew() {
     let kept = Kept::unpack();
-    let l1 = l1::connect(&kept).await;
+    let l1 = l1::connect(&kept, &Genesis::default()).await;
     for replica in REPLICAS {
         let archive = Archiver::open(&kept.data(replica).join("archiver"), l1.clone(), &Genesis::default()).unwrap().handle();
         let tip = archive.view().borrow().tip.clone();
