@@ -7,6 +7,8 @@ use crate::field::{FieldError, Fr};
 /// A cursor over hostile bytes; every read is bounded.
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
+    /// Whether every flag other than 0 reads as 1, as official decoders read it.
+    pub(crate) is_tolerant: bool,
 }
 
 /// Why a buffer could not be read.
@@ -29,11 +31,34 @@ pub enum ReadError {
     /// A slot exceeds the four bytes that block headers have for it.
     #[error("slot exceeds 32 bits")]
     SlotTooLarge,
+    /// A list or a text is longer than the protocol allows.
+    #[error("a length of {count} exceeds the limit of {limit}")]
+    TooMany {
+        /// The length that was read.
+        count: usize,
+        /// The most that is allowed.
+        limit: usize,
+    },
 }
 
 impl<'a> Reader<'a> {
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes }
+        Self { rest: bytes, is_tolerant: false }
+    }
+
+    /// Returns a reader for a peer's bytes, which accepts every spelling that official nodes accept.
+    pub(crate) const fn tolerant(bytes: &'a [u8]) -> Self {
+        Self { rest: bytes, is_tolerant: true }
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.rest.is_empty()
+    }
+
+    /// Reads a length or a count of four bytes, and refuses one above `limit`.
+    pub(crate) fn count(&mut self, limit: usize) -> Result<usize, ReadError> {
+        let count = usize::try_from(self.u32()?).unwrap_or(usize::MAX);
+        if count > limit { Err(ReadError::TooMany { count, limit }) } else { Ok(count) }
     }
 
     pub(crate) fn take(&mut self, count: usize) -> Result<&'a [u8], ReadError> {
@@ -85,4 +110,9 @@ impl<'a> Reader<'a> {
 /// [`crate::payload::DutyPayload::check`]); a value made by hand that does is written as the largest, so that writing stays total.
 pub(crate) fn wire_u32(number: u64) -> [u8; 4] {
     u32::try_from(number).unwrap_or(u32::MAX).to_be_bytes()
+}
+
+/// Writes a length or a count in four bytes.
+pub(crate) fn wire_count(count: usize) -> [u8; 4] {
+    u32::try_from(count).unwrap_or(u32::MAX).to_be_bytes()
 }

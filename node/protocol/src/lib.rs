@@ -1,9 +1,10 @@
-//! Aztec 4.1.2 as data: number types, fields, hashes, trees, headers, blobs, signing roots, calldata and the slot schedule.
+//! Aztec 4.1.2 as data: number types, fields, hashes, trees, headers, blobs, signing roots, calldata, the messages of the p2p
+//! network and the slot schedule.
 //!
 //! No IO, no clock, no keys. Everything that reads bytes refuses what the official decoders refuse.
 //! With `default-features = false` only [`units`] and [`duty_kind`] remain, for crates that compare and never compute.
 //!
-//! Left to others: the trees' nodes and leaves on disk, executing transactions, gossip framing.
+//! Left to others: the trees' nodes and leaves on disk, executing transactions, compression and transport.
 
 pub mod duty_kind;
 pub mod units;
@@ -25,6 +26,8 @@ mod fuzz;
 #[cfg(feature = "full")]
 pub mod genesis;
 #[cfg(feature = "full")]
+pub mod gossip;
+#[cfg(feature = "full")]
 pub mod hash;
 #[cfg(feature = "full")]
 pub mod header;
@@ -40,6 +43,8 @@ pub mod official;
 pub mod payload;
 #[cfg(feature = "full")]
 pub mod propose;
+#[cfg(feature = "full")]
+pub mod request;
 #[cfg(feature = "full")]
 pub mod schedule;
 #[cfg(feature = "full")]

@@ -6,9 +6,9 @@ use alloy_primitives::{Address, B256, keccak256};
 use serde::{Deserialize, Serialize};
 
 use crate::attestations::{CommitteeAttestations, attestations_and_signers_message};
-use crate::bytes::wire_u32;
 use crate::duty_kind::DutyKind;
 use crate::field::Fr;
+use crate::gossip::{block_message, checkpoint_message};
 use crate::header::{BlockHeader, CheckpointHeader, GasFees};
 use crate::invalidation::Invalidation;
 use crate::multicall::{BundledCall, encode_aggregate3};
@@ -21,10 +21,6 @@ use crate::vote::{GovernanceSignal, SlashingVote};
 #[cfg(test)]
 pub(crate) use checked::tests::samples;
 pub use checked::{MAX_PAYLOAD_BYTES, MAX_SIGNERS, MAX_TX_HASHES, MAX_VOTE_BYTES, PAYLOAD_VERSION, PayloadError};
-
-/// Domains of raw messages. Source: npm @aztec/stdlib 4.1.2, `src/p2p/signature_utils.ts`.
-const BLOCK_PROPOSAL_DOMAIN: u32 = 0;
-const CHECKPOINT_PROPOSAL_DOMAIN: u32 = 3;
 
 /// The payload of a guarded message. A position is part of the stored form: append, never reorder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -208,18 +204,8 @@ impl DutyPayload {
 }
 
 impl BlockPayload {
-    /// `u32 0 ‖ header ‖ index ‖ in-hash ‖ archive ‖ count ‖ transaction hashes`.
-    ///
-    /// Source: npm @aztec/stdlib 4.1.2, `src/p2p/block_proposal.ts`.
     fn message(&self) -> Vec<u8> {
-        let mut message = BLOCK_PROPOSAL_DOMAIN.to_be_bytes().to_vec();
-        message.extend(self.header.to_bytes());
-        message.extend(wire_u32(self.index.get()));
-        message.extend(self.in_hash.to_be_bytes());
-        message.extend(self.archive.to_be_bytes());
-        message.extend(wire_u32(u64::try_from(self.tx_hashes.len()).unwrap_or(u64::MAX)));
-        message.extend(self.tx_hashes.iter().flat_map(Fr::to_be_bytes));
-        message
+        block_message(&self.header, self.index, [self.in_hash, self.archive], &self.tx_hashes)
     }
 }
 
@@ -229,15 +215,8 @@ impl CheckpointPayload {
         ProposeArgs { archive: self.archive, fee_asset_price_modifier: self.fee_asset_price_modifier, header: self.header }
     }
 
-    /// `u32 3 ‖ header ‖ archive ‖ int256 modifier`.
-    ///
-    /// Source: npm @aztec/stdlib 4.1.2, `src/p2p/checkpoint_proposal.ts`.
     fn message(&self) -> Vec<u8> {
-        let mut message = CHECKPOINT_PROPOSAL_DOMAIN.to_be_bytes().to_vec();
-        message.extend(self.header.to_bytes());
-        message.extend(self.archive.to_be_bytes());
-        message.extend(modifier_word(self.fee_asset_price_modifier));
-        message
+        checkpoint_message(&self.header, self.archive, modifier_word(self.fee_asset_price_modifier))
     }
 }
 

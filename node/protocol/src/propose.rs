@@ -6,12 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::attestations::CommitteeAttestations;
 use crate::field::{FieldError, Fr};
+use crate::gossip::attestation_message;
 use crate::header::{CheckpointHeader, GasFees};
 use crate::signature::{RawSignature, eip191};
 use crate::units::{SigningRoot, Slot};
-
-/// Domain of checkpoint attestations. Source: npm @aztec/stdlib 4.1.2, `src/p2p/signature_utils.ts`.
-const CHECKPOINT_ATTESTATION_DOMAIN: u64 = 1;
 
 /// The greatest change of the fee-asset price in one checkpoint, basis points.
 ///
@@ -95,17 +93,7 @@ impl ProposeArgs {
     ///
     /// Source: npm @aztec/stdlib 4.1.2, `src/p2p/consensus_payload.ts`.
     pub fn attestation_message(&self) -> [u8; 128] {
-        let words = [
-            Fr::from_u64(CHECKPOINT_ATTESTATION_DOMAIN).to_be_bytes(),
-            self.archive.to_be_bytes(),
-            modifier_word(self.fee_asset_price_modifier),
-            self.header.hash().to_be_bytes(),
-        ];
-        let mut message = [0; 128];
-        for (place, word) in message.chunks_exact_mut(32).zip(words) {
-            place.copy_from_slice(&word);
-        }
-        message
+        attestation_message(&self.header, self.archive, modifier_word(self.fee_asset_price_modifier))
     }
 
     /// The digest in the event and in L1's storage: keccak-256 of [`Self::attestation_message`], not wrapped.

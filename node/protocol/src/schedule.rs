@@ -1,8 +1,10 @@
 //! Slots and epochs in time, and the deadlines within a slot. Times are given, never read.
 
 mod timetable;
+mod window;
 
 pub use timetable::{Timetable, TimetableError};
+pub use window::{SlotWindow, Timing};
 
 use crate::units::{Epoch, Slot};
 

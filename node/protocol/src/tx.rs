@@ -124,15 +124,29 @@ impl Tx {
     /// [`TxError`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, TxError> {
         let mut reader = Reader::new(bytes);
-        let tx = Self {
-            hash: TxHash::new(reader.field()?),
-            data: KernelOutput::read(&mut reader)?,
-            proof: read_proof(&mut reader)?,
-            contract_class_logs: (0..reader.byte()?).map(|_| Padded::read(&mut reader)).collect::<Result<_, TxError>>()?,
-            calldata: (0..reader.byte()?).map(|_| Calldata::read(&mut reader)).collect::<Result<_, TxError>>()?,
-        };
+        let tx = Self::read(&mut reader)?;
         reader.finish()?;
         Ok(tx)
+    }
+
+    /// Reads a peer's transaction in any spelling that official nodes accept.
+    ///
+    /// They forward the first spelling that they hear, so refusing one would punish an honest peer.
+    ///
+    /// # Errors
+    /// [`TxError`].
+    pub fn from_peer_bytes(bytes: &[u8]) -> Result<Self, TxError> {
+        Self::read(&mut Reader::tolerant(bytes))
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+        Ok(Self {
+            hash: TxHash::new(reader.field()?),
+            data: KernelOutput::read(reader)?,
+            proof: read_proof(reader)?,
+            contract_class_logs: (0..reader.byte()?).map(|_| Padded::read(reader)).collect::<Result<_, TxError>>()?,
+            calldata: (0..reader.byte()?).map(|_| Calldata::read(reader)).collect::<Result<_, TxError>>()?,
+        })
     }
 
     /// The official serialisation.

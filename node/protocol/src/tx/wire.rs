@@ -33,6 +33,7 @@ impl Wire for bool {
         match reader.byte()? {
             0 => Ok(false),
             1 => Ok(true),
+            _ if reader.is_tolerant => Ok(true),
             other => Err(TxError::Flag(other)),
         }
     }

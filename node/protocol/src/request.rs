@@ -1,0 +1,204 @@
+//! The requests that Aztec nodes send each other, and their responses, before compression.
+//!
+//! Source: npm @aztec/p2p 4.1.2, `src/services/reqresp/protocols`.
+
+use crate::bytes::{ReadError, Reader, wire_count, wire_u32};
+use crate::field::Fr;
+use crate::gossip::{WireError, read_hashes, read_signature, read_txs, write_hashes};
+use crate::payload::MAX_TX_HASHES;
+use crate::signature::Signature;
+use crate::tx::Tx;
+use crate::units::BlockNumber;
+
+const MAX_VERSION_BYTES: usize = 64;
+const MAX_BLOCK_HASH_BYTES: usize = 128;
+
+/// The handshake that each side of a connection asks of the other. Official nodes compare only the version.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    /// The network's version string.
+    pub version: String,
+    /// Number of the node's newest block.
+    pub latest_block: BlockNumber,
+    /// Hash of that block, as text.
+    pub latest_block_hash: String,
+    /// Number of the node's newest finalized block.
+    pub finalized_block: BlockNumber,
+}
+
+/// The handshake of a node that talks only to validators.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuthRequest {
+    /// The asking node's status.
+    pub status: Status,
+    /// The value to sign: see [`crate::gossip::challenge_hash`].
+    pub challenge: Fr,
+}
+
+/// The answer to an [`AuthRequest`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuthResponse {
+    /// The answering node's status.
+    pub status: Status,
+    /// An attester's signature of the challenge.
+    pub signature: Signature,
+}
+
+/// A request for some transactions of one block.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BlockTxsRequest {
+    /// Archive root after the block.
+    pub archive: Fr,
+    /// Hashes of the wanted transactions, for a peer that does not know the block. The list may be empty.
+    pub tx_hashes: Vec<Fr>,
+    /// One bit for each transaction of the block, set if it is wanted.
+    pub wanted: BitVector,
+}
+
+/// The answer to a [`BlockTxsRequest`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BlockTxsResponse {
+    /// Archive root of the request, or zero if the peer does not know the block.
+    pub archive: Fr,
+    /// The wanted transactions that the peer has, with hashes that are only claimed.
+    pub txs: Vec<Tx>,
+    /// One bit for each transaction of the block, set if the peer has it.
+    pub available: BitVector,
+}
+
+/// A list of bits.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BitVector(Vec<bool>);
+
+impl Status {
+    /// Writes the status.
+    pub fn encode(&self) -> Vec<u8> {
+        let text = |text: &str| [&wire_count(text.len())[..], text.as_bytes()].concat();
+        let number = |block: BlockNumber| wire_u32(block.get()).to_vec();
+        [text(&self.version), number(self.latest_block), text(&self.latest_block_hash), number(self.finalized_block)].concat()
+    }
+
+    /// Reads a status.
+    ///
+    /// # Errors
+    /// [`WireError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        Ok(Self::read(&mut Reader::new(bytes))?)
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, ReadError> {
+        Ok(Self {
+            version: read_text(reader, MAX_VERSION_BYTES)?,
+            latest_block: BlockNumber::new(reader.u32()?.into()),
+            latest_block_hash: read_text(reader, MAX_BLOCK_HASH_BYTES)?,
+            finalized_block: BlockNumber::new(reader.u32()?.into()),
+        })
+    }
+}
+
+impl AuthRequest {
+    /// Reads the request.
+    ///
+    /// # Errors
+    /// [`WireError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        let reader = &mut Reader::new(bytes);
+        Ok(Self { status: Status::read(reader)?, challenge: reader.field()? })
+    }
+}
+
+impl AuthResponse {
+    /// Writes the response.
+    pub fn encode(&self) -> Vec<u8> {
+        [&self.status.encode()[..], &self.signature.to_wire68()].concat()
+    }
+
+    /// Reads the response.
+    ///
+    /// # Errors
+    /// [`WireError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        let reader = &mut Reader::new(bytes);
+        Ok(Self { status: Status::read(reader)?, signature: read_signature(reader)? })
+    }
+}
+
+impl BlockTxsRequest {
+    /// Writes the request.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = self.archive.to_be_bytes().to_vec();
+        write_hashes(&self.tx_hashes, &mut bytes);
+        self.wanted.write(&mut bytes);
+        bytes
+    }
+
+    /// Reads the request.
+    ///
+    /// # Errors
+    /// [`WireError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        let reader = &mut Reader::new(bytes);
+        Ok(Self { archive: reader.field()?, tx_hashes: read_hashes(reader)?, wanted: BitVector::read(reader)? })
+    }
+}
+
+impl BlockTxsResponse {
+    /// Writes a response from transactions that are serialised already.
+    pub fn encode(archive: Fr, bodies: &[Vec<u8>], available: &BitVector) -> Vec<u8> {
+        let mut bytes = [&archive.to_be_bytes()[..], &encode_tx_response(bodies)].concat();
+        available.write(&mut bytes);
+        bytes
+    }
+
+    /// Reads the response.
+    ///
+    /// # Errors
+    /// [`WireError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        let reader = &mut Reader::tolerant(bytes);
+        Ok(Self { archive: reader.field()?, txs: read_txs(reader)?, available: BitVector::read(reader)? })
+    }
+}
+
+/// Reads a request of the protocol `tx`, which is a list of transaction hashes.
+///
+/// # Errors
+/// [`WireError`].
+pub fn decode_tx_request(bytes: &[u8]) -> Result<Vec<Fr>, WireError> {
+    Ok(read_hashes(&mut Reader::new(bytes))?)
+}
+
+/// Writes a response of the protocol `tx` from transactions that are serialised already.
+pub fn encode_tx_response(bodies: &[Vec<u8>]) -> Vec<u8> {
+    [wire_count(bodies.len()).to_vec(), bodies.concat()].concat()
+}
+
+impl BitVector {
+    /// Returns the bits in order.
+    pub fn bits(&self) -> &[bool] {
+        &self.0
+    }
+
+    /// Reads the number of bits, and then the bits from the least significant one of each byte.
+    fn read(reader: &mut Reader<'_>) -> Result<Self, ReadError> {
+        let length = reader.count(MAX_TX_HASHES)?;
+        let bytes = reader.take(length.div_ceil(8))?;
+        Ok((0..length).map(|index| (bytes[index / 8] >> (index % 8)) & 1 == 1).collect())
+    }
+
+    fn write(&self, bytes: &mut Vec<u8>) {
+        bytes.extend(wire_count(self.0.len()));
+        bytes.extend(self.0.chunks(8).map(|bits| bits.iter().rev().fold(0, |byte, bit| (byte << 1) | u8::from(*bit))));
+    }
+}
+
+impl FromIterator<bool> for BitVector {
+    fn from_iter<I: IntoIterator<Item = bool>>(bits: I) -> Self {
+        Self(bits.into_iter().collect())
+    }
+}
+
+fn read_text(reader: &mut Reader<'_>, limit: usize) -> Result<String, ReadError> {
+    let length = reader.count(limit)?;
+    Ok(String::from_utf8_lossy(reader.take(length)?).into_owned())
+}
