@@ -89,7 +89,7 @@ pub use recovery::{Anchor, LastWord, Memory, Promise, StartRefusal, Succession, 
 pub use role::{LogIndex, Role, Term};
 pub use rules::{RulesVersion, Supported, UpgradeRefusal, Upgraded};
 pub use sealed::SealError;
-pub use seen_signature::SeenSignature;
+pub use seen_signature::{NotReportable, SeenSignature};
 pub use signature::{SignerError, UnrecordedSignature};
 pub use state::one_builder::BuilderRefusal;
 pub use store::{Batch, Change, Disk, DiskError, Fatal, Record, StoreError, Table};

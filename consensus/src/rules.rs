@@ -25,9 +25,11 @@ impl RulesVersion {
     pub const FIRST: Self = Self(1);
     /// Official nodes sign through the log: their family, and who of them holds a duty.
     pub const DROP_IN: Self = Self(2);
+    /// A foreign signature that was heard by gossip is evidence, and freezes its attester.
+    pub const GOSSIP: Self = Self(3);
     /// The next one, of which a release knows nothing: it exists to try out how a version is raised.
     #[cfg(any(test, feature = "next-rules"))]
-    pub(crate) const NEXT: Self = Self(3);
+    pub(crate) const NEXT: Self = Self(4);
 
     /// The version as a number.
     pub const fn get(self) -> u16 {
@@ -63,7 +65,7 @@ impl Supported {
     /// What the first release supports.
     pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
     /// What a release of this code supports.
-    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::DROP_IN };
+    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::GOSSIP };
     /// What this build could support: a test build knows the next version, too. Only replicas that are told so support it.
     #[cfg(any(test, feature = "next-rules"))]
     pub const BUILD: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::NEXT };
@@ -109,8 +111,11 @@ mod tests {
     #[test]
     fn a_program_supports_every_version_up_to_its_newest() {
         let included =
-            |supported: Supported| (0..5).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
-        assert_eq!([Supported::FIRST, Supported::RELEASED, Supported::BUILD].map(included), [vec![1], vec![1, 2], vec![1, 2, 3]]);
-        assert_eq!([Supported::FIRST, Supported::RELEASED].map(|one| one.to_string()), ["version 1", "versions 1 to 2"]);
+            |supported: Supported| (0..6).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
+        assert_eq!(
+            [Supported::FIRST, Supported::RELEASED, Supported::BUILD].map(included),
+            [vec![1], vec![1, 2, 3], vec![1, 2, 3, 4]]
+        );
+        assert_eq!([Supported::FIRST, Supported::RELEASED].map(|one| one.to_string()), ["version 1", "versions 1 to 3"]);
     }
 }

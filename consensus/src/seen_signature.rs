@@ -1,8 +1,11 @@
 //! A signature of one of our attesters that was seen outside the cluster (safety rule R10).
 
-use ollin_guard::Evidence;
+use ollin_guard::{Duty, Evidence, Sighting};
 use ollin_protocol::signature::{Signature, recover};
+use ollin_protocol::units::SigningRoot;
 use serde::{Deserialize, Serialize};
+
+use crate::rules::RulesVersion;
 
 /// A duty, a root, and the signature of the duty's attester over that root.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -11,11 +14,33 @@ pub struct SeenSignature {
     signature: Signature,
 }
 
+/// Why a signature that was heard by gossip cannot be reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotReportable {
+    /// The signature is not the attester's over that root.
+    #[error("the signature is not the attester's")]
+    OtherSigner,
+    /// A replica of an earlier release could not read the entry.
+    #[error("the cluster runs version {0} of the rules, and evidence by gossip needs version 3: run `ollin cluster upgrade`")]
+    Rules(RulesVersion),
+}
+
 impl SeenSignature {
-    /// Takes a signature that was seen; `None` if it is not the duty's attester's.
+    /// Takes a signature that was seen on L1; `None` if it is not the duty's attester's.
+    ///
+    /// One that was heard by gossip is refused here: see [`crate::SigningLog::heard_by_gossip`].
     pub fn verified(evidence: Evidence, signature: Signature) -> Option<Self> {
         let seen = Self { evidence, signature };
-        seen.is_verified().then_some(seen)
+        (evidence.seen != Sighting::Gossip && seen.is_verified()).then_some(seen)
+    }
+
+    /// Takes a signature that was heard by gossip, if `rules` are in force that know this kind of evidence (safety rule R13).
+    pub(crate) fn heard(rules: RulesVersion, duty: Duty, root: SigningRoot, signature: Signature) -> Result<Self, NotReportable> {
+        if rules < RulesVersion::GOSSIP {
+            return Err(NotReportable::Rules(rules));
+        }
+        let seen = Self { evidence: Evidence { duty, root, seen: Sighting::Gossip }, signature };
+        if seen.is_verified() { Ok(seen) } else { Err(NotReportable::OtherSigner) }
     }
 
     /// What was signed, and where it was seen.

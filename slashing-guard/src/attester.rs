@@ -44,12 +44,15 @@ pub enum Sighting {
         /// The transaction.
         transaction: B256,
     },
+    /// In a message on the p2p network. The log takes it from version 3 of its rules on.
+    Gossip,
 }
 
 impl std::fmt::Display for Sighting {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::L1 { block, transaction } => write!(f, "L1 block {block}, transaction {transaction}"),
+            Self::Gossip => f.write_str("heard by gossip"),
         }
     }
 }

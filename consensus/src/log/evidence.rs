@@ -3,13 +3,14 @@
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_guard::{CommandRejection, Evidence, GuardCommand};
-use ollin_protocol::units::Slot;
+use ollin_guard::{CommandRejection, Duty, Evidence, GuardCommand};
+use ollin_protocol::signature::Signature;
+use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::SigningLog;
 use crate::outcome::{CommandError, LogError};
 use crate::runtime;
-use crate::seen_signature::SeenSignature;
+use crate::seen_signature::{NotReportable, SeenSignature};
 use crate::transport::{Request, Response};
 
 /// How long the log may take to take evidence in.
@@ -22,6 +23,14 @@ impl SigningLog {
     /// older than the cluster's memory. `None` if it is foreign, or this replica is behind.
     pub fn no_evidence(&self, evidence: &Evidence) -> Option<CommandRejection> {
         self.inner.state.read().guard().no_evidence(evidence)
+    }
+
+    /// Turns a signature that was heard by gossip into a report for [`Self::report_signature`].
+    ///
+    /// # Errors
+    /// [`NotReportable`].
+    pub fn heard_by_gossip(&self, duty: Duty, root: SigningRoot, signature: Signature) -> Result<SeenSignature, NotReportable> {
+        SeenSignature::heard(self.rules(), duty, root, signature)
     }
 
     /// Has the log take a foreign signature as evidence, which freezes its attester. Any replica may be asked: one that does not lead

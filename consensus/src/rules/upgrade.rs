@@ -139,7 +139,7 @@ mod tests {
     #[test]
     fn the_version_is_raised_when_every_member_supports_the_next_one() {
         assert_eq!(plan(&standing(&[Some(NEW); 4])), Ok(Plan::Raise(RulesVersion::DROP_IN)));
-        let raised = Standing { version: RulesVersion::DROP_IN, ..standing(&[Some(NEW); 4]) };
+        let raised = Standing { version: RulesVersion::GOSSIP, ..standing(&[Some(NEW); 4]) };
         assert_eq!(plan(&raised), Ok(Plan::Newest));
         assert_eq!(plan(&standing(&[Some(OLD); 3])), Ok(Plan::Newest), "there is no newer one here");
     }

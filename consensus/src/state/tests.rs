@@ -178,14 +178,15 @@ fn a_version_that_is_not_supported_stops_a_replica_before_it_applies_and_the_oth
     let first = old.clone().apply_as(Supported::FIRST, &raise(3, RulesVersion::DROP_IN), None);
     for state in [&mut old, &mut new] {
         state.apply_as(Supported::RELEASED, &raise(3, RulesVersion::DROP_IN), None).unwrap();
+        state.apply_as(Supported::RELEASED, &raise(4, RulesVersion::GOSSIP), None).unwrap();
     }
     let before = old.clone();
-    let stopped = old.apply_as(Supported::RELEASED, &raise(4, RulesVersion::NEXT), None);
-    assert!(matches!(stopped, Err(ApplyError::Rules { index: 4, version: RulesVersion::NEXT, .. })), "{stopped:?}");
+    let stopped = old.apply_as(Supported::RELEASED, &raise(5, RulesVersion::NEXT), None);
+    assert!(matches!(stopped, Err(ApplyError::Rules { index: 5, version: RulesVersion::NEXT, .. })), "{stopped:?}");
     assert_eq!(old, before, "it stops before the entry");
-    assert!(matches!(first, Err(ApplyError::Rules { index: 3, .. })), "the first release stops a version earlier");
+    assert!(matches!(first, Err(ApplyError::Rules { index: 3, .. })), "the first release stops at version 2");
 
-    let raised = new.apply_as(Supported::BUILD, &raise(4, RulesVersion::NEXT), None).unwrap().unwrap();
+    let raised = new.apply_as(Supported::BUILD, &raise(5, RulesVersion::NEXT), None).unwrap().unwrap();
     assert_eq!((raised.reply, new.rules()), (Reply::Upgraded(RulesVersion::NEXT), RulesVersion::NEXT));
     for again in [RulesVersion::NEXT, RulesVersion::FIRST] {
         let index = new.applied().unwrap().index + 1;
@@ -194,7 +195,7 @@ fn a_version_that_is_not_supported_stops_a_replica_before_it_applies_and_the_oth
     }
     let mut other = State::decode(&new.encode()).unwrap();
     for state in [&mut new, &mut other] {
-        state.apply_as(Supported::BUILD, &claim(7, 20), None).unwrap();
+        state.apply_as(Supported::BUILD, &claim(8, 20), None).unwrap();
         assert_eq!(state.guard().floor(), Some(Slot::new(18)), "the rules of the next version");
     }
     assert_eq!(new.encode(), other.encode(), "a snapshot carries the version");

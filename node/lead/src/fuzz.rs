@@ -10,7 +10,7 @@ use crate::reports::REPORTS;
 #[test]
 fn messages_have_the_bytes_of_the_first_release_and_any_report_can_be_judged() {
     let report = REPORTS.encode(&Report { can_grant: true, l1_head: Some(5), hand_overs_ms: vec![9], ..Report::default() });
-    assert_eq!(report, [1, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 2][..]);
+    assert_eq!(report, [1, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 3][..]);
     let ask = ASKS.encode(&Ask::Transfer { to: Some(ReplicaId::new(2)) });
     assert_eq!(ask, [1, 0, 1, 2][..]);
     Fuzz::new("lead-message").seeds([report, ask].map(Vec::from)).run(|bytes| {

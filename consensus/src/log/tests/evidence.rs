@@ -7,7 +7,8 @@ use ollin_protocol::units::L1BlockNumber;
 use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::*;
 use crate::audit::AuditEvent;
-use crate::seen_signature::SeenSignature;
+use crate::rules::RulesVersion;
+use crate::seen_signature::{NotReportable, SeenSignature};
 
 const SEEN: Sighting = Sighting::L1 { block: L1BlockNumber::new(7), transaction: alloy_primitives::B256::ZERO };
 
@@ -105,5 +106,24 @@ async fn a_cluster_whose_attesters_are_all_frozen_reports_that_it_grants_nothing
     leader.report_signature(seen).await.unwrap_or_else(|error| panic!("{error}"));
     assert!(!leader.leadership().condition().can_grant);
     drop(leader);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_signature_that_was_heard_by_gossip_freezes_its_attester_from_version_3_of_the_rules_on() {
+    let payload = attestation(20, 2);
+    let (duty, root) = (duty_of(&payload), payload.signing_root());
+    let signature = crate::signature::tests::signed(&root, 1);
+    let too_early = SeenSignature::heard(RulesVersion::DROP_IN, duty, root, signature);
+    assert_eq!(too_early, Err(NotReportable::Rules(RulesVersion::DROP_IN)), "an earlier release could not read the entry");
+    let evidence = Evidence { duty, root, seen: Sighting::Gossip };
+    assert_eq!(SeenSignature::verified(evidence, signature), None, "there is no way around the rules");
+
+    let cluster = super::upgrade::under_todays_rules().await;
+    let leader = cluster.leader().await;
+    leader.report_signature(leader.heard_by_gossip(duty, root, signature).unwrap()).await.unwrap();
+    for log in cluster.logs() {
+        until(|| log.view().frozen == [evidence]).await;
+    }
     cluster.shutdown().await;
 }

@@ -10,9 +10,11 @@ fn name(number: u64) -> ReplicaId {
     ReplicaId::new(number)
 }
 
-async fn under_todays_rules() -> Cluster {
+pub(super) async fn under_todays_rules() -> Cluster {
     let cluster = Cluster::created().await;
-    assert_eq!(upgrade(&cluster).await.unwrap().version, RulesVersion::DROP_IN);
+    for version in [RulesVersion::DROP_IN, RulesVersion::GOSSIP] {
+        assert_eq!(upgrade(&cluster).await.unwrap().version, version);
+    }
     cluster
 }
 
@@ -41,7 +43,7 @@ async fn upgrade(cluster: &Cluster) -> Result<Upgraded, UpgradeError> {
 async fn the_version_is_raised_only_when_every_member_supports_it() {
     let mut cluster = under_todays_rules().await;
     let nothing_newer = upgrade(&cluster).await.unwrap();
-    assert_eq!(nothing_newer, Upgraded { version: RulesVersion::DROP_IN, already: true });
+    assert_eq!(nothing_newer, Upgraded { version: RulesVersion::GOSSIP, already: true });
     for id in [1, 2] {
         exchange(&mut cluster, id).await;
     }
@@ -106,7 +108,7 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
     let refused = cluster.start(follower).await.err().expect("the old program goes on");
     assert!(matches!(refused, OpenError::Apply { .. }), "{refused}");
     let reason = refused.to_string();
-    assert!(reason.contains("raises the rules to version 3") && reason.contains("supports versions 1 to 2"), "{reason}");
+    assert!(reason.contains("raises the rules to version 4") && reason.contains("supports versions 1 to 3"), "{reason}");
     // By a snapshot of the others.
     cluster.wipe(follower);
     for slot in 100..150 {
@@ -117,7 +119,7 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
     cluster::eventually("a new id", async || cluster.leader().await.change_members(order.clone()).await.ok()).await;
     let old = cluster.start(follower).await.unwrap();
     let reason = old.view().halted.unwrap();
-    assert!(reason.contains("version 3 of the rules is in force") && reason.contains("supports versions 1 to 2"), "{reason}");
+    assert!(reason.contains("version 4 of the rules is in force") && reason.contains("supports versions 1 to 3"), "{reason}");
     drop(old);
     cluster.kill(follower).await;
     cluster.set_rules(follower.get(), Supported::BUILD);
