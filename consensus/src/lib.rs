@@ -76,8 +76,8 @@ pub use holder::{DropInRefusal, Hold, HoldRefusal, Holder, NoWord, NodeId, Token
 pub use incarnation::{Incarnation, RaftId};
 pub use leadership::{Condition, HandOverError, HandOverRefusal, HandedOver, Leadership};
 pub use log::{
-    AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, DropIn, DutyRecord, HoldError, InvalidClaim,
-    OpenError, Parts, ProceedError, SendRefusal, SigningLog, Unready,
+    Accounted, AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, DropIn, DutyRecord, HoldError,
+    InvalidClaim, OpenError, Parts, ProceedError, SendRefusal, SigningLog, Unaccounted, Unready,
 };
 pub use membership::{MemberChanged, MemberKind, MemberOrder, MemberRefusal};
 pub use offline::{OfflineError, OfflineLog};

@@ -1,5 +1,6 @@
 //! The handle of the signing log.
 
+mod accounted;
 mod admit;
 mod attempts;
 mod claim;
@@ -52,6 +53,7 @@ use crate::writer::Writer;
 
 use horizon::Horizon;
 
+pub use accounted::{Accounted, Unaccounted};
 pub use claim::ClaimRequest;
 pub use drop_in::{DropIn, DutyRecord, HoldError, Unready};
 pub use error::{AttemptError, ClaimError, ClaimRejection, CreateError, InvalidClaim, OpenError, ProceedError, SendRefusal};

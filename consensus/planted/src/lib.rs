@@ -296,6 +296,14 @@ faults! {
     UpdateMadeUp = "update-made-up",
     /// a companion uses a connection again that still owes an answer
     LateAnswerReused = "late-answer-reused",
+    /// a signature over another root than the bound one may be gossiped
+    UnboundRootGossiped = "unbound-root-gossiped",
+    /// our messages are gossiped as soon as they are signed, before peers accept their slot
+    GossipTooEarly = "gossip-too-early",
+    /// a stranger's checkpoint is attested without executing its blocks
+    AttestedUnexecuted = "attested-unexecuted",
+    /// two messages with one archive root count as the same, whatever else they sign
+    EquivocationByArchive = "equivocation-by-archive",
 }
 
 /// Whether `fault` is planted in this process. Never, without the feature.

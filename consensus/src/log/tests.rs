@@ -1,5 +1,6 @@
 //! Whole clusters in one process: real TLS on the loopback interface, real stores in temporary directories.
 
+mod accounted;
 pub(crate) mod cluster;
 mod drop_in;
 mod evidence;

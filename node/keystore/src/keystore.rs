@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use alloy_primitives::Address;
 use futures::future::join_all;
-use ollin_consensus::{AttemptGrant, CommandError, Duty, Grant, NoDuty, RecordedAttempt, Waiver};
+use ollin_consensus::{Accounted, AttemptGrant, CommandError, Duty, Grant, NoDuty, RecordedAttempt, Waiver};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::signature::Signature;
@@ -218,6 +218,14 @@ impl Keystore {
                 signed.await.map_err(|error| not_signed(remote.address, &error))
             }
         }
+    }
+
+    /// Writes the outlet record's line of a signature that is about to be gossiped.
+    ///
+    /// # Errors
+    /// [`OutletError`]; the signature must not be sent then.
+    pub fn record_gossip(&self, accounted: &Accounted) -> Result<(), OutletError> {
+        self.outlets.gossip(accounted)
     }
 
     /// Signs every grant of a batch, with the keys of this host on all cores, and all remote signers at once: the answers are in the

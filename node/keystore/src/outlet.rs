@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::{Duty, DutyKind};
+use ollin_consensus::{Accounted, Duty, DutyKind};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use parking_lot::Mutex;
@@ -134,7 +134,7 @@ pub(crate) struct Outlets {
     pub(crate) record: Option<OutletRecord>,
 }
 
-/// A signature that leaves the keystore.
+/// A signature that leaves the keystore, or is gossiped.
 #[derive(Serialize)]
 struct SignatureLine<'a> {
     time_ms: u64,
@@ -174,13 +174,28 @@ pub(crate) struct TransactionPlace<'a> {
 }
 
 impl Outlets {
-    /// Writes the line of a signature.
+    /// Writes the line of a signature that leaves the keystore.
     pub(crate) fn signature(&self, duty: &Duty, root: &SigningRoot, signature: &Signature) -> Result<(), OutletError> {
+        self.signature_at("keystore", duty, root, signature)
+    }
+
+    /// Writes the line of a signature that is about to be gossiped.
+    pub(crate) fn gossip(&self, accounted: &Accounted) -> Result<(), OutletError> {
+        self.signature_at("gossip", accounted.duty(), accounted.root(), &accounted.signature())
+    }
+
+    fn signature_at(
+        &self,
+        outlet: &'static str,
+        duty: &Duty,
+        root: &SigningRoot,
+        signature: &Signature,
+    ) -> Result<(), OutletError> {
         let Some(record) = &self.record else { return Ok(()) };
         let (kind, index) = words(&duty.kind);
         record.append(&SignatureLine {
             time_ms: now_ms(),
-            outlet: "keystore",
+            outlet,
             context: self.context,
             attester: duty.attester,
             kind,

@@ -1,0 +1,126 @@
+//! The check before a signature is gossiped: this replica's own applied state must bind it (safety rule R4).
+
+use std::time::Duration;
+
+use alloy_primitives::Address;
+use ollin_guard::{Duty, Refusal};
+use ollin_planted::{Fault, planted};
+use ollin_protocol::field::Fr;
+use ollin_protocol::payload::DutyPayload;
+use ollin_protocol::signature::{Signature, recover};
+use ollin_protocol::units::{SigningRoot, Slot};
+use static_assertions::assert_not_impl_any;
+
+use super::{BoundDuty, SigningLog};
+use crate::runtime;
+use crate::waiver::Waiver;
+
+/// A signature that may be gossiped, with the payload that the log holds for it. Only [`SigningLog::account`] makes one.
+#[derive(Debug)]
+pub struct Accounted {
+    duty: Duty,
+    root: SigningRoot,
+    signature: Signature,
+    payload: Option<DutyPayload>,
+}
+
+/// Why a signature may not be gossiped.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unaccounted {
+    /// This replica has not applied a claim of the duty. It may be behind the leader.
+    #[error("this replica's log does not bind the duty")]
+    Unbound,
+    /// The signature is over another root than the bound one, or by another key.
+    #[error("the signature is not the attester's over the root that the log binds")]
+    OtherRoot,
+    /// Of a signer that varies, only the first signature leaves (safety rule R18).
+    #[error("the log has recorded another signature of the duty")]
+    OtherSignature,
+    /// The duty would not be granted again, because another root may have been signed for it.
+    #[error(transparent)]
+    Withdrawn(Box<Refusal>),
+    /// The cluster may have forgotten a claim, and has not closed the slots that had begun yet (safety rule R7).
+    #[error("the slots that have begun are about to be closed")]
+    Closing,
+}
+
+impl SigningLog {
+    /// Checks a signature of `duty` against this replica's applied state as it is now.
+    ///
+    /// # Errors
+    /// [`Unaccounted`].
+    pub fn account(&self, duty: Duty, signature: Signature) -> Result<Accounted, Unaccounted> {
+        let (BoundDuty { root, payload }, recorded) = {
+            let state = self.inner.state.read();
+            let guard = state.guard();
+            let (attester, bound) = guard.attester(&duty.attester).zip(guard.bound(&duty)).ok_or(Unaccounted::Unbound)?;
+            if let Some(refusal) = guard.refusal(&duty, attester.usage, &bound.root) {
+                return Err(Unaccounted::Withdrawn(Box::new(refusal)));
+            }
+            if self.closing_is_demanded(&state) {
+                return Err(Unaccounted::Closing);
+            }
+            (BoundDuty::from(&bound), state.signatures().of(&duty).copied())
+        };
+        if recover(&root, &signature) != Ok(duty.attester) && !planted(Fault::UnboundRootGossiped) {
+            return Err(Unaccounted::OtherRoot);
+        }
+        if recorded.is_some_and(|recorded| recorded != signature) {
+            return Err(Unaccounted::OtherSignature);
+        }
+        Ok(Accounted { duty, root, signature, payload })
+    }
+
+    /// Does the same as [`Self::account`], but waits up to `patience` for this replica to apply the duty's claim.
+    ///
+    /// # Errors
+    /// [`Unaccounted`].
+    pub async fn accounted(&self, duty: Duty, signature: Signature, patience: Duration) -> Result<Accounted, Unaccounted> {
+        let mut applied = self.applied();
+        let claim_applied = async {
+            loop {
+                match self.account(duty, signature) {
+                    Err(Unaccounted::Unbound) if applied.changed().await.is_ok() => {}
+                    answer => return answer,
+                }
+            }
+        };
+        runtime::timeout(patience, claim_applied).await.unwrap_or(Err(Unaccounted::Unbound))
+    }
+
+    /// Tells whether the cluster answers for what `attester` signs in `slot`: it is bound, and was not released before the slot.
+    pub fn answers_for(&self, attester: &Address, slot: Slot) -> bool {
+        let state = self.inner.state.read();
+        state.guard().attester(attester).is_some_and(|attester| attester.released.is_none_or(|last_slot| slot <= last_slot))
+    }
+
+    /// Permits `attester` to sign a peer's challenge. `None` unless the cluster's own engines sign for that attester.
+    pub fn waive_challenge(&self, attester: Address, challenge: Fr) -> Option<Waiver> {
+        Waiver::of_challenge(&self.inner.state.read(), attester, challenge)
+    }
+}
+
+impl Accounted {
+    /// Returns the duty.
+    pub const fn duty(&self) -> &Duty {
+        &self.duty
+    }
+
+    /// Returns the root that the log binds for the duty.
+    pub const fn root(&self) -> &SigningRoot {
+        &self.root
+    }
+
+    /// Returns the attester's signature over that root.
+    pub const fn signature(&self) -> Signature {
+        self.signature
+    }
+
+    /// Returns the bound payload. `None` if the root was imported, or its payload dropped.
+    pub const fn payload(&self) -> Option<&DutyPayload> {
+        self.payload.as_ref()
+    }
+}
+
+// Nobody can make one from another replica's word.
+assert_not_impl_any!(Accounted: Clone, Default, serde::de::DeserializeOwned);
