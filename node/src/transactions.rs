@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use anyhow::Context;
 use ollin_archiver::ArchiverHandle;
+use ollin_builder::Executor;
 use ollin_config::NodeConfig;
 use ollin_consensus::SigningLog;
 use ollin_l1::L1;
 use ollin_mempool::{Exchange, Mempool, Pool};
 use ollin_rpc::ChainApi;
 use ollin_rpc::view::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
-use ollin_sequencer::Executor;
 
 /// No verifier is wired. Wallets read this, and then do not prove.
 pub(crate) const PROOFS_CHECKED: bool = false;

@@ -5,7 +5,8 @@ use ollin_planted::Fault;
 use super::exhibit::Catcher::{Seeds as Simulated, Test};
 use super::exhibit::Planting::{Patch, Switch};
 use super::exhibit::Suite::{
-    Chaos, Clock, Consensus, DropIn, Evidence, Guard, GuardTests, Keystore, KeystoreTests, Model, Node, Publisher, Sequencer,
+    Builder, Chaos, Clock, Consensus, DropIn, Evidence, Guard, GuardTests, Keystore, KeystoreTests, Model, Node, Publisher,
+    Sequencer,
 };
 use super::exhibit::{Exhibit, Seeds};
 
@@ -433,9 +434,9 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::VoteOfOtherChain), rule: "R15", place: "node/keystore/src/keystore.rs", catchers: &[
         Test(KeystoreTests, "a_vote_of_another_chain_or_rollup_is_not_signed", "Ok(Signed"),
     ] },
-    Exhibit { fault: Switch(Fault::ResumeWithoutReexecution), rule: "R16", place: "node/sequencer/src/proposal.rs", catchers: &[
-        Test(Sequencer, "proposal::tests::a_claimed_header_that_execution_does_not_give_is_never_sent", "AbandonReason::HeaderDiffers"),
-        Test(Sequencer, "proposal::tests::a_changed_parent_gives_the_slot_up", "AbandonReason::ParentChanged"),
+    Exhibit { fault: Switch(Fault::ResumeWithoutReexecution), rule: "R16", place: "node/builder/src/proposal.rs", catchers: &[
+        Test(Builder, "proposal::tests::a_claimed_header_that_execution_does_not_give_is_never_sent", "AbandonReason::HeaderDiffers"),
+        Test(Builder, "proposal::tests::a_changed_parent_gives_the_slot_up", "AbandonReason::ParentChanged"),
         Test(Sequencer, "rehearsal::tests::a_replica_is_ready_for_what_it_would_finish_and_for_nothing_else", "it would give the slot up"),
     ] },
     Exhibit { fault: Switch(Fault::ReadyNotAwaited), rule: "R17", place: "node/sequencer/src/readiness.rs", catchers: &[
@@ -444,11 +445,11 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::AnyReadyCounts), rule: "R17", place: "node/sequencer/src/readiness.rs", catchers: &[
         Test(Sequencer, "readiness::tests::a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprotected", "another outcome protects nothing"),
     ] },
-    Exhibit { fault: Switch(Fault::ConflictWithoutAdoption), rule: "R14", place: "node/sequencer/src/claims.rs", catchers: &[
-        Test(Sequencer, "claims::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "it is adopted"),
+    Exhibit { fault: Switch(Fault::ConflictWithoutAdoption), rule: "R14", place: "node/builder/src/claims.rs", catchers: &[
+        Test(Builder, "claims::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "it is adopted"),
     ] },
-    Exhibit { fault: Switch(Fault::DraftForgotten), rule: "R14", place: "node/sequencer/src/claims.rs", catchers: &[
-        Test(Sequencer, "claims::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "the same root again"),
+    Exhibit { fault: Switch(Fault::DraftForgotten), rule: "R14", place: "node/builder/src/claims.rs", catchers: &[
+        Test(Builder, "claims::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "the same root again"),
     ] },
     Exhibit { fault: Switch(Fault::BundleUnchecked), rule: "R16", place: "node/sequencer/src/bundle.rs", catchers: &[
         Test(Sequencer, "bundle::tests::a_bundle_that_l1_would_refuse_is_not_made", "a bad bundle once claimed is final"),

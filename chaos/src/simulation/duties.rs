@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use alloy_primitives::Address;
+use ollin_builder::claims::{Asked, Claims};
 use ollin_clock::{begun_slot, latest_slot};
 use ollin_consensus::simulation::{MemoryAnchor, MemoryDisk, World};
 use ollin_consensus::{ClaimError, ClaimRequest, CreateError, Grant, OpenError, Parts, Promise, SigningLog, Timers, in_full};
@@ -13,7 +14,6 @@ use ollin_guard::{Binding, Duty, DutyKind};
 use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
-use ollin_sequencer::claims::{Asked, Claims};
 use ollin_sequencer::decide::{Decision, SlotFacts, decide};
 
 use super::evidence::Disks;

@@ -10,8 +10,8 @@ const LIBRARIES: [&str; 7] = ["h2", "hyper", "hyper_util", "openraft", "reqwest"
 /// Official module names and the parts of this program that stand for them.
 const MODULES: [(&str, &[&str]); 15] = [
     ("archiver", &["ollin_archiver"]),
-    ("sequencer", &["ollin_sequencer"]),
-    ("sequencer-client", &["ollin_sequencer", "ollin_publisher"]),
+    ("sequencer", &["ollin_sequencer", "ollin_builder"]),
+    ("sequencer-client", &["ollin_sequencer", "ollin_builder", "ollin_publisher"]),
     ("publisher", &["ollin_publisher"]),
     ("validator", &["ollin_sequencer"]),
     ("ethereum", &["ollin_l1"]),

@@ -344,8 +344,8 @@ fn log_levels_become_filters_that_the_subscriber_takes() {
             "verbose;trace:archiver",
             "debug,h2=info,hyper=info,hyper_util=info,openraft=info,reqwest=info,rustls=info,tower=info,ollin_archiver=trace",
         ),
-        ("info;debug:sequencer,archiver", "info,ollin_sequencer=debug,ollin_archiver=debug"),
-        ("warn;debug:sequencer:publisher;error:raft", "warn,ollin_sequencer=debug,openraft=error"),
+        ("info;debug:sequencer,archiver", "info,ollin_sequencer=debug,ollin_builder=debug,ollin_archiver=debug"),
+        ("warn;debug:sequencer:publisher;error:raft", "warn,ollin_sequencer=debug,ollin_builder=debug,openraft=error"),
         ("info;debug:ollin_consensus::store", "info,ollin_consensus::store=debug"),
     ];
     for (level, directives) in cases {

@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
+use ollin_builder::proposal::Proposal;
 use ollin_keystore::{SignError, Signed};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry, required_signatures};
 use ollin_protocol::payload::BundlePayload;
 use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::SigningRoot;
-
-use crate::proposal::Proposal;
 
 /// Why no bundle is made. A bad bundle once claimed is final, so everything is checked before the claim (rule R16).
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -113,11 +112,11 @@ mod tests {
 
     use alloy_primitives::B256;
     use k256::ecdsa::SigningKey;
+    use ollin_builder::sample::claimed;
     use ollin_guard::{Duty, DutyKind};
     use ollin_protocol::payload::DutyPayload;
 
     use super::*;
-    use crate::proposal::tests::claimed;
 
     const ROOT: SigningRoot = SigningRoot::new(B256::repeat_byte(7));
 

@@ -5,26 +5,14 @@
 //! claim is the publisher's business.
 //!
 //! - [`decide`]: whether to start, finish or leave a slot. Pure.
-//! - `pace`: which sub-slot it is. Pure.
-//! - [`claims`]: the blocks and the checkpoint that a slot goes on with. Pure.
-//! - [`proposal`]: the payloads of executed blocks, and their comparison with claimed ones. Pure.
 //! - [`bundle`]: admission of attestations and the bundle for L1. Pure.
-//! - [`Executor`]: fills a block from the pool, or repeats it, and keeps its effects on disk.
 //! - [`Sequencer`]: the loop that reads L1, builds, claims, signs.
 //! - [`Readiness`]: has another replica execute what is about to be claimed.
 //! - [`Rehearsal`]: executes what another replica is about to claim, and shows what is claimed.
 
-mod budget;
 pub mod bundle;
-pub mod claims;
 pub mod decide;
-mod executor;
-mod fill;
-mod l1_view;
 mod outcome;
-mod pace;
-mod progress;
-pub mod proposal;
 mod readiness;
 mod rehearsal;
 mod release;
@@ -32,10 +20,8 @@ mod report;
 mod sequencer;
 mod signing;
 
-pub use budget::BlockPolicy;
-pub use executor::{ExecutedBlock, Executor};
 pub use outcome::SlotOutcome;
-pub use readiness::{Protection, Readiness, Ready};
+pub use readiness::{Protection, Readiness};
 pub use rehearsal::Rehearsal;
 pub use report::{Hindrance, SlotReport};
 pub use sequencer::{Sequencer, SequencerConfig};

@@ -1,14 +1,14 @@
 //! How a pass over a slot ends: for good, or to be tried again.
 
+use ollin_builder::proposal::{AbandonReason, BuildError};
+use ollin_builder::{ExecutionError, Unavailable};
 use ollin_consensus::ClaimError;
 use ollin_guard::Refusal;
 use ollin_keystore::SignError;
 use ollin_l1::L1Error;
-use tokio::task::JoinError;
 
 use crate::bundle::BundleError;
 use crate::decide::LeaveReason;
-use crate::proposal::{AbandonReason, BuildError};
 
 /// How a slot ended for this replica.
 #[derive(Debug, thiserror::Error)]
@@ -39,22 +39,10 @@ pub enum SlotOutcome {
 /// Why to try the same step again.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Retry {
-    #[error("L1 is not read up to the slot yet")]
-    NotSynced,
-    #[error("the contract does not take a proposal for the slot yet: {0}")]
-    NotProposable(String),
     #[error(transparent)]
-    L1(#[from] L1Error),
+    Unavailable(#[from] Unavailable),
     #[error(transparent)]
     Claim(#[from] ClaimError),
-    #[error("the archiver cannot be read: {0}")]
-    Archiver(#[from] ollin_archiver::ArchiverError),
-    #[error("the world state: {0}")]
-    State(#[from] ollin_world_state::SealError),
-    #[error("the pool: {0}")]
-    Pool(#[from] ollin_mempool::PoolError),
-    #[error("fewer transactions wait than SEQ_MIN_TX_PER_BLOCK, and SEQ_BUILD_CHECKPOINT_IF_EMPTY is off")]
-    TooFewTransactions,
     #[error("the checkpoint is open for the next block")]
     NextBlock,
     #[error("leadership is about to go over: the next leader begins the block")]
@@ -65,23 +53,19 @@ pub(crate) enum Retry {
     Signer(SignError),
     #[error("the log has answered fewer claims than were asked")]
     Unanswered,
-    #[error("the execution was interrupted: {0}")]
-    Interrupted(#[from] JoinError),
 }
 
 impl Retry {
     /// Whether L1, a signer, the pool or the disk would only be asked the same again at once.
     pub(crate) const fn is_refusal(&self) -> bool {
-        matches!(
-            self,
-            Self::NotProposable(_)
-                | Self::L1(_)
-                | Self::Signer(_)
-                | Self::Pool(_)
-                | Self::State(_)
-                | Self::Archiver(_)
-                | Self::TooFewTransactions
-        )
+        let Self::Unavailable(missing) = self else { return matches!(self, Self::Signer(_)) };
+        !matches!(missing, Unavailable::NotSynced | Unavailable::Interrupted(_))
+    }
+}
+
+impl From<L1Error> for Retry {
+    fn from(error: L1Error) -> Self {
+        Self::Unavailable(error.into())
     }
 }
 
@@ -100,5 +84,15 @@ impl Pass {
 impl<E: Into<Retry>> From<E> for Pass {
     fn from(error: E) -> Self {
         Self::Again(error.into())
+    }
+}
+
+impl From<ExecutionError> for Pass {
+    fn from(error: ExecutionError) -> Self {
+        match error {
+            ExecutionError::Unavailable(missing) => missing.into(),
+            ExecutionError::Abandoned(reason) => Self::concluded(reason),
+            ExecutionError::NotBuilt(error) => Self::concluded(error),
+        }
     }
 }

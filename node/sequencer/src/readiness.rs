@@ -8,10 +8,12 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use alloy_primitives::{Address, B256};
+use alloy_primitives::Address;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use ollin_builder::Ready;
+use ollin_builder::claims::Claims;
 use ollin_consensus::{Link, MemberKind, MemberView, SigningLog};
 use ollin_link::{Audience, Question, Service};
 use ollin_planted::{Fault, planted};
@@ -22,8 +24,6 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
-
-use crate::claims::Claims;
 
 /// A proposer and a checkpoint of one block, which every release reads. Answered by a `Result<Ready, NotReady>`.
 pub(crate) const DRAFTS: Service = Service { number: 4, version: 1, audience: Audience::FullMembers, queue: 4 };
@@ -42,17 +42,6 @@ pub(crate) struct Draft {
     pub(crate) proposer: Address,
     /// With the blocks before it: the replica that is asked may not have applied their claims yet.
     pub(crate) claims: Claims,
-}
-
-/// What the execution of a draft came to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ready {
-    /// The slot.
-    pub slot: Slot,
-    /// Archive root after the last block.
-    pub archive: Fr,
-    /// Versioned hashes of the checkpoint's blobs, in order; none while it is open.
-    pub blob_hashes: Vec<B256>,
 }
 
 /// Why a replica could not finish the slot.

@@ -4,6 +4,8 @@
 use std::time::Duration;
 
 use alloy_primitives::Address;
+use ollin_builder::claims::Claims;
+use ollin_builder::{Executed, ExecutionError, Executor, L1Inputs, L1View, Ready, Unavailable};
 use ollin_clock::slot_to_build;
 use ollin_consensus::{Duty, DutyKind, SigningLog};
 use ollin_l1::L1;
@@ -14,12 +16,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::claims::Claims;
-use crate::executor::{Executed, Executor};
-use crate::l1_view::L1View;
-use crate::outcome::{Pass, Retry};
-use crate::proposal::L1Inputs;
-use crate::readiness::{DRAFTS, Draft, NotReady, Ready};
+use crate::outcome::Pass;
+use crate::readiness::{DRAFTS, Draft, NotReady};
 use crate::release::has_earlier_release;
 
 /// How long a replica may take to read L1 as far as the leader has.
@@ -48,7 +46,7 @@ pub struct Rehearsal {
 impl Rehearsal {
     /// Takes the drafts of [`crate::Readiness::open`]; [`Self::run`] executes them.
     pub fn new(drafts: mpsc::Receiver<Question>, log: SigningLog, l1: L1, executor: Executor) -> Self {
-        Self { drafts, log, view: L1View { l1, archiver: executor.archiver.clone() }, executor }
+        Self { drafts, log, view: L1View { l1, archiver: executor.archiver().clone() }, executor }
     }
 
     /// Works until `shutdown`.
@@ -115,7 +113,7 @@ fn claimed(log: &SigningLog, slot: Slot) -> Option<Draft> {
 }
 
 fn is_executed(executor: &Executor, claims: &Claims) -> bool {
-    let has_blobs = |header| matches!(executor.archiver.executed(header), Ok(Some(_)));
+    let has_blobs = |header| matches!(executor.archiver().executed(header), Ok(Some(_)));
     executor.held(&claims.blocks) == claims.blocks.len()
         && claims.checkpoint.as_ref().is_none_or(|closed| has_blobs(&closed.header))
 }
@@ -128,12 +126,12 @@ async fn rehearse(view: &L1View, executor: &Executor, Draft { proposer, claims }
 }
 
 /// The leader has seen the L1 block that this replica may still wait for: it looks at once.
-async fn inputs(view: &L1View, slot: Slot, proposer: Address) -> Result<L1Inputs, Retry> {
+async fn inputs(view: &L1View, slot: Slot, proposer: Address) -> Result<L1Inputs, Unavailable> {
     let deadline = Instant::now() + READ;
     let mut seen = view.archiver.view();
     seen.mark_unchanged();
     loop {
-        let read = if view.is_synced(slot) { view.inputs(slot, proposer).await } else { Err(Retry::NotSynced) };
+        let read = if view.is_synced(slot) { view.inputs(slot, proposer).await } else { Err(Unavailable::NotSynced) };
         if read.is_ok() || Instant::now() >= deadline {
             return read;
         }
@@ -143,8 +141,8 @@ async fn inputs(view: &L1View, slot: Slot, proposer: Address) -> Result<L1Inputs
     }
 }
 
-fn readiness(repeated: Result<Executed, Pass>) -> Result<Ready, NotReady> {
-    match repeated {
+fn readiness(repeated: Result<Executed, ExecutionError>) -> Result<Ready, NotReady> {
+    match repeated.map_err(Pass::from) {
         Ok(executed) => Ok(executed.ready()),
         Err(Pass::Again(retry)) => Err(NotReady::Unable { reason: retry.to_string() }),
         Err(Pass::Concluded(outcome)) => Err(NotReady::GivesUp { reason: outcome.to_string() }),
@@ -153,12 +151,13 @@ fn readiness(repeated: Result<Executed, Pass>) -> Result<Ready, NotReady> {
 
 #[cfg(test)]
 mod tests {
+    use ollin_builder::sample::{drafted, inputs, reexecute};
+
     use super::*;
-    use crate::proposal::tests::{drafted, inputs, reexecute};
 
     fn rehearse(claims: &Claims, inputs: &L1Inputs) -> Result<Ready, NotReady> {
         let executed = |proposal| Executed { claims: claims.clone(), proposal: Some(proposal) };
-        readiness(reexecute(claims.clone(), inputs).map(executed).map_err(Pass::concluded))
+        readiness(reexecute(claims.clone(), inputs).map(executed).map_err(ExecutionError::Abandoned))
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! What keeps a slot from being finished, for whoever records missed duties.
 
+use ollin_builder::Unavailable;
 use ollin_consensus::ClaimError;
 use ollin_guard::Refusal;
 use ollin_protocol::units::Slot;
@@ -53,14 +54,16 @@ impl SlotReport {
     /// An obstacle that may go away; `None` for a step that is merely taken again.
     pub(crate) fn waiting(slot: Slot, retry: &Retry) -> Option<Self> {
         let hindrance = match retry {
-            Retry::NotSynced | Retry::Archiver(_) => Hindrance::L1Behind,
+            Retry::Unavailable(Unavailable::NotSynced | Unavailable::Archiver(_)) => Hindrance::L1Behind,
             Retry::HandingOver => Hindrance::HandingOver,
-            Retry::NotProposable(_) => Hindrance::NotProposable,
-            Retry::L1(_) => Hindrance::L1Down,
+            Retry::Unavailable(Unavailable::NotProposable(_)) => Hindrance::NotProposable,
+            Retry::Unavailable(Unavailable::L1(_)) => Hindrance::L1Down,
             Retry::Claim(ClaimError::NotLeader { .. } | ClaimError::Unknown { .. }) => Hindrance::NoQuorum,
             Retry::Claim(ClaimError::Halted { .. }) => Hindrance::Halted,
-            Retry::Claim(_) | Retry::Interrupted(_) | Retry::State(_) | Retry::Pool(_) => Hindrance::NotBuilt,
-            Retry::TooFewTransactions => Hindrance::NothingToBuild,
+            Retry::Claim(_) | Retry::Unavailable(Unavailable::Interrupted(_) | Unavailable::State(_) | Unavailable::Pool(_)) => {
+                Hindrance::NotBuilt
+            }
+            Retry::Unavailable(Unavailable::TooFewTransactions) => Hindrance::NothingToBuild,
             // Adopted, it is a step that is merely taken again; if it cannot be, this is what the slot was lost for.
             Retry::Adopt(conflict) => Hindrance::Refused(Refusal::clone(conflict)),
             Retry::Signer(_) => Hindrance::SignerFailed,

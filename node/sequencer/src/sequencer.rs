@@ -4,6 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
+use ollin_builder::claims::{Asked, Claims};
+use ollin_builder::pace::{Pace, SubSlot, pace, start_deadline};
+use ollin_builder::proposal::Recipients;
+use ollin_builder::{BlockPolicy, Budget, Executed, Executor, L1Inputs, L1View, Order, Unavailable};
 use ollin_clock::{Horizon, since_build_start, slot_to_build};
 use ollin_consensus::{Role, SigningLog, failpoint};
 use ollin_guard::{Duty, DutyKind};
@@ -16,14 +20,8 @@ use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use crate::budget::{BlockPolicy, Budget};
-use crate::claims::{Asked, Claims};
 use crate::decide::{Decision, LeaveReason, SlotFacts, WaitReason, decide};
-use crate::executor::{Executed, Executor, Order};
-use crate::l1_view::L1View;
 use crate::outcome::{Pass, Retry, SlotOutcome};
-use crate::pace::{Pace, SubSlot, pace, start_deadline};
-use crate::proposal::{L1Inputs, Recipients};
 use crate::readiness::{Draft, Readiness};
 use crate::rehearsal::patience;
 use crate::release::has_earlier_release;
@@ -97,7 +95,7 @@ impl Sequencer {
         let schedule = l1.schedule();
         Self {
             signing: Signing { log, keystore, claim_timeout: config.claim_timeout },
-            view: L1View { l1, archiver: executor.archiver.clone() },
+            view: L1View { l1, archiver: executor.archiver().clone() },
             executor,
             readiness,
             config,
@@ -172,8 +170,8 @@ impl Sequencer {
         let ours = turn.proposer.filter(|address| self.signing.builds_for(address));
         match (decide(&self.facts(slot, ours)), ours) {
             (Decision::Leave(reason), _) => Ok(SlotOutcome::Left(reason)),
-            (Decision::Wait(WaitReason::NotSynced), _) => Err(Retry::NotSynced.into()),
-            (Decision::Wait(WaitReason::Transactions), _) => Err(Retry::TooFewTransactions.into()),
+            (Decision::Wait(WaitReason::NotSynced), _) => Err(Unavailable::NotSynced.into()),
+            (Decision::Wait(WaitReason::Transactions), _) => Err(Unavailable::TooFewTransactions.into()),
             (Decision::Start | Decision::Finish, Some(proposer)) => self.step(proposer, &turn.committee).await,
             (Decision::Start | Decision::Finish, None) => Ok(SlotOutcome::Left(LeaveReason::NotOurs)),
         }
@@ -185,7 +183,7 @@ impl Sequencer {
             return Ok(known.clone());
         }
         if !self.view.is_synced(slot) {
-            return Err(Retry::NotSynced.into());
+            return Err(Unavailable::NotSynced.into());
         }
         let l1 = &self.view.l1;
         let turn = Turn { slot, committee: l1.committee(slot).await?, proposer: l1.proposer(slot).await? };
@@ -244,8 +242,8 @@ impl Sequencer {
     /// deadline for beginning, the checkpoint ends before that block.
     async fn resume(&self, proposer: Address, claims: &Claims) -> Result<Executed, Pass> {
         let inputs = self.view.inputs(self.work.slot, proposer).await?;
-        let repeated = self.executor.repeat(claims.clone(), inputs.clone()).await;
-        let Err(Pass::Again(Retry::Pool(error))) = &repeated else { return repeated };
+        let repeated = self.executor.repeat(claims.clone(), inputs.clone()).await.map_err(Pass::from);
+        let Err(Pass::Again(Retry::Unavailable(Unavailable::Pool(error)))) = &repeated else { return repeated };
         let held = self.executor.held(&claims.blocks);
         let has_time = since_build_start(&self.schedule, self.work.slot) < self.config.timetable.initialize_deadline;
         if claims.checkpoint.is_some() || held == 0 || has_time {
@@ -285,10 +283,11 @@ impl Sequencer {
             built => built,
         };
         // One try a sub-slot, as by official nodes.
-        if matches!(built, Ok(_) | Err(Pass::Again(Retry::TooFewTransactions | Retry::NextBlock))) {
+        let has_too_few = matches!(built, Err(Pass::Again(Retry::Unavailable(Unavailable::TooFewTransactions))));
+        if has_too_few || matches!(built, Ok(_) | Err(Pass::Again(Retry::NextBlock))) {
             self.work.first_free = sub_slot.number.saturating_add(1);
         }
-        if let Err(Pass::Again(Retry::TooFewTransactions)) = built { Err(self.too_few(earlier).into()) } else { built }
+        if has_too_few { Err(self.too_few(earlier).into()) } else { built }
     }
 
     /// Ready before risk (rule R17): builds, and has another replica execute it. A block that none could is left, if the slot can do
@@ -310,7 +309,7 @@ impl Sequencer {
             return Err(Retry::NextBlock.into());
         }
         // Any successor can finish an empty one.
-        self.executor.build(&[], Order { budget: Budget { most: 0, ..order.budget }, ..order }, inputs).await
+        Ok(self.executor.build(&[], Order { budget: Budget { most: 0, ..order.budget }, ..order }, inputs).await?)
     }
 
     /// The checkpoint over blocks that are claimed. A successor needs its blobs, so that it is rehearsed too.
@@ -356,7 +355,11 @@ impl Sequencer {
 
     /// A want of transactions hinders only a slot that gets no checkpoint without them.
     const fn too_few(&self, earlier: &Claims) -> Retry {
-        if earlier.is_empty() && !self.config.policy.builds_if_empty { Retry::TooFewTransactions } else { Retry::NextBlock }
+        if earlier.is_empty() && !self.config.policy.builds_if_empty {
+            Retry::Unavailable(Unavailable::TooFewTransactions)
+        } else {
+            Retry::NextBlock
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
+use ollin_builder::proposal::Proposal;
 use ollin_consensus::{ClaimRequest, Grant, SigningLog, failpoint};
 use ollin_guard::{Duty, DutyKind, Refusal};
 use ollin_keystore::{Keystore, SignError};
@@ -15,7 +16,6 @@ use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
 
 use crate::bundle;
 use crate::outcome::{Pass, Retry, SlotOutcome};
-use crate::proposal::Proposal;
 
 /// The log and the keys.
 pub(crate) struct Signing {

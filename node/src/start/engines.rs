@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ollin_archiver::{Archiver, ArchiverHandle};
+use ollin_builder::BlockPolicy;
 use ollin_clock::{HeadFeed, HeadPoll, Horizon, Retention};
 use ollin_config::NodeConfig;
 use ollin_consensus::SigningLog;
@@ -13,7 +14,7 @@ use ollin_keystore::{OutletRecord, UnboundKeystore};
 use ollin_l1::L1;
 use ollin_lead::{Chain, LeadHandle, signers};
 use ollin_publisher::{Publisher, PublisherConfig};
-use ollin_sequencer::{BlockPolicy, Readiness, Rehearsal, Sequencer, SequencerConfig};
+use ollin_sequencer::{Readiness, Rehearsal, Sequencer, SequencerConfig};
 use tokio_util::sync::CancellationToken;
 
 use super::rollup::Reached;

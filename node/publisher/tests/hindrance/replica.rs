@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use alloy::primitives::Address;
 use ollin_archiver::{Archiver, ArchiverHandle, ArchiverView};
+use ollin_builder::{BlockPolicy, Executor};
 use ollin_clock::Horizon;
 use ollin_consensus::{Binding, ConsensusConfig, SigningLog, certificates};
 use ollin_dev_l1::{Account, DevL1};
@@ -21,7 +22,7 @@ use ollin_protocol::schedule::Timetable;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::fees::{FeeCaps, Market, next_fees};
 use ollin_publisher::{PublishHindrance, PublishReport, Publisher, PublisherConfig};
-use ollin_sequencer::{BlockPolicy, Executor, Hindrance, Readiness, Sequencer, SequencerConfig, SlotReport};
+use ollin_sequencer::{Hindrance, Readiness, Sequencer, SequencerConfig, SlotReport};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;

@@ -2,7 +2,9 @@
 
 use std::net::TcpListener;
 
+use alloy_primitives::B256;
 use futures::future::join_all;
+use ollin_builder::sample::several;
 use ollin_consensus::certificates::{self, NewReplica};
 use ollin_consensus::{Binding, ConsensusConfig, Memory, Timers};
 use ollin_protocol::header::{BlockHeader, CheckpointHeader};
@@ -13,7 +15,6 @@ use tokio::sync::mpsc::Receiver;
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::proposal::tests::several;
 
 /// Far longer than any answer here takes.
 const WAIT: Duration = Duration::from_secs(60);

@@ -5,26 +5,28 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use alloy_primitives::B256;
 use ollin_archiver::ArchiverHandle;
 use ollin_execution::{Block, Left};
 use ollin_mempool::Mempool;
 use ollin_protocol::blob::{BlobCommitment, decode_blob_input};
 use ollin_protocol::chain::{BlockContent, ChainError};
+use ollin_protocol::field::Fr;
 use ollin_protocol::payload::BlockPayload;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::{BlockNumber, ReplicaId, Slot};
 use ollin_world_state::SealError;
+use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 
 use crate::budget::Budget;
 use crate::claims::Claims;
+use crate::error::{ExecutionError, Unavailable};
 use crate::fill::fill;
-use crate::outcome::{Pass, Retry};
 use crate::pace::SubSlot;
 use crate::progress::{Made, Progress};
-use crate::proposal::{AbandonReason, BuildError, L1Inputs, Proposal, Recipients};
-use crate::readiness::Ready;
+use crate::proposal::{AbandonReason, L1Inputs, Proposal, Recipients};
 
 /// Forks that stay in memory: that of the claimed blocks, and those of drafts on top of it. Any other is made again from the disk.
 const FORKS: usize = 4;
@@ -32,7 +34,7 @@ const FORKS: usize = 4;
 /// Executes blocks, for the sequencer and for rehearsals. Clones are the same one.
 #[derive(Clone)]
 pub struct Executor {
-    pub(crate) archiver: ArchiverHandle,
+    archiver: ArchiverHandle,
     mempool: Mempool,
     /// Of one slot, the newest first. Sequencer and rehearsals share them, so that a successor goes on where it has rehearsed.
     forks: Arc<parking_lot::Mutex<VecDeque<Progress>>>,
@@ -43,20 +45,24 @@ pub struct Executor {
 
 /// Claims whose every byte an execution here has given.
 #[derive(Clone, Debug)]
-pub(crate) struct Executed {
-    pub(crate) claims: Claims,
+pub struct Executed {
+    /// The blocks, and their checkpoint once it is closed.
+    pub claims: Claims,
     /// Once the checkpoint is closed.
-    pub(crate) proposal: Option<Proposal>,
+    pub proposal: Option<Proposal>,
 }
 
 /// A block to build.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Order {
-    pub(crate) slot: Slot,
+pub struct Order {
+    /// The slot.
+    pub slot: Slot,
     /// Count only for the first block of a checkpoint.
-    pub(crate) recipients: Recipients,
-    pub(crate) sub_slot: SubSlot,
-    pub(crate) budget: Budget,
+    pub recipients: Recipients,
+    /// The sub-slot in which the block is made.
+    pub sub_slot: SubSlot,
+    /// The limits by which the block is filled.
+    pub budget: Budget,
 }
 
 /// A block with transactions that was executed here.
@@ -76,6 +82,17 @@ pub struct ExecutedBlock {
     pub rehearsed_by: Option<ReplicaId>,
 }
 
+/// What the execution of a draft came to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ready {
+    /// The slot.
+    pub slot: Slot,
+    /// Archive root after the last block.
+    pub archive: Fr,
+    /// Versioned hashes of the checkpoint's blobs, in order; none while it is open.
+    pub blob_hashes: Vec<B256>,
+}
+
 /// What a claimed block is made again of.
 enum Source {
     Effects(BlockContent),
@@ -84,7 +101,7 @@ enum Source {
 
 impl Executed {
     /// What every replica comes to that executes the same on the same view of L1.
-    pub(crate) fn ready(&self) -> Ready {
+    pub fn ready(&self) -> Ready {
         // What `encode_blob_input` made reads back.
         let commitments = self.proposal.as_ref().and_then(|proposal| decode_blob_input(&proposal.blob_input).ok());
         let blob_hashes = commitments.iter().flatten().map(BlobCommitment::versioned_hash).collect();
@@ -100,22 +117,28 @@ impl Executor {
         Self { archiver, mempool, forks: Arc::default(), repeating: Arc::default(), last: watch::Sender::default() }
     }
 
+    /// Returns the archiver on whose state blocks are executed.
+    pub const fn archiver(&self) -> &ArchiverHandle {
+        &self.archiver
+    }
+
     /// The last block with transactions that this process has executed.
     pub fn last(&self) -> Option<ExecutedBlock> {
         *self.last.borrow()
     }
 
     /// Whether as many transactions wait as a block needs, whatever gas will cost.
-    pub(crate) fn has_enough(&self, earlier: &Claims, budget: &Budget) -> bool {
+    pub fn has_enough(&self, earlier: &Claims, budget: &Budget) -> bool {
         budget.least == 0 || self.waiting(&earlier.blocks, 0).len() >= budget.least
     }
 
     /// Whether no other full replica was heard a moment ago.
-    pub(crate) fn is_alone(&self) -> bool {
+    pub fn is_alone(&self) -> bool {
         self.mempool.is_alone()
     }
 
-    pub(crate) fn note_rehearsal(&self, slot: Slot, replica: ReplicaId) {
+    /// Notes which replica has rehearsed the last block of `slot`, for the status.
+    pub fn note_rehearsal(&self, slot: Slot, replica: ReplicaId) {
         self.last.send_modify(|last| {
             if let Some(last) = last.as_mut().filter(|last| last.slot == slot) {
                 last.rehearsed_by = Some(replica);
@@ -124,7 +147,7 @@ impl Executor {
     }
 
     /// Builds the block that follows `earlier` from the best transactions, and in the last sub-slot closes the checkpoint.
-    pub(crate) async fn build(&self, earlier: &[BlockPayload], order: Order, inputs: L1Inputs) -> Result<Executed, Pass> {
+    pub async fn build(&self, earlier: &[BlockPayload], order: Order, inputs: L1Inputs) -> Result<Executed, ExecutionError> {
         let (this, earlier) = (self.clone(), self.progress(earlier, &inputs).await?);
         // Not on the runtime's threads, which the log's heartbeats share.
         let built = spawn_blocking(move || {
@@ -138,38 +161,38 @@ impl Executor {
     }
 
     /// Closes a checkpoint that gets no further block.
-    pub(crate) async fn close(&self, blocks: &[BlockPayload], inputs: L1Inputs) -> Result<Executed, Pass> {
+    pub async fn close(&self, blocks: &[BlockPayload], inputs: L1Inputs) -> Result<Executed, ExecutionError> {
         let (this, progress) = (self.clone(), self.progress(blocks, &inputs).await?.ok_or_else(no_block)?);
         spawn_blocking(move || this.closed(progress, &inputs)).await?
     }
 
     /// Makes drafted or claimed blocks again, and their checkpoint if they have one (rule R16).
-    pub(crate) async fn repeat(&self, claims: Claims, inputs: L1Inputs) -> Result<Executed, Pass> {
+    pub async fn repeat(&self, claims: Claims, inputs: L1Inputs) -> Result<Executed, ExecutionError> {
         let (this, progress) = (self.clone(), self.progress(&claims.blocks, &inputs).await?.ok_or_else(no_block)?);
         let Some(checkpoint) = claims.checkpoint.clone() else { return Ok(open(&progress)) };
         let closed = spawn_blocking(move || {
-            let proposal = progress.assembly.close_as(checkpoint, &inputs).map_err(Pass::concluded)?;
+            let proposal = progress.assembly.close_as(checkpoint, &inputs).map_err(ExecutionError::Abandoned)?;
             this.keep_closed(claims.blocks, proposal)
         });
         closed.await?
     }
 
     /// How many of these blocks, from the first on, have their fork here.
-    pub(crate) fn held(&self, blocks: &[BlockPayload]) -> usize {
+    pub fn held(&self, blocks: &[BlockPayload]) -> usize {
         self.fork(blocks).map_or(0, |progress| progress.blocks().len())
     }
 
     /// Shows claimed blocks to wallets and to the pool, as far as they are executed here.
-    pub(crate) async fn show(&self, blocks: &[BlockPayload]) -> Result<(), Retry> {
+    pub async fn show(&self, blocks: &[BlockPayload]) -> Result<(), Unavailable> {
         let (archiver, Some(progress)) = (self.archiver.clone(), self.fork(blocks)) else { return Ok(()) };
         Ok(spawn_blocking(move || archiver.propose(progress.proposed)).await??)
     }
 
     /// The state after `blocks`: from memory, else from the effects that an execution here has left, else from the bodies. `None`
     /// without blocks.
-    async fn progress(&self, blocks: &[BlockPayload], inputs: &L1Inputs) -> Result<Option<Progress>, Pass> {
+    async fn progress(&self, blocks: &[BlockPayload], inputs: &L1Inputs) -> Result<Option<Progress>, ExecutionError> {
         let Some(first) = blocks.first() else { return Ok(None) };
-        inputs.check(blocks).map_err(Pass::concluded)?;
+        inputs.check(blocks).map_err(ExecutionError::Abandoned)?;
         // Before the lock: a draft that was never claimed may still be running.
         if let Some(whole) = self.fork(blocks).filter(|progress| progress.blocks().len() == blocks.len()) {
             return Ok(Some(whole));
@@ -197,7 +220,7 @@ impl Executor {
         self.forks.lock().iter().filter(|fork| blocks.starts_with(fork.blocks())).max_by_key(|fork| fork.blocks().len()).cloned()
     }
 
-    async fn source(&self, claimed: &BlockPayload) -> Result<Source, Retry> {
+    async fn source(&self, claimed: &BlockPayload) -> Result<Source, Unavailable> {
         if let Some(content) = self.archiver.executed_block(&claimed.header)? {
             return Ok(Source::Effects(content));
         }
@@ -211,7 +234,7 @@ impl Executor {
         self.mempool.pool().eligible(fee_per_l2_gas).into_iter().filter(|hash| !taken.contains(&hash.get())).collect()
     }
 
-    fn fill(&self, earlier: &Progress, budget: &Budget, fee_per_l2_gas: u128) -> Result<Made, Retry> {
+    fn fill(&self, earlier: &Progress, budget: &Budget, fee_per_l2_gas: u128) -> Result<Made, Unavailable> {
         let pool = self.mempool.pool();
         // What the parent holds must not be tried again, and fail.
         let best = match pool.follow() {
@@ -227,22 +250,24 @@ impl Executor {
         let filled = fill(&mut block, best, |hash| pool.body(hash), budget).map_err(SealError::from)?;
         let is_enough = filled.is_enough(budget);
         self.mempool.fail(filled.failed);
-        if is_enough { self.seal(earlier.slot, block, &filled.included, started) } else { Err(Retry::TooFewTransactions) }
+        if is_enough { self.seal(earlier.slot, block, &filled.included, started) } else { Err(Unavailable::TooFewTransactions) }
     }
 
-    fn execute(&self, earlier: &Progress, bodies: &[Tx]) -> Result<Made, Pass> {
+    fn execute(&self, earlier: &Progress, bodies: &[Tx]) -> Result<Made, ExecutionError> {
         let (started, mut block) = (Instant::now(), earlier.next_block(self.mempool.pool().runtime()));
         for tx in bodies {
             match block.add(tx) {
                 Ok(()) => {}
                 Err(Left::State(error)) => return Err(SealError::from(error).into()),
-                Err(left) => return Err(Pass::concluded(AbandonReason::Execution(format!("transaction {}: {left}", tx.hash)))),
+                Err(left) => {
+                    return Err(ExecutionError::Abandoned(AbandonReason::Execution(format!("transaction {}: {left}", tx.hash))));
+                }
             }
         }
         Ok(self.seal(earlier.slot, block, bodies, started)?)
     }
 
-    fn seal(&self, slot: Slot, block: Block, bodies: &[Tx], started: Instant) -> Result<Made, Retry> {
+    fn seal(&self, slot: Slot, block: Block, bodies: &[Tx], started: Instant) -> Result<Made, Unavailable> {
         if bodies.is_empty() {
             return Ok(block.seal()?);
         }
@@ -261,7 +286,7 @@ impl Executor {
     }
 
     /// Keeps the newest block on disk, unless it follows from its header, and the fork in memory.
-    fn keep(&self, progress: Progress) -> Result<Progress, Pass> {
+    fn keep(&self, progress: Progress) -> Result<Progress, ExecutionError> {
         if let Some(block) = progress.proposed.last().filter(|block| !block.effects.is_empty()) {
             self.archiver.keep_executed_block(block)?;
         }
@@ -272,12 +297,12 @@ impl Executor {
         Ok(progress)
     }
 
-    fn closed(&self, progress: Progress, inputs: &L1Inputs) -> Result<Executed, Pass> {
-        self.keep_closed(progress.blocks().to_vec(), progress.assembly.close(inputs).map_err(Pass::concluded)?)
+    fn closed(&self, progress: Progress, inputs: &L1Inputs) -> Result<Executed, ExecutionError> {
+        self.keep_closed(progress.blocks().to_vec(), progress.assembly.close(inputs).map_err(ExecutionError::NotBuilt)?)
     }
 
     /// The publisher takes the blobs from the disk. Those of an empty checkpoint follow from its header.
-    fn keep_closed(&self, blocks: Vec<BlockPayload>, proposal: Proposal) -> Result<Executed, Pass> {
+    fn keep_closed(&self, blocks: Vec<BlockPayload>, proposal: Proposal) -> Result<Executed, ExecutionError> {
         let claims = Claims { blocks, checkpoint: Some(proposal.checkpoint.clone()) };
         let header = &proposal.checkpoint.header;
         if claims.transactions() > 0 && self.archiver.executed(header)?.is_none() {
@@ -291,6 +316,6 @@ fn open(progress: &Progress) -> Executed {
     Executed { claims: Claims { blocks: progress.blocks().to_vec(), checkpoint: None }, proposal: None }
 }
 
-fn no_block() -> Pass {
-    Pass::concluded(BuildError::from(ChainError::NoBlock))
+fn no_block() -> ExecutionError {
+    ExecutionError::not_built(ChainError::NoBlock)
 }

@@ -276,4 +276,4 @@ fn require(holds: bool, otherwise: impl FnOnce() -> AbandonReason) -> Result<(),
 }
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;

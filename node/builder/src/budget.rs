@@ -26,19 +26,20 @@ pub struct BlockPolicy {
 
 /// What one block is filled by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Budget {
+pub struct Budget {
     /// With fewer transactions it is not made, unless it is full.
-    pub(crate) least: usize,
-    pub(crate) most: usize,
+    pub least: usize,
+    /// The most transactions that it takes.
+    pub most: usize,
     /// Its part of the checkpoint's gas.
-    pub(crate) share: Room,
+    pub share: Room,
     /// For executing and hashing.
-    pub(crate) time: Duration,
+    pub time: Duration,
 }
 
 impl BlockPolicy {
     /// Of the block that follows `earlier`.
-    pub(crate) fn budget(&self, earlier: &Claims, sub_slot: SubSlot, mana_limit: u128) -> Budget {
+    pub fn budget(&self, earlier: &Claims, sub_slot: SubSlot, mana_limit: u128) -> Budget {
         let part = |whole: usize| {
             let part = (whole as u128 * u128::from(self.allocation_percent)).div_ceil(u128::from(sub_slot.count.max(1)) * 100);
             usize::try_from(part).unwrap_or(usize::MAX)
@@ -61,7 +62,7 @@ impl BlockPolicy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proposal::tests::several;
+    use crate::sample::several;
 
     const MAINNET: BlockPolicy = BlockPolicy {
         min_transactions: 1,

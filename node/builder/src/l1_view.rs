@@ -5,29 +5,34 @@ use ollin_archiver::ArchiverHandle;
 use ollin_l1::L1;
 use ollin_protocol::units::Slot;
 
-use crate::outcome::Retry;
+use crate::error::Unavailable;
 use crate::proposal::L1Inputs;
 
 /// L1 and what the archiver has read of it.
 #[derive(Clone, Debug)]
-pub(crate) struct L1View {
-    pub(crate) l1: L1,
-    pub(crate) archiver: ArchiverHandle,
+pub struct L1View {
+    /// The client of L1.
+    pub l1: L1,
+    /// The reader of the archive.
+    pub archiver: ArchiverHandle,
 }
 
 impl L1View {
     /// The archiver has read the last L1 block in which the slot before could still land.
-    pub(crate) fn is_synced(&self, slot: Slot) -> bool {
+    pub fn is_synced(&self, slot: Slot) -> bool {
         let (view, schedule) = (self.archiver.view().borrow().clone(), self.l1.schedule());
         let read_until = view.synced_at.as_ref().map(|head| head.timestamp.saturating_add(schedule.ethereum_slot_duration));
         view.fault.is_none() && read_until.is_some_and(|read| read >= schedule.slot_start(slot))
     }
 
     /// Reads what L1 dictates, all at the archiver's tip.
-    pub(crate) async fn inputs(&self, slot: Slot, proposer: Address) -> Result<L1Inputs, Retry> {
+    ///
+    /// # Errors
+    /// [`Unavailable`].
+    pub async fn inputs(&self, slot: Slot, proposer: Address) -> Result<L1Inputs, Unavailable> {
         let (view, schedule) = (self.archiver.view().borrow().clone(), self.l1.schedule());
         let Some(synced) = view.synced_at else {
-            return Err(Retry::NotSynced);
+            return Err(Unavailable::NotSynced);
         };
         let slot_start = schedule.slot_start(slot);
         let next_l1_block = slot_start.max(synced.timestamp.saturating_add(schedule.ethereum_slot_duration));
@@ -40,12 +45,12 @@ impl L1View {
             self.l1.escape_hatch_open(synced.hash, schedule.epoch_of(slot)),
         );
         if is_hatch_open? {
-            return Err(Retry::NotProposable("the epoch's escape hatch is open".to_owned()));
+            return Err(Unavailable::NotProposable("the epoch's escape hatch is open".to_owned()));
         }
         match proposable {
             Ok(proposable) if proposable.slot == slot && proposable.checkpoint == checkpoint => {}
-            Ok(other) => return Err(Retry::NotProposable(format!("{other:?}"))),
-            Err(error) if error.revert().is_some() => return Err(Retry::NotProposable(error.to_string())),
+            Ok(other) => return Err(Unavailable::NotProposable(format!("{other:?}"))),
+            Err(error) if error.revert().is_some() => return Err(Unavailable::NotProposable(error.to_string())),
             Err(error) => return Err(error.into()),
         }
         let messages = self.archiver.messages(checkpoint)?;
@@ -62,7 +67,7 @@ impl L1View {
             timestamp: slot_start,
             fee_per_l2_gas: self.l1.mana_min_fee(synced.hash, next_l1_block, invalidation).await?,
             mana_limit: constants.mana_limit,
-            messages: messages.ok_or(Retry::NotSynced)?,
+            messages: messages.ok_or(Unavailable::NotSynced)?,
             previous_out_hashes,
             invalidation: invalidation.cloned(),
         })

@@ -10,9 +10,9 @@ use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::Slot;
 use ollin_world_state::{ApplyError, Fork, SealError, Sealed, Tree, WorldState};
 
-use crate::outcome::{Pass, Retry};
+use crate::error::{ExecutionError, Unavailable};
 use crate::pace::SubSlot;
-use crate::proposal::{AbandonReason, Assembly, BuildError, L1Inputs, Recipients};
+use crate::proposal::{AbandonReason, Assembly, L1Inputs, Recipients};
 
 /// A block's content, and the trees after it.
 pub(crate) type Made = (BlockContent, Sealed);
@@ -31,13 +31,18 @@ pub(crate) struct Progress {
 
 impl Progress {
     /// Begins the checkpoint of `slot` on the state that `inputs` name.
-    pub(crate) fn begin(slot: Slot, recipients: Recipients, inputs: &L1Inputs, state: &WorldState) -> Result<Self, Pass> {
+    pub(crate) fn begin(
+        slot: Slot,
+        recipients: Recipients,
+        inputs: &L1Inputs,
+        state: &WorldState,
+    ) -> Result<Self, ExecutionError> {
         let tip = state.tip().map_err(SealError::from)?;
         // The archiver may have moved since the inputs were read.
         if tip.state().archive != inputs.parent.archive() {
-            return Err(Retry::NotSynced.into());
+            return Err(Unavailable::NotSynced.into());
         }
-        let assembly = Assembly::begin(slot, recipients, inputs).map_err(|error| Pass::concluded(BuildError::from(error)))?;
+        let assembly = Assembly::begin(slot, recipients, inputs).map_err(ExecutionError::not_built)?;
         let mut fork = tip.fork();
         fork.begin_checkpoint(&inputs.messages).map_err(|_| SealError::Full(Tree::L1ToL2Message))?;
         let (conditions, room) = (inputs.conditions(), Room::of_checkpoint(inputs.mana_limit));
@@ -56,30 +61,30 @@ impl Progress {
     }
 
     /// The next block from the effects that an earlier execution has left.
-    pub(crate) fn restore(&self, content: BlockContent) -> Result<Made, Pass> {
+    pub(crate) fn restore(&self, content: BlockContent) -> Result<Made, ExecutionError> {
         let mut fork = self.fork.clone();
         match content.effects.iter().try_for_each(|effect| fork.apply(effect)) {
             Ok(()) => {}
             Err(ApplyError::Read(error)) => return Err(SealError::from(error).into()),
-            Err(error) => return Err(Pass::concluded(AbandonReason::execution(error))),
+            Err(error) => return Err(ExecutionError::Abandoned(AbandonReason::execution(error))),
         }
         let sealed = fork.seal()?;
         Ok((BlockContent { state: sealed.state().partial, ..content }, sealed))
     }
 
     /// With a block that was built here.
-    pub(crate) fn with_built(mut self, made: Made, sub_slot: SubSlot) -> Result<Self, Pass> {
-        let built = self.assembly.add(&made.0, sub_slot).map_err(|error| Pass::concluded(BuildError::from(error)))?;
+    pub(crate) fn with_built(mut self, made: Made, sub_slot: SubSlot) -> Result<Self, ExecutionError> {
+        let built = self.assembly.add(&made.0, sub_slot).map_err(ExecutionError::not_built)?;
         self.with(built, made)
     }
 
     /// With a claimed block, if its execution here has given every byte of it.
-    pub(crate) fn with_repeated(mut self, made: Made, claimed: &BlockPayload) -> Result<Self, Pass> {
-        let built = self.assembly.repeat(claimed, &made.0).map_err(Pass::concluded)?;
+    pub(crate) fn with_repeated(mut self, made: Made, claimed: &BlockPayload) -> Result<Self, ExecutionError> {
+        let built = self.assembly.repeat(claimed, &made.0).map_err(ExecutionError::Abandoned)?;
         self.with(built, made)
     }
 
-    fn with(mut self, built: BuiltBlock, (content, sealed): Made) -> Result<Self, Pass> {
+    fn with(mut self, built: BuiltBlock, (content, sealed): Made) -> Result<Self, ExecutionError> {
         let payload = self.blocks().last().expect("the assembly has just taken the block");
         let record = StoredBlock {
             header: built.header,

@@ -64,7 +64,7 @@ impl Claims {
     }
 
     /// In all blocks.
-    pub(crate) fn transactions(&self) -> usize {
+    pub fn transactions(&self) -> usize {
         self.blocks.iter().map(|block| block.tx_hashes.len()).sum()
     }
 }
@@ -72,7 +72,7 @@ impl Claims {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proposal::tests::{drafted, several};
+    use crate::sample::{drafted, several};
 
     /// As the log answers that binds these payloads.
     fn bound(blocks: &[BlockPayload], checkpoint: Option<&CheckpointPayload>) -> Option<Claims> {

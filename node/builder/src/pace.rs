@@ -8,18 +8,18 @@ use ollin_protocol::schedule::Timetable;
 
 /// The time in which one block is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SubSlot {
+pub struct SubSlot {
     /// From 0.
-    pub(crate) number: u64,
+    pub number: u64,
     /// How many the slot has.
-    pub(crate) count: u64,
+    pub count: u64,
     /// For executing and hashing the block. Another replica needs as long again before it is claimed.
-    pub(crate) time: Duration,
+    pub time: Duration,
 }
 
 /// What the timetable allows now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pace {
+pub enum Pace {
     /// A block may be begun.
     Build(SubSlot),
     /// The next sub-slot has not begun.
@@ -30,19 +30,19 @@ pub(crate) enum Pace {
 
 impl SubSlot {
     /// The last one, at its latest moment. A slot without sub-slots has no other.
-    pub(crate) fn latest(timetable: &Timetable) -> Self {
+    pub fn latest(timetable: &Timetable) -> Self {
         let count = timetable.maximum_blocks;
         Self { number: count.saturating_sub(1), count, time: least(timetable) / 2 }
     }
 
     /// Its block is claimed with the checkpoint.
-    pub(crate) const fn is_last(self) -> bool {
+    pub const fn is_last(self) -> bool {
         self.number.saturating_add(1) >= self.count
     }
 }
 
 /// What is allowed `elapsed` after the build start, when the sub-slots before `first_free` are spent.
-pub(crate) fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) -> Pace {
+pub fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) -> Pace {
     let Some(length) = timetable.block_duration else {
         return if first_free == 0 { Pace::Build(SubSlot::latest(timetable)) } else { Pace::Over };
     };
@@ -58,7 +58,7 @@ pub(crate) fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) ->
 
 /// The latest moment to begin a checkpoint. An idle slot waits for its last sub-slot, and a failover then must not cost it: so it may
 /// still begin in the time that the timetable leaves behind that one.
-pub(crate) fn start_deadline(timetable: &Timetable) -> Duration {
+pub fn start_deadline(timetable: &Timetable) -> Duration {
     let latest = timetable.block_duration.map(|_| timetable.assemble_deadline.saturating_sub(least(timetable)));
     timetable.initialize_deadline.max(latest.unwrap_or_default())
 }
