@@ -1,0 +1,89 @@
+//! The swarm: its transport, its protocols and its limits on connections.
+
+use std::time::Duration;
+
+use libp2p::core::muxing::StreamMuxerBox;
+use libp2p::core::upgrade::Version;
+use libp2p::request_response::{self, ProtocolSupport};
+use libp2p::swarm::NetworkBehaviour;
+use libp2p::{Swarm, Transport, connection_limits, noise, swarm, tcp, yamux};
+
+use crate::admission::Admission;
+use crate::codec::{Codec, Protocol};
+use crate::config::NetworkConfig;
+use crate::gossip::Gossipsub;
+use crate::identity::PeerKey;
+use crate::stream_watch::WatchedMuxer;
+
+/// Time for a connection's handshake, and for an answer to one of our requests.
+const PEER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time in which a peer's request is read and answered.
+pub(crate) const ANSWER_TIME: Duration = Duration::from_secs(5);
+/// Only the mesh counts as use of a connection, and peers outside it must stay too.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 86_400);
+/// Connections above the peer limit, for those that are about to be told goodbye.
+const SPARE_CONNECTIONS: usize = 20;
+/// Inbound handshakes at once. One public address may have eight, so a few silent connections do not shut other peers out.
+const MAX_HANDSHAKES_INBOUND: u32 = 128;
+pub(crate) const MAX_DIALS: usize = 16;
+/// Most streams of a connection. A peer that opens more loses the whole connection.
+const MAX_STREAMS: usize = 64;
+const MAX_REQUESTS_PER_CONNECTION: usize = 16;
+
+pub(crate) type Requests = request_response::Behaviour<Codec>;
+
+/// All protocols. A request behaviour cannot choose among its protocols, so each one that we ask in has a behaviour of its own.
+#[derive(NetworkBehaviour)]
+pub(crate) struct Behaviour {
+    pub(crate) admission: Admission,
+    limits: connection_limits::Behaviour,
+    pub(crate) gossip: Gossipsub,
+    pub(crate) server: Requests,
+    pub(crate) status: Requests,
+    pub(crate) goodbye: Requests,
+    pub(crate) block_txs: Requests,
+}
+
+/// Makes the swarm. It must be called on the runtime that is to run the connections.
+pub(crate) fn swarm(key: &PeerKey, config: &NetworkConfig, gossip: Gossipsub) -> Result<Swarm<Behaviour>, noise::Error> {
+    let mut muxer = yamux::Config::default();
+    muxer.set_max_num_streams(MAX_STREAMS);
+    let transport = tcp::tokio::Transport::new(tcp::Config::new().nodelay(true))
+        .upgrade(Version::V1)
+        .authenticate(noise::Config::new(&key.keypair())?)
+        .multiplex(muxer)
+        .timeout(PEER_TIMEOUT)
+        .map(|(peer, muxer), _| (peer, WatchedMuxer::new(StreamMuxerBox::new(muxer))))
+        .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))
+        .boxed();
+    let client = |protocol| requests([(protocol, ProtocolSupport::Outbound)], PEER_TIMEOUT);
+    let behaviour = Behaviour {
+        admission: Admission::new(),
+        limits: limits(config),
+        gossip,
+        server: requests(Protocol::ALL.map(|protocol| (protocol, ProtocolSupport::Inbound)), ANSWER_TIME),
+        status: client(Protocol::Status),
+        goodbye: client(Protocol::Goodbye),
+        block_txs: client(Protocol::BlockTxs),
+    };
+    let settings = swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_TIMEOUT);
+    Ok(Swarm::new(transport, behaviour, key.peer_id(), settings))
+}
+
+fn requests(protocols: impl IntoIterator<Item = (Protocol, ProtocolSupport)>, timeout: Duration) -> Requests {
+    let config = request_response::Config::default().with_request_timeout(timeout);
+    Requests::new(protocols, config.with_max_concurrent_streams(MAX_REQUESTS_PER_CONNECTION))
+}
+
+/// Keeps a tenth of the places for peers that we have chosen, so that strangers cannot take all of them.
+fn limits(config: &NetworkConfig) -> connection_limits::Behaviour {
+    let limit = |count: usize| Some(u32::try_from(count).unwrap_or(u32::MAX));
+    let limits = connection_limits::ConnectionLimits::default()
+        .with_max_established(limit(config.max_peers.saturating_add(SPARE_CONNECTIONS)))
+        .with_max_established_incoming(limit(config.max_peers - config.max_peers / 10))
+        .with_max_established_per_peer(Some(2))
+        .with_max_pending_incoming(Some(MAX_HANDSHAKES_INBOUND));
+    let mut behaviour = connection_limits::Behaviour::new(limits);
+    config.listed.iter().chain(&config.preferred).for_each(|record| behaviour.bypass_peer_id(&record.peer_id()));
+    behaviour
+}

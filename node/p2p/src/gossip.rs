@@ -1,0 +1,185 @@
+//! Gossipsub, set up as official nodes expect it.
+//!
+//! Source: npm @aztec/p2p 4.1.2, `src/services/{encoding.ts,gossipsub,libp2p/libp2p_service.ts}`.
+
+use std::collections::HashMap;
+use std::io;
+use std::time::Duration;
+
+use libp2p::gossipsub::{
+    self, DataTransform, IdentTopic, MaxCountSubscriptionFilter, Message, MessageAuthenticity, MessageId, PeerScoreParams,
+    PeerScoreThresholds, RawMessage, TopicHash, TopicScoreParams, ValidationMode, WhitelistSubscriptionFilter,
+    score_parameter_decay,
+};
+use ollin_protocol::gossip::{ProtocolVersion, Topic, message_id};
+
+use crate::codec::{compress, decompress};
+use crate::config::MeshConfig;
+
+/// Most bytes of one RPC: what official nodes accept from others, and room for the control messages that they add when they forward it.
+const MAX_RPC_BYTES: usize = (4 << 20) + (64 << 10);
+/// Most bytes of an RPC's control part. Official nodes announce up to 5,000 ids at once, which take 110 KB.
+const MAX_CONTROL_BYTES: usize = 128 << 10;
+/// Most bytes of a compressed message that we publish. An RPC above 4 MiB would make an official node forget us for gossip.
+const MAX_PUBLISHED_BYTES: usize = 1 << 20;
+/// Most bytes of a compressed message that we forward. With its topic and its framing it stays below those 4 MiB.
+const MAX_FORWARDED_BYTES: usize = (4 << 20) - 256;
+const MAX_MESSAGES_PER_RPC: usize = 500;
+const MAX_SUBSCRIPTIONS_PER_RPC: usize = 16;
+/// Messages that may wait to be written to one peer.
+const QUEUED_PER_PEER: usize = 256;
+/// Shortest time for which the id of a message is remembered.
+const REMEMBER_IDS: Duration = Duration::from_secs(120);
+
+pub(crate) type Gossipsub = gossipsub::Behaviour<Snappy, MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>>;
+
+/// The four topics of one network.
+#[derive(Clone, Debug)]
+pub(crate) struct Topics([(Topic, IdentTopic); 4]);
+
+/// Compresses outgoing messages, and decompresses incoming ones within their topic's limit.
+#[derive(Clone, Debug)]
+pub(crate) struct Snappy(Topics);
+
+impl Topics {
+    pub(crate) fn of(version: &ProtocolVersion) -> Self {
+        Self(Topic::ALL.map(|topic| (topic, IdentTopic::new(version.topic(topic)))))
+    }
+
+    pub(crate) fn named(&self, topic: Topic) -> &IdentTopic {
+        &self.0.iter().find(|(known, _)| *known == topic).expect("all topics are listed").1
+    }
+
+    pub(crate) fn find(&self, hash: &TopicHash) -> Option<Topic> {
+        self.0.iter().find(|(_, named)| named.hash() == *hash).map(|(topic, _)| *topic)
+    }
+}
+
+impl DataTransform for Snappy {
+    fn inbound_transform(&self, raw: RawMessage) -> io::Result<Message> {
+        let topic = self.0.find(&raw.topic).ok_or_else(|| io::Error::other("the topic is not one of this network"))?;
+        // Gossipsub forwards a message as it came, and official nodes would punish us for either of these. An error costs the sender
+        // score and leaves no id behind, so an honest copy of the same message is still taken.
+        if raw.key.is_some() || raw.data.len() > MAX_FORWARDED_BYTES {
+            return Err(io::Error::other("the message names a key, or is too large to be forwarded"));
+        }
+        // Gossipsub would drop a message that fails here without naming its sender. It is passed on as one that announces more bytes
+        // than it has, so that its sender gets the penalty for an undecodable message. The hash gives each such message its own id.
+        let undecodable = |_| [&u32::MAX.to_be_bytes()[..], &message_id("", &raw.data)].concat();
+        let data = decompress(&raw.data, topic.max_bytes()).unwrap_or_else(undecodable);
+        Ok(Message { source: raw.source, data, sequence_number: raw.sequence_number, topic: raw.topic })
+    }
+
+    fn outbound_transform(&self, _: &TopicHash, data: Vec<u8>) -> io::Result<Vec<u8>> {
+        let compressed = compress(&data)?;
+        if compressed.len() > MAX_PUBLISHED_BYTES {
+            return Err(io::Error::other(format!("a message of {} bytes exceeds {MAX_PUBLISHED_BYTES}", compressed.len())));
+        }
+        Ok(compressed)
+    }
+}
+
+/// Makes the behaviour, without subscribing to any topic. `Err` has gossipsub's objection to the mesh's settings.
+pub(crate) fn behaviour(topics: &Topics, mesh: MeshConfig, slot: Duration) -> Result<Gossipsub, String> {
+    let config = gossipsub::ConfigBuilder::default()
+        .validation_mode(ValidationMode::Anonymous)
+        // Without this, messages are forwarded before they are judged, and other peers' faults count against us.
+        .validate_messages()
+        .message_id_fn(|message| MessageId::new(&message_id(message.topic.as_str(), &message.data)))
+        // A forwarder can cut the last block off a checkpoint proposal, so every peer gets our own messages from us.
+        .flood_publish(true)
+        .heartbeat_initial_delay(mesh.heartbeat)
+        .heartbeat_interval(mesh.heartbeat)
+        .mesh_n(mesh.target)
+        .mesh_n_low(mesh.low)
+        .mesh_n_high(mesh.high)
+        .mesh_outbound_min(mesh.low.min(mesh.target / 2).min(2))
+        .gossip_lazy(mesh.lazy)
+        .history_length(6)
+        .history_gossip(3)
+        .duplicate_cache_time(REMEMBER_IDS.max(slot * 3))
+        .max_transmit_size(MAX_RPC_BYTES)
+        .max_control_message_size(MAX_CONTROL_BYTES)
+        .max_publish_messages(MAX_MESSAGES_PER_RPC)
+        .connection_handler_queue_len(QUEUED_PER_PEER)
+        .build()
+        .map_err(|error| error.to_string())?;
+    let filter = MaxCountSubscriptionFilter {
+        filter: WhitelistSubscriptionFilter(topics.0.iter().map(|(_, named)| named.hash()).collect()),
+        max_subscribed_topics: Topic::ALL.len(),
+        max_subscriptions_per_request: MAX_SUBSCRIPTIONS_PER_RPC,
+    };
+    let mut behaviour = Gossipsub::new_with_subscription_filter_and_transform(
+        MessageAuthenticity::Anonymous,
+        config,
+        filter,
+        Snappy(topics.clone()),
+    )?;
+    let thresholds = PeerScoreThresholds {
+        gossip_threshold: -500.0,
+        publish_threshold: -1000.0,
+        graylist_threshold: -2000.0,
+        accept_px_threshold: 100.0,
+        opportunistic_graft_threshold: 5.0,
+    };
+    behaviour.with_peer_score(peer_scores(topics, slot), thresholds)?;
+    Ok(behaviour)
+}
+
+fn peer_scores(topics: &Topics, slot: Duration) -> PeerScoreParams {
+    let topics: HashMap<_, _> = topics.0.iter().map(|(topic, named)| (named.hash(), topic_scores(*topic, slot))).collect();
+    PeerScoreParams {
+        topics,
+        topic_score_cap: 10.0,
+        app_specific_weight: 10.0,
+        ip_colocation_factor_weight: -5.0,
+        ip_colocation_factor_threshold: 10.0,
+        behaviour_penalty_weight: -10.0,
+        behaviour_penalty_threshold: 0.0,
+        behaviour_penalty_decay: 0.2,
+        decay_interval: Duration::from_secs(1),
+        retain_score: Duration::from_secs(3600),
+        slow_peer_weight: 0.0,
+        ..PeerScoreParams::default()
+    }
+}
+
+/// Returns the official rewards and the official penalty for invalid messages.
+///
+/// The official penalty for delivering too little is left out. It would empty our mesh whenever the whole network has no proposals.
+fn topic_scores(topic: Topic, slot: Duration) -> TopicScoreParams {
+    let is_rewarded = matches!(topic, Topic::CheckpointProposal | Topic::CheckpointAttestation);
+    let reward = |weight: f64| if is_rewarded { weight } else { 0.0 };
+    TopicScoreParams {
+        topic_weight: 1.0,
+        time_in_mesh_weight: reward(0.16),
+        time_in_mesh_quantum: Duration::from_secs(72),
+        time_in_mesh_cap: 50.0,
+        first_message_deliveries_weight: reward(0.55),
+        first_message_deliveries_decay: score_parameter_decay(slot * 2),
+        first_message_deliveries_cap: 45.0,
+        mesh_message_deliveries_weight: 0.0,
+        mesh_failure_penalty_weight: 0.0,
+        invalid_message_deliveries_weight: -20.0,
+        invalid_message_deliveries_decay: score_parameter_decay(slot * 4),
+        ..TopicScoreParams::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_refused_if_official_nodes_would_punish_its_forwarder() {
+        let topics = Topics::of(&ProtocolVersion::new(1, [1; 20].into(), 1));
+        let is_taken = |key: Option<Vec<u8>>, data: Vec<u8>| {
+            let topic = topics.named(Topic::BlockProposal).hash();
+            let raw = RawMessage { source: None, data, sequence_number: None, topic, signature: None, key, validated: false };
+            Snappy(topics.clone()).inbound_transform(raw).is_ok()
+        };
+        let small = compress(b"block").unwrap();
+        assert_eq!([is_taken(None, small.clone()), is_taken(Some(vec![1]), small)], [true, false]);
+        assert_eq!([MAX_FORWARDED_BYTES, 4 << 20].map(|bytes| is_taken(None, vec![0; bytes])), [true, false]);
+    }
+}

@@ -1,0 +1,263 @@
+//! A node's peer key, and the signed records (ENR) by which nodes are found.
+
+use std::fmt;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read, Write};
+use std::net::SocketAddrV4;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use discv5::Enr;
+use enr::{CombinedKey, EnrPublicKey};
+use libp2p::PeerId;
+use libp2p::identity::{Keypair, PublicKey, secp256k1};
+use ollin_protocol::gossip::ProtocolVersion;
+use zeroize::Zeroizing;
+
+/// The first bytes of a secp256k1 private key in libp2p's protobuf form.
+const KEY_PREFIX: &str = "08021220";
+/// Most bytes that are read of a key file.
+const MAX_KEY_FILE_BYTES: u64 = 1024;
+/// The record's key under which a node names its network.
+const NETWORK_KEY: &str = "aztec";
+
+/// The key that identifies a node to its peers. It is unrelated to the attester keys.
+#[derive(Clone)]
+pub struct PeerKey(secp256k1::Keypair);
+
+/// A node's signed record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeRecord {
+    pub(crate) enr: Enr,
+    peer: PeerId,
+}
+
+/// An error in reading or making a peer key.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyError {
+    /// The text is no key. The message never quotes it.
+    #[error("a peer key is {KEY_PREFIX} followed by 64 hexadecimal digits")]
+    Form,
+    /// The file holds no key.
+    #[error("{} holds no peer key ({KEY_PREFIX} and 64 hexadecimal digits): restore it, or remove it to get a new key", .0.display())]
+    Content(PathBuf),
+    /// The file cannot be read or written.
+    #[error("the peer key's file {} cannot be used: check its folder and rights, or set PEER_ID_PRIVATE_KEY_PATH", .path.display())]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The system's reason.
+        source: io::Error,
+    },
+}
+
+/// Why a text is no usable node record.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RecordError {
+    /// The text cannot be decoded, or its signature is wrong.
+    #[error("it is no valid node record")]
+    Form,
+    /// Aztec nodes have secp256k1 keys only.
+    #[error("its key is not a secp256k1 key")]
+    KeyType,
+}
+
+impl PeerKey {
+    /// Makes a random key.
+    pub fn generate() -> Self {
+        Self(secp256k1::Keypair::generate())
+    }
+
+    /// Reads the key in `path`, or makes one and writes it there, readable by its owner only.
+    ///
+    /// # Errors
+    /// [`KeyError`]. A file that holds no key is never replaced.
+    pub fn load_or_create(path: &Path) -> Result<Self, KeyError> {
+        let failed = |source| KeyError::File { path: path.to_owned(), source };
+        let mut content = Zeroizing::new(Vec::new());
+        match File::open(path).and_then(|file| file.take(MAX_KEY_FILE_BYTES).read_to_end(&mut content)) {
+            Ok(_) => String::from_utf8_lossy(&content).parse().map_err(|_| KeyError::Content(path.to_owned())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                let key = Self::generate();
+                key.write(path).map_err(failed)?;
+                Ok(key)
+            }
+            Err(error) => Err(failed(error)),
+        }
+    }
+
+    /// Returns the key in the official form.
+    pub fn expose(&self) -> Zeroizing<String> {
+        Zeroizing::new(format!("{KEY_PREFIX}{}", hex::encode(self.0.secret().to_bytes())))
+    }
+
+    /// Returns the peer id that belongs to the key.
+    pub fn peer_id(&self) -> PeerId {
+        self.keypair().public().to_peer_id()
+    }
+
+    /// Signs a record that names `address` for both TCP and UDP. Peers replace a record only by one with a higher `sequence`.
+    pub fn record(&self, version: &ProtocolVersion, address: SocketAddrV4, sequence: u64) -> NodeRecord {
+        let mut builder = Enr::builder();
+        builder.seq(sequence).tcp4(address.port()).add_value(NETWORK_KEY, &version.as_str().as_bytes());
+        // Without an address the record says so by naming none, and discovery may fill it in.
+        if !address.ip().is_unspecified() {
+            builder.ip4(*address.ip()).udp4(address.port());
+        }
+        let enr = builder.build(&self.record_key()).expect("the longest version string leaves a record below its 300 bytes");
+        NodeRecord { enr, peer: self.peer_id() }
+    }
+
+    pub(crate) fn keypair(&self) -> Keypair {
+        self.0.clone().into()
+    }
+
+    pub(crate) fn record_key(&self) -> CombinedKey {
+        CombinedKey::secp256k1_from_bytes(&mut self.0.secret().to_bytes()).expect("both libraries take the same keys")
+    }
+
+    /// Writes the key beside its place and renames it, so that a crash leaves no half of a key.
+    fn write(&self, path: &Path) -> io::Result<()> {
+        if let Some(folder) = path.parent() {
+            std::os::unix::fs::DirBuilderExt::mode(fs::DirBuilder::new().recursive(true), 0o700).create(folder)?;
+        }
+        let draft = path.with_added_extension("new");
+        let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
+        file.write_all(self.expose().as_bytes())?;
+        file.sync_all()?;
+        fs::rename(draft, path)
+    }
+}
+
+impl FromStr for PeerKey {
+    type Err = KeyError;
+
+    fn from_str(text: &str) -> Result<Self, KeyError> {
+        let mut secret = [0; 32];
+        let digits = text.trim().strip_prefix(KEY_PREFIX).ok_or(KeyError::Form)?;
+        hex::decode_to_slice(digits, &mut secret).map_err(|_| KeyError::Form)?;
+        Ok(Self(secp256k1::SecretKey::try_from_bytes(&mut secret).map_err(|_| KeyError::Form)?.into()))
+    }
+}
+
+impl fmt::Debug for PeerKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "PeerKey({})", self.peer_id())
+    }
+}
+
+impl PartialEq for PeerKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.public() == other.0.public()
+    }
+}
+
+impl Eq for PeerKey {}
+
+impl NodeRecord {
+    /// Returns the node's peer id.
+    pub const fn peer_id(&self) -> PeerId {
+        self.peer
+    }
+
+    /// Returns the address at which the node takes connections, if it names one.
+    pub fn tcp_address(&self) -> Option<SocketAddrV4> {
+        self.enr.tcp4_socket()
+    }
+
+    /// Returns the address at which the node answers discovery, if it names one.
+    pub fn udp_address(&self) -> Option<SocketAddrV4> {
+        self.enr.udp4_socket()
+    }
+
+    /// Tells whether the node names this network.
+    pub fn is_of(&self, version: &ProtocolVersion) -> bool {
+        self.enr
+            .get_decodable::<bytes::Bytes>(NETWORK_KEY)
+            .is_some_and(|named| named.is_ok_and(|named| named == version.as_str()))
+    }
+}
+
+/// Tells whether a record is that of an Aztec node, of whatever network.
+pub(crate) fn is_aztec(enr: &Enr) -> bool {
+    enr.get_raw_rlp(NETWORK_KEY).is_some()
+}
+
+impl TryFrom<Enr> for NodeRecord {
+    type Error = RecordError;
+
+    fn try_from(enr: Enr) -> Result<Self, RecordError> {
+        let key = secp256k1::PublicKey::try_from_bytes(enr.public_key().encode().as_ref()).map_err(|_| RecordError::KeyType)?;
+        Ok(Self { enr, peer: PublicKey::from(key).to_peer_id() })
+    }
+}
+
+impl FromStr for NodeRecord {
+    type Err = RecordError;
+
+    fn from_str(text: &str) -> Result<Self, RecordError> {
+        text.parse::<Enr>().map_err(|_| RecordError::Form)?.try_into()
+    }
+}
+
+impl fmt::Display for NodeRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.enr.to_base64())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use ollin_fuzz::Fuzz;
+
+    use super::*;
+
+    /// A key, its peer id and its record, made by npm @aztec/p2p 4.1.2.
+    const KEY: &str = "0802122095f59ba30d8d4d0c030af6074d9349e8825bb2c2305928ebab1fda43803e1749";
+    const PEER_ID: &str = "16Uiu2HAkw7C8H2oeBoDeX5dfqHjNqVHX5Bq82EnidszPxsFp6Srb";
+    const RECORD: &str = "enr:-MG4QIZbvttuZGWaXky9syenkHdEpbQikFllwRS-lsbGetG_eRnuRpU6g9p-RIwXGieFUgdNpE-K0qnhooVqCR_SLcQHhWF6dGVjpTAwLTMxMzM3LTVm\
+                          YmRiMjMxLTEtMjY3MjM0MGQtMWRkMjY0NGGCaWSCdjSCaXCEfwAAAYlzZWNwMjU2azGhAhj7bMtN1dH4GnNGBeDKrVs2Adjhqffjn4DODL3Cpx04g3Rj\
+                          cIKd0IN1ZHCCndCDdmVyhTQuMS4y";
+
+    fn version(chain_id: u64, rollup_version: u64) -> ProtocolVersion {
+        ProtocolVersion::new(chain_id, "0x5fbdb2315678afecb367f032d93f642f64180aa3".parse().unwrap(), rollup_version)
+    }
+
+    #[test]
+    fn an_official_key_and_record_are_read_and_ours_says_the_same() {
+        let (key, official): (PeerKey, NodeRecord) = (KEY.parse().unwrap(), RECORD.parse().unwrap());
+        assert_eq!((key.peer_id().to_string().as_str(), key.expose().as_str()), (PEER_ID, KEY));
+        let address = "127.0.0.1:40400".parse().unwrap();
+        let ours: NodeRecord = key.record(&version(31_337, 1), address, 7).to_string().parse().unwrap();
+        for record in [official, ours] {
+            assert_eq!(
+                (record.peer_id(), record.tcp_address(), record.udp_address()),
+                (key.peer_id(), Some(address), Some(address))
+            );
+            assert!(record.is_of(&version(31_337, 1)) && !record.is_of(&version(31_337, 2)));
+        }
+        assert!(key.record(&version(u64::MAX, u64::MAX), address, u64::MAX).enr.size() <= 300);
+    }
+
+    #[test]
+    fn a_key_file_is_made_once_for_its_owner_and_a_damaged_one_is_never_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("new/p2p-private-key");
+        assert_eq!(PeerKey::load_or_create(&path).unwrap(), PeerKey::load_or_create(&path).unwrap());
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+        fs::write(&path, &KEY[..40]).unwrap();
+        assert!(matches!(PeerKey::load_or_create(&path), Err(KeyError::Content(_))));
+        assert_eq!(fs::read_to_string(&path).unwrap(), KEY[..40]);
+    }
+
+    #[test]
+    fn hostile_texts_are_refused_as_keys_and_records() {
+        Fuzz::new("peer-identity").seeds([KEY.into(), RECORD.into()]).run(|bytes| {
+            let text = String::from_utf8_lossy(bytes);
+            let _ = (text.parse::<PeerKey>(), text.parse::<NodeRecord>());
+        });
+    }
+}

@@ -1,0 +1,226 @@
+//! The queues by which gossip messages and requests leave the network's loop.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use libp2p::PeerId;
+use libp2p::gossipsub::MessageId;
+use libp2p::request_response::{InboundRequestId, ResponseChannel};
+use ollin_protocol::gossip::Topic;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+use crate::codec::{Protocol, Response};
+use crate::handle::Command;
+use crate::peers::Penalty;
+
+/// Messages and counted bytes of each kind that may wait for their verdict. With the uncounted bytes they take less than 64 MiB.
+const PROPOSALS: (usize, usize) = (64, 30 << 20);
+const ATTESTATIONS: (usize, usize) = (1024, 0);
+const TRANSACTIONS: (usize, usize) = (256, 24 << 20);
+/// Bytes of each message that are not counted, so that large messages never displace an attestation or an ordinary proposal.
+const UNCOUNTED_BYTES: usize = 8 << 10;
+/// One peer may fill a quarter of a queue's places and a third of its bytes, so that it cannot keep other peers' messages out.
+const PEER_SHARE: (usize, usize) = (4, 3);
+/// Requests that may wait for their answer.
+const REQUESTS: usize = 64;
+/// Room for all verdicts and answers that can be outstanding, and as much again for the handles' own commands.
+pub(crate) const COMMANDS: usize = 2 * (PROPOSALS.0 + ATTESTATIONS.0 + TRANSACTIONS.0 + REQUESTS);
+
+/// The receiving ends of the four queues.
+#[derive(Debug)]
+pub struct Inbound {
+    /// Block proposals and checkpoint proposals.
+    pub proposals: mpsc::Receiver<Heard>,
+    /// Attestations.
+    pub attestations: mpsc::Receiver<Heard>,
+    /// Transactions.
+    pub transactions: mpsc::Receiver<Heard>,
+    /// Requests for transactions, and challenges of listed peers.
+    pub requests: mpsc::Receiver<Request>,
+}
+
+/// A gossip message that waits for its verdict.
+#[derive(Debug)]
+pub struct Heard {
+    /// The topic that it came on.
+    pub topic: Topic,
+    /// The decompressed bytes, with the length in front.
+    pub bytes: Vec<u8>,
+    /// The means to judge it.
+    pub ticket: Ticket,
+}
+
+/// The right to judge one message. It holds the message's place in its queue, and ignores the message if it is dropped unused.
+#[derive(Debug)]
+pub struct Ticket {
+    message: Option<MessageId>,
+    peer: PeerId,
+    topic: Topic,
+    commands: mpsc::Sender<Command>,
+    _room: [[OwnedSemaphorePermit; 2]; 2],
+}
+
+/// The fate of a gossip message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The message is forwarded.
+    Accept,
+    /// The message is not forwarded, and its sender is not to blame.
+    Ignore,
+    /// The message is not forwarded, and its sender loses score.
+    Reject(Penalty),
+}
+
+/// A peer's request that the network's loop cannot answer by itself.
+#[derive(Debug)]
+pub struct Request {
+    /// The asking peer.
+    pub peer: PeerId,
+    /// The protocol that it asks in.
+    pub protocol: Protocol,
+    /// The request's bytes.
+    pub bytes: Vec<u8>,
+    pub(crate) id: InboundRequestId,
+    pub(crate) channel: ResponseChannel<Response>,
+}
+
+/// The sending ends of the four queues.
+pub(crate) struct Queues {
+    proposals: Queue,
+    attestations: Queue,
+    transactions: Queue,
+    pub(crate) requests: mpsc::Sender<Request>,
+    commands: mpsc::Sender<Command>,
+}
+
+struct Queue {
+    sender: mpsc::Sender<Heard>,
+    room: Room,
+    /// The messages and bytes that one peer may have in the queue.
+    share: (usize, usize),
+    peer_shares: HashMap<PeerId, Room>,
+}
+
+/// Free places and free bytes.
+struct Room {
+    messages: Arc<Semaphore>,
+    bytes: Arc<Semaphore>,
+}
+
+impl Ticket {
+    /// Returns the peer that has delivered the message.
+    pub const fn peer(&self) -> PeerId {
+        self.peer
+    }
+
+    /// Gives the verdict. Gossipsub forgets a message after six heartbeats, and a later verdict forwards nothing.
+    pub fn judge(mut self, verdict: Verdict) {
+        self.send(verdict);
+    }
+
+    fn send(&mut self, verdict: Verdict) {
+        let Some(message) = self.message.take() else { return };
+        let word = match verdict {
+            Verdict::Accept => "accepted",
+            Verdict::Ignore => "ignored",
+            Verdict::Reject(_) => "rejected",
+        };
+        metrics::counter!("ollin_p2p_messages_total", "topic" => self.topic.name(), "verdict" => word).increment(1);
+        // If the loop has ended or is far behind, gossipsub forgets the message by itself.
+        drop(self.commands.try_send(Command::Judge { message, peer: self.peer, verdict }));
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        self.send(Verdict::Ignore);
+    }
+}
+
+impl Queues {
+    pub(crate) fn new(commands: mpsc::Sender<Command>) -> (Self, Inbound) {
+        let (proposals, attestations, transactions) = (Queue::new(PROPOSALS), Queue::new(ATTESTATIONS), Queue::new(TRANSACTIONS));
+        let requests = mpsc::channel(REQUESTS);
+        (
+            Self {
+                proposals: proposals.0,
+                attestations: attestations.0,
+                transactions: transactions.0,
+                requests: requests.0,
+                commands,
+            },
+            Inbound { proposals: proposals.1, attestations: attestations.1, transactions: transactions.1, requests: requests.1 },
+        )
+    }
+
+    /// Puts a message into the queue of its kind. `None` if there is no room for it.
+    pub(crate) fn push(&mut self, peer: PeerId, message: MessageId, topic: Topic, bytes: Vec<u8>) -> Option<()> {
+        let queue = match topic {
+            Topic::BlockProposal | Topic::CheckpointProposal => &mut self.proposals,
+            Topic::CheckpointAttestation => &mut self.attestations,
+            Topic::Tx => &mut self.transactions,
+        };
+        let room = queue.reserve(peer, bytes.len())?;
+        let ticket = Ticket { message: Some(message), peer, topic, commands: self.commands.clone(), _room: room };
+        queue.sender.try_send(Heard { topic, bytes, ticket }).ok()
+    }
+
+    /// Forgets the peers of which no message waits.
+    pub(crate) fn prune(&mut self) {
+        for queue in [&mut self.proposals, &mut self.attestations, &mut self.transactions] {
+            queue.peer_shares.retain(|_, share| Arc::strong_count(&share.messages) > 1);
+        }
+    }
+}
+
+impl Queue {
+    fn new((messages, bytes): (usize, usize)) -> (Self, mpsc::Receiver<Heard>) {
+        let (sender, receiver) = mpsc::channel(messages);
+        let share = (messages / PEER_SHARE.0, bytes / PEER_SHARE.1);
+        (Self { sender, room: Room::new((messages, bytes)), share, peer_shares: HashMap::new() }, receiver)
+    }
+
+    fn reserve(&mut self, peer: PeerId, bytes: usize) -> Option<[[OwnedSemaphorePermit; 2]; 2]> {
+        let counted = bytes.saturating_sub(UNCOUNTED_BYTES).try_into().ok()?;
+        let share = self.peer_shares.entry(peer).or_insert_with(|| Room::new(self.share));
+        Some([share.take(counted)?, self.room.take(counted)?])
+    }
+}
+
+impl Room {
+    fn new((messages, bytes): (usize, usize)) -> Self {
+        Self { messages: Arc::new(Semaphore::new(messages)), bytes: Arc::new(Semaphore::new(bytes)) }
+    }
+
+    fn take(&self, bytes: u32) -> Option<[OwnedSemaphorePermit; 2]> {
+        Some([Arc::clone(&self.messages).try_acquire_owned().ok()?, Arc::clone(&self.bytes).try_acquire_many_owned(bytes).ok()?])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_displaces_neither_another_kind_nor_another_peer() {
+        let (mut queues, mut inbound) = Queues::new(mpsc::channel(COMMANDS).0);
+        let [flooder, honest, third] = [(); 3].map(|()| PeerId::random());
+        let mut taken = |peer, topic, count: usize, bytes: usize| {
+            (0..count).filter_map(|_| queues.push(peer, MessageId::new(&[]), topic, vec![0; bytes])).count()
+        };
+        assert_eq!(taken(flooder, Topic::Tx, 1_000, 10), 64);
+        assert_eq!(taken(honest, Topic::Tx, 1, 10), 1);
+        assert_eq!(taken(third, Topic::Tx, 64, 512 << 10), 16, "a peer's bytes are bounded too");
+        let largest =
+            [flooder, third, PeerId::random(), PeerId::random()].map(|peer| taken(peer, Topic::BlockProposal, 9, 10 << 20));
+        assert_eq!(largest, [1, 1, 1, 0]);
+        assert_eq!(
+            taken(honest, Topic::CheckpointProposal, 16, 8_000),
+            16,
+            "no bytes are left, and ordinary proposals need none"
+        );
+        assert_eq!(taken(honest, Topic::CheckpointAttestation, 1, Topic::CheckpointAttestation.max_bytes()), 1);
+        inbound.transactions.try_recv().unwrap().ticket.judge(Verdict::Accept);
+        assert_eq!(taken(flooder, Topic::Tx, 9, 10), 1, "a verdict frees the message's place");
+    }
+}

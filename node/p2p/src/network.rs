@@ -1,0 +1,326 @@
+//! The loop that drives the swarm.
+
+mod requests;
+
+use std::collections::{HashMap, VecDeque};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, UdpSocket};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use futures::StreamExt;
+use libp2p::gossipsub::{self, MessageAcceptance};
+use libp2p::request_response::OutboundRequestId;
+use libp2p::swarm::SwarmEvent;
+use libp2p::swarm::dial_opts::DialOpts;
+use libp2p::{Multiaddr, PeerId, Swarm, multiaddr};
+use ollin_protocol::gossip::{ProtocolVersion, Topic};
+use ollin_protocol::request::Status;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+
+use crate::admission::memory_kib;
+use crate::behaviour::{self, Behaviour, BehaviourEvent};
+use crate::codec::{Protocol, Response, identify_message};
+use crate::config::NetworkConfig;
+use crate::discovery::Discovery;
+use crate::gossip::{self, Topics};
+use crate::handle::{Command, Handle, NetworkView, PublishError, RequestError};
+use crate::identity::{NodeRecord, PeerKey};
+use crate::inbound::{COMMANDS, Inbound, Queues, Verdict};
+use crate::peers::{Action, Event, Goodbye, Peers};
+use crate::quota::Quotas;
+use crate::unread::UnreadAnswers;
+
+/// Pause between two rounds of dialling, dropping peers and refreshing the view.
+const TICK: Duration = Duration::from_millis(250);
+/// Time that a goodbye gets to reach its peer before the connection is closed.
+const GOODBYE_TIME: Duration = Duration::from_millis(300);
+
+/// The task that runs the network.
+pub struct Network {
+    swarm: Swarm<Behaviour>,
+    peers: Peers,
+    topics: Topics,
+    version: ProtocolVersion,
+    discovery: Option<Discovery>,
+    queues: Queues,
+    commands: mpsc::Receiver<Command>,
+    handle: Handle,
+    view: watch::Sender<Arc<NetworkView>>,
+    own_record: watch::Sender<NodeRecord>,
+    identify: Vec<u8>,
+    /// Quotas of the requests that we answer, by protocol, for one peer or for all.
+    served: Quotas<(Protocol, Option<PeerId>)>,
+    /// Quotas of the requests that we send.
+    asked: Quotas<PeerId>,
+    awaited: HashMap<OutboundRequestId, oneshot::Sender<Result<Response, RequestError>>>,
+    unread: UnreadAnswers<libp2p::request_response::InboundRequestId>,
+    /// Peers that were told goodbye, each with the time at which it is disconnected.
+    leaving: VecDeque<(Instant, PeerId)>,
+}
+
+/// An error that keeps the network from running.
+#[derive(Debug, thiserror::Error)]
+pub enum NetworkError {
+    /// A port cannot be bound.
+    #[error("cannot listen on {address} ({transport}): is another process using the port? Set P2P_PORT or P2P_LISTEN_ADDR")]
+    Listen {
+        /// The address.
+        address: SocketAddrV4,
+        /// `TCP` or `UDP`.
+        transport: &'static str,
+        /// The system's reason.
+        source: io::Error,
+    },
+    /// libp2p refuses a setting.
+    #[error("the p2p network cannot be set up: {0}")]
+    Setup(String),
+    /// Discovery has failed.
+    #[error("peer discovery has failed: {0}")]
+    Discovery(String),
+}
+
+impl Network {
+    /// Binds the ports and subscribes to `topics`. It must be called on the runtime that is to run the network.
+    ///
+    /// `slot` is the length of the rollup's slots, by which scores decay.
+    ///
+    /// # Errors
+    /// [`NetworkError`].
+    pub fn open(
+        config: &NetworkConfig,
+        key: &PeerKey,
+        (version, slot): (ProtocolVersion, Duration),
+        subscribed: &[Topic],
+    ) -> Result<(Self, Handle, Inbound), NetworkError> {
+        let topics = Topics::of(&version);
+        let mut gossip = gossip::behaviour(&topics, config.mesh, slot).map_err(NetworkError::Setup)?;
+        for topic in subscribed {
+            gossip.subscribe(topics.named(*topic)).map_err(|error| NetworkError::Setup(error.to_string()))?;
+        }
+        config.preferred.iter().for_each(|record| gossip.add_explicit_peer(&record.peer_id()));
+        let mut swarm = behaviour::swarm(key, config, gossip).map_err(|error| NetworkError::Setup(error.to_string()))?;
+        listen(&mut swarm, config)?;
+
+        // The time as sequence number makes peers replace the record of an earlier start, whose address may have been another.
+        let sequence = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let address = SocketAddrV4::new(config.external_ip.unwrap_or(Ipv4Addr::UNSPECIFIED), config.external_port);
+        let record = key.record(&version, address, sequence);
+        let view = NetworkView {
+            record: record.clone(),
+            peers: Vec::new(),
+            mesh: [].into(),
+            refused_by: Vec::new(),
+            refused_by_listed: Vec::new(),
+        };
+        let view = watch::Sender::new(Arc::new(view));
+        let (sender, commands) = mpsc::channel(COMMANDS);
+        let (queues, inbound) = Queues::new(sender.clone());
+        let status = watch::Sender::new(Status { version: version.to_string(), ..Status::default() });
+        let handle = Handle { commands: sender, view: view.subscribe(), status };
+        let listed = config.listed.iter().chain(&config.preferred).map(|record| (record.peer_id(), record.tcp_address()));
+        let network = Self {
+            swarm,
+            peers: Peers::new(key.peer_id(), config.max_peers, listed, Instant::now()),
+            topics,
+            discovery: Discovery::new(config, key, &record, &version),
+            version,
+            queues,
+            commands,
+            handle: handle.clone(),
+            view,
+            own_record: watch::Sender::new(record),
+            identify: identify_message(&key.keypair().public().encode_protobuf()),
+            served: Quotas::new(),
+            asked: Quotas::new(),
+            awaited: HashMap::new(),
+            unread: UnreadAnswers::new(),
+            leaving: VecDeque::new(),
+        };
+        Ok((network, handle, inbound))
+    }
+
+    /// Runs the network until `shutdown`, and then tells the peers goodbye.
+    ///
+    /// # Errors
+    /// [`NetworkError::Discovery`].
+    pub async fn run(mut self, shutdown: CancellationToken) -> Result<(), NetworkError> {
+        let (commands, view, own_record) = (self.handle.commands.clone(), self.handle.view(), self.own_record.clone());
+        let discovery = self.discovery.take();
+        let mut discovery = pin!(async move {
+            match discovery {
+                Some(discovery) => discovery.run(commands, view, own_record).await,
+                None => std::future::pending().await,
+            }
+        });
+        let mut tick = tokio::time::interval(TICK);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        loop {
+            tokio::select! {
+                () = shutdown.cancelled() => break,
+                error = &mut discovery => return Err(error),
+                _ = tick.tick() => self.tick(),
+                Some(command) = self.commands.recv() => self.handle_command(command),
+                event = self.swarm.select_next_some() => self.on_swarm_event(event),
+            }
+        }
+        let connected: Vec<PeerId> = self.swarm.connected_peers().copied().collect();
+        connected.iter().for_each(|peer| self.perform(Action::SayGoodbye(*peer, Goodbye::Shutdown)));
+        if !connected.is_empty() {
+            drop(tokio::time::timeout(GOODBYE_TIME, self.swarm.by_ref().count()).await);
+        }
+        Ok(())
+    }
+
+    fn tick(&mut self) {
+        let now = Instant::now();
+        self.swarm.behaviour_mut().admission.tick(now, memory_kib());
+        self.served.prune(now);
+        self.asked.prune(now);
+        self.queues.prune();
+        self.unread.prune(now);
+        while let Some((_, peer)) = self.leaving.pop_front_if(|(at, _)| *at <= now) {
+            self.perform(Action::Disconnect(peer));
+        }
+        self.tell(Event::Tick);
+        self.refresh_view();
+    }
+
+    fn handle_command(&mut self, command: Command) {
+        match command {
+            Command::Publish { topic, bytes, outcome } => drop(outcome.send(self.publish(topic, bytes))),
+            Command::Judge { message, peer, verdict } => {
+                let acceptance = match verdict {
+                    Verdict::Accept => MessageAcceptance::Accept,
+                    Verdict::Ignore => MessageAcceptance::Ignore,
+                    Verdict::Reject(_) => MessageAcceptance::Reject,
+                };
+                self.swarm.behaviour_mut().gossip.report_message_validation_result(&message, &peer, acceptance);
+                if let Verdict::Reject(penalty) = verdict {
+                    self.tell(Event::Penalized(peer, penalty));
+                }
+            }
+            Command::AskBlockTxs { peer, bytes, answer } => self.ask_block_txs(peer, bytes, answer),
+            Command::Respond { request, response } => self.respond_within_memory(request, response),
+            Command::Tell(event) => self.tell(event),
+        }
+    }
+
+    fn publish(&mut self, topic: Topic, bytes: Vec<u8>) -> Result<(), PublishError> {
+        match self.swarm.behaviour_mut().gossip.publish(self.topics.named(topic).hash(), bytes) {
+            Ok(_) => {
+                metrics::counter!("ollin_p2p_published_total", "topic" => topic.name()).increment(1);
+                Ok(())
+            }
+            Err(gossipsub::PublishError::Duplicate) => Ok(()),
+            Err(gossipsub::PublishError::NoPeersSubscribedToTopic) => Err(PublishError::NoPeers),
+            Err(error) => Err(PublishError::Failed(error.to_string())),
+        }
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm, reason = "libp2p's list of events is open, and the others need no answer")]
+    fn on_swarm_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
+        match event {
+            SwarmEvent::Behaviour(BehaviourEvent::Gossip(event)) => self.on_gossip(event),
+            SwarmEvent::Behaviour(BehaviourEvent::Server(event)) => self.on_request(event),
+            SwarmEvent::Behaviour(BehaviourEvent::Status(event)) => self.on_status(event),
+            SwarmEvent::Behaviour(BehaviourEvent::BlockTxs(event)) => self.on_block_txs(event),
+            SwarmEvent::ConnectionEstablished { peer_id, num_established, .. } if num_established.get() == 1 => {
+                tracing::debug!(peer = %peer_id, "peer connected");
+                self.tell(Event::Connected(peer_id));
+            }
+            SwarmEvent::ConnectionClosed { peer_id, num_established: 0, cause, .. } => {
+                tracing::debug!(peer = %peer_id, cause = cause.map(|cause| cause.to_string()), "peer disconnected");
+                self.tell(Event::Disconnected(peer_id));
+                self.refresh_view();
+            }
+            SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), error, .. } => {
+                tracing::debug!(%peer, error = printable(&error.to_string()), "a peer cannot be dialled");
+                self.tell(Event::DialFailed(peer));
+            }
+            _ => {}
+        }
+    }
+
+    fn on_gossip(&mut self, event: gossipsub::Event) {
+        let gossipsub::Event::Message { propagation_source: peer, message_id, message } = event else { return };
+        self.tell(Event::Delivered(peer));
+        let topic = self.topics.find(&message.topic);
+        if topic.and_then(|topic| self.queues.push(peer, message_id.clone(), topic, message.data)).is_none() {
+            metrics::counter!("ollin_p2p_refusals_total", "reason" => "queue_full").increment(1);
+            self.handle_command(Command::Judge { message: message_id, peer, verdict: Verdict::Ignore });
+        }
+    }
+
+    fn tell(&mut self, event: Event) {
+        for action in self.peers.step(Instant::now(), event) {
+            self.perform(action);
+        }
+    }
+
+    fn perform(&mut self, action: Action) {
+        match action {
+            Action::Dial(peer, address) => {
+                // From the listening port, a new process would collide with the connections that its predecessor has left.
+                let dial = DialOpts::peer_id(peer).addresses(vec![tcp_multiaddr(address)]).allocate_new_port().build();
+                if self.swarm.dial(dial).is_err() {
+                    self.tell(Event::DialFailed(peer));
+                }
+            }
+            Action::AskStatus(peer) => {
+                let status = self.handle.status().encode();
+                self.swarm.behaviour_mut().status.send_request(&peer, (Protocol::Status, status));
+            }
+            Action::SayGoodbye(peer, reason) => {
+                metrics::counter!("ollin_p2p_goodbyes_total", "reason" => reason.name()).increment(1);
+                self.swarm.behaviour_mut().goodbye.send_request(&peer, (Protocol::Goodbye, vec![reason as u8]));
+                self.leaving.push_back((Instant::now() + GOODBYE_TIME, peer));
+            }
+            // It fails only if the peer has gone already.
+            Action::Disconnect(peer) => self.swarm.disconnect_peer_id(peer).unwrap_or_default(),
+            Action::SetScore(peer, score) => {
+                self.swarm.behaviour_mut().gossip.set_application_score(&peer, score);
+            }
+        }
+    }
+
+    fn refresh_view(&self) {
+        let (now, gossip) = (Instant::now(), &self.swarm.behaviour().gossip);
+        let mesh = gossip.topics().filter_map(|hash| Some((self.topics.find(hash)?, gossip.mesh_peers(hash).count()))).collect();
+        let record = self.own_record.borrow().clone();
+        let refused_by = self.peers.refused_by(now);
+        let refused_by_listed = refused_by.iter().copied().filter(|peer| self.peers.is_listed(peer)).collect();
+        let next = NetworkView { record, peers: self.peers.view(now), mesh, refused_by, refused_by_listed };
+        self.view.send_if_modified(|view| {
+            let has_changed = **view != next;
+            *view = Arc::new(next);
+            has_changed
+        });
+    }
+}
+
+fn listen(swarm: &mut Swarm<Behaviour>, config: &NetworkConfig) -> Result<(), NetworkError> {
+    let address = config.listen;
+    let failed = |transport| move |source| NetworkError::Listen { address, transport, source };
+    // Discovery binds its port later, and libp2p would share its own with another process. So both are tried here.
+    if config.discovery.is_some() {
+        UdpSocket::bind(address).map_err(failed("UDP"))?;
+    }
+    if config.accepts_connections() {
+        TcpListener::bind(address).map_err(failed("TCP"))?;
+        swarm.listen_on(tcp_multiaddr(address)).map_err(io::Error::other).map_err(failed("TCP"))?;
+    }
+    Ok(())
+}
+
+fn tcp_multiaddr(address: SocketAddrV4) -> Multiaddr {
+    Multiaddr::from(*address.ip()).with(multiaddr::Protocol::Tcp(address.port()))
+}
+
+/// Cuts a text that a peer may have chosen down to 100 printable characters, for the log.
+fn printable(text: &str) -> String {
+    text.chars().filter(|character| *character == ' ' || character.is_ascii_graphic()).take(100).collect()
+}

@@ -1,0 +1,146 @@
+//! The network's part in requests: it answers the simple ones, passes the others on, and sends ours.
+
+use std::time::Instant;
+
+use libp2p::PeerId;
+use libp2p::request_response::{self, Message, OutboundFailure, ResponseChannel};
+use ollin_protocol::request::Status;
+use tokio::sync::oneshot;
+
+use super::{Network, printable};
+use crate::codec::{Protocol, Response};
+use crate::handle::RequestError;
+use crate::inbound::Request;
+use crate::peers::{Event, Handshake, Penalty};
+
+/// Most requests a second that we send to one peer. An official node penalises the eleventh, and requests bunch up on their way.
+const ASKED_PER_SECOND: u32 = 8;
+
+type RequestEvent = request_response::Event<(Protocol, Vec<u8>), Response>;
+
+impl Network {
+    pub(super) fn on_request(&mut self, event: RequestEvent) {
+        let (peer, id, (protocol, bytes), channel) = match event {
+            RequestEvent::Message { peer, message: Message::Request { request_id, request, channel }, .. } => {
+                (peer, request_id, request, channel)
+            }
+            RequestEvent::ResponseSent { request_id, .. } | RequestEvent::InboundFailure { request_id, .. } => {
+                return self.unread.remove(&request_id);
+            }
+            RequestEvent::Message { .. } | RequestEvent::OutboundFailure { .. } => return,
+        };
+        if !self.has_quota(peer, protocol) {
+            // No penalty: official nodes repeat a request at once after an empty answer.
+            metrics::counter!("ollin_p2p_refusals_total", "reason" => "request_quota").increment(1);
+            return self.respond(channel, Response::RateLimited);
+        }
+        if protocol == Protocol::Auth {
+            self.tell(Event::Challenged(peer));
+        }
+        match protocol {
+            Protocol::Identify => self.respond(channel, Response::Success(self.identify.clone())),
+            Protocol::Ping => self.respond(channel, Response::Success(b"pong".to_vec())),
+            Protocol::Status => self.respond(channel, Response::Success(self.handle.status().encode())),
+            Protocol::Goodbye => self.tell(Event::SaidGoodbye(peer)),
+            Protocol::Auth if !self.peers.is_listed(&peer) => {
+                // The signature would tell a stranger which attester this address speaks for.
+                tracing::info!(%peer, "a node that talks only to validators is not answered: list it in P2P_TRUSTED_PEERS to join it");
+                self.respond(channel, Response::Success(Vec::new()));
+            }
+            Protocol::Auth | Protocol::Tx | Protocol::BlockTxs => {
+                if let Err(refused) = self.queues.requests.try_send(Request { peer, protocol, bytes, id, channel }) {
+                    metrics::counter!("ollin_p2p_refusals_total", "reason" => "queue_full").increment(1);
+                    self.respond(refused.into_inner().channel, Response::RateLimited);
+                }
+            }
+        }
+    }
+
+    /// Sends an answer that may be large, unless too many earlier ones are unread.
+    pub(super) fn respond_within_memory(&mut self, request: Request, response: Response) {
+        if let Response::Success(body) = &response {
+            if !self.unread.has_room(request.peer, self.peers.is_listed(&request.peer)) {
+                metrics::counter!("ollin_p2p_refusals_total", "reason" => "unread_answers").increment(1);
+                return self.respond(request.channel, Response::RateLimited);
+            }
+            self.unread.insert(request.id, request.peer, body.len(), Instant::now());
+        }
+        self.respond(request.channel, response);
+    }
+
+    fn respond(&mut self, channel: ResponseChannel<Response>, response: Response) {
+        // It fails only if the peer has stopped waiting.
+        drop(self.swarm.behaviour_mut().server.send_response(channel, response));
+    }
+
+    pub(super) fn on_status(&mut self, event: RequestEvent) {
+        let (peer, outcome) = match event {
+            RequestEvent::Message { peer, message: Message::Response { response, .. }, .. } => {
+                (peer, self.judge_status(peer, response))
+            }
+            RequestEvent::OutboundFailure { peer, .. } => (peer, Handshake::Failed),
+            RequestEvent::Message { .. } | RequestEvent::InboundFailure { .. } | RequestEvent::ResponseSent { .. } => return,
+        };
+        self.tell(Event::Handshake(peer, outcome));
+        self.refresh_view();
+    }
+
+    pub(super) fn ask_block_txs(
+        &mut self,
+        peer: PeerId,
+        bytes: Vec<u8>,
+        answer: oneshot::Sender<Result<Response, RequestError>>,
+    ) {
+        if !self.swarm.is_connected(&peer) {
+            return drop(answer.send(Err(RequestError::NoAnswer)));
+        }
+        if !self.asked.take(peer, ASKED_PER_SECOND, Instant::now()) {
+            return drop(answer.send(Err(RequestError::Throttled)));
+        }
+        let request = self.swarm.behaviour_mut().block_txs.send_request(&peer, (Protocol::BlockTxs, bytes));
+        self.awaited.insert(request, answer);
+    }
+
+    pub(super) fn on_block_txs(&mut self, event: RequestEvent) {
+        let (request, outcome) = match event {
+            RequestEvent::Message { message: Message::Response { request_id, response }, .. } => (request_id, Ok(response)),
+            RequestEvent::OutboundFailure { peer, request_id, error, .. } => {
+                if matches!(error, OutboundFailure::Timeout | OutboundFailure::Io(_)) {
+                    self.tell(Event::Penalized(peer, Penalty::Mild));
+                }
+                (request_id, Err(RequestError::NoAnswer))
+            }
+            RequestEvent::Message { .. } | RequestEvent::InboundFailure { .. } | RequestEvent::ResponseSent { .. } => return,
+        };
+        if let Some(answer) = self.awaited.remove(&request) {
+            drop(answer.send(outcome));
+        }
+    }
+
+    fn has_quota(&mut self, peer: PeerId, protocol: Protocol) -> bool {
+        let (now, (per_peer, in_all)) = (Instant::now(), protocol.quota());
+        self.served.take((protocol, Some(peer)), per_peer, now)
+            && in_all.is_none_or(|in_all| self.served.take((protocol, None), in_all, now))
+    }
+
+    fn judge_status(&self, peer: PeerId, response: Response) -> Handshake {
+        let status = match response {
+            Response::Success(bytes) => Status::decode(&bytes),
+            // A busy official node refuses handshakes. If it is of another network, it hangs up after asking for our status.
+            Response::RateLimited => return Handshake::Passed,
+            Response::BadRequest | Response::NotFound | Response::Failed => return Handshake::Failed,
+        };
+        match status {
+            Ok(status) if status.version == self.version.as_str() => Handshake::Passed,
+            Ok(status) => {
+                metrics::counter!("ollin_p2p_refusals_total", "reason" => "other_network").increment(1);
+                if self.peers.is_listed(&peer) {
+                    let (theirs, ours) = (printable(&status.version), self.version.as_str());
+                    tracing::warn!(%peer, theirs, ours, "a listed peer is on another network: check its rollup and its release");
+                }
+                Handshake::OtherNetwork
+            }
+            Err(_) => Handshake::Failed,
+        }
+    }
+}

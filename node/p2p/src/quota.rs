@@ -1,0 +1,50 @@
+//! Limits on how often something may happen.
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::time::{Duration, Instant};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Rate limits by key. A key may use a whole second's quota at once, and regains it evenly.
+#[derive(Debug)]
+pub(crate) struct Quotas<K> {
+    /// For each key, the time at which its quota is whole again.
+    refilled_at: HashMap<K, Instant>,
+}
+
+impl<K: Eq + Hash> Quotas<K> {
+    pub(crate) fn new() -> Self {
+        Self { refilled_at: HashMap::new() }
+    }
+
+    /// Takes one unit of the key's quota, and tells whether there was one.
+    pub(crate) fn take(&mut self, key: K, per_second: u32, now: Instant) -> bool {
+        let refilled_at = self.refilled_at.entry(key).or_insert(now);
+        let after = (*refilled_at).max(now) + SECOND / per_second;
+        let is_allowed = after <= now + SECOND;
+        if is_allowed {
+            *refilled_at = after;
+        }
+        is_allowed
+    }
+
+    /// Forgets the keys whose quota is whole, which bounds the memory by one second's keys.
+    pub(crate) fn prune(&mut self, now: Instant) {
+        self.refilled_at.retain(|_, refilled_at| *refilled_at > now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_may_burst_once_and_then_goes_at_its_rate() {
+        let (mut quotas, start) = (Quotas::new(), Instant::now());
+        let mut taken = |key: u8, ms| (0..20).filter(|_| quotas.take(key, 10, start + Duration::from_millis(ms))).count();
+        assert_eq!([taken(1, 0), taken(2, 0), taken(1, 99), taken(1, 300), taken(1, 60_000)], [10, 10, 0, 3, 10]);
+        quotas.prune(start + Duration::from_secs(2));
+        assert_eq!(quotas.refilled_at.len(), 1);
+    }
+}

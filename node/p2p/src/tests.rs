@@ -1,0 +1,112 @@
+//! Whole peers on the loopback address.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use ollin_protocol::gossip::{ProtocolVersion, Topic, unwrap_message};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::*;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+struct Node {
+    handle: Handle,
+    inbound: Inbound,
+    config: NetworkConfig,
+    _running: DropGuard,
+}
+
+fn open(config: &NetworkConfig) -> Result<(Network, Handle, Inbound), NetworkError> {
+    let version = ProtocolVersion::new(31_337, [7; 20].into(), 1);
+    Network::open(config, &PeerKey::generate(), (version, Duration::from_secs(12)), &Topic::ALL)
+}
+
+impl Node {
+    fn start(listed: &[&Self], bootnodes: Option<&[&Self]>) -> Self {
+        let records = |nodes: &[&Self]| nodes.iter().map(|node| node.record()).collect();
+        let discovery = bootnodes.map(|bootnodes| DiscoveryConfig {
+            bootnodes: records(bootnodes),
+            dials_bootnodes: false,
+            checks_bootnodes: true,
+            interval: Duration::from_millis(100),
+            limits_subnets: false,
+        });
+        // Another test may take a free port first.
+        let attempt = |_| {
+            let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+            let config = NetworkConfig { discovery: discovery.clone(), ..NetworkConfig::on_loopback(port, records(listed)) };
+            Some((open(&config).ok()?, config))
+        };
+        let ((network, handle, inbound), config) = (0..10).find_map(attempt).unwrap();
+        let shutdown = CancellationToken::new();
+        tokio::spawn(network.run(shutdown.clone()));
+        Self { handle, inbound, config, _running: shutdown.drop_guard() }
+    }
+
+    fn record(&self) -> NodeRecord {
+        self.handle.view().borrow().record.clone()
+    }
+
+    async fn until(&self, holds: impl Fn(&NetworkView) -> bool) {
+        tokio::time::timeout(PATIENCE, self.handle.view().wait_for(|view| holds(view))).await.unwrap().unwrap();
+    }
+
+    async fn meshed(&self, peers: usize) {
+        self.until(|view| view.peers.len() == peers && view.mesh.get(&Topic::CheckpointAttestation) == Some(&peers)).await;
+    }
+
+    async fn hear(&mut self) -> Heard {
+        tokio::time::timeout(PATIENCE, self.inbound.attestations.recv()).await.unwrap().unwrap()
+    }
+}
+
+#[tokio::test]
+async fn only_an_accepted_message_is_forwarded_and_a_sender_of_bad_ones_is_dropped() {
+    let mut middle = Node::start(&[], None);
+    assert_eq!(middle.handle.publish(Topic::CheckpointAttestation, b"alone").await, Err(PublishError::NoPeers));
+    let (sender, mut far) = (Node::start(&[&middle], None), Node::start(&[&middle], None));
+    tokio::join!(sender.meshed(1), far.meshed(1), middle.meshed(2));
+    for (message, verdict) in [(&b"ignored"[..], Verdict::Ignore), (b"accepted", Verdict::Accept)] {
+        sender.handle.publish(Topic::CheckpointAttestation, message).await.unwrap();
+        middle.hear().await.ticket.judge(verdict);
+    }
+    assert_eq!(unwrap_message(&far.hear().await.bytes), Ok(&b"accepted"[..]));
+
+    for filler in 0..3 {
+        sender.handle.publish(Topic::CheckpointAttestation, &[filler; 6 << 10]).await.unwrap();
+    }
+    for oversized in [middle.hear().await, middle.hear().await, middle.hear().await] {
+        assert!(unwrap_message(&oversized.bytes).is_err() && oversized.bytes.len() < 100, "it is never decompressed");
+        oversized.ticket.judge(Verdict::Reject(Penalty::Severe));
+    }
+    middle.until(|view| view.peers == [PeerView { id: far.record().peer_id(), score: 0.0 }]).await;
+}
+
+#[tokio::test]
+async fn a_request_is_answered_by_whoever_reads_the_queue() {
+    let mut server = Node::start(&[], None);
+    let client = Node::start(&[&server], None);
+    client.meshed(1).await;
+    let asked = client.handle.ask_block_txs(server.record().peer_id(), vec![1, 2]);
+    let answered = async {
+        let request = server.inbound.requests.recv().await.unwrap();
+        assert_eq!((request.protocol, &request.bytes[..]), (Protocol::BlockTxs, &[1, 2][..]));
+        server.handle.respond(request, Response::Success(vec![9; 300_000])).await;
+    };
+    assert_eq!(tokio::join!(asked, answered).0, Ok(Response::Success(vec![9; 300_000])));
+    assert_eq!(client.handle.ask_block_txs(PeerId::random(), vec![1]).await, Err(RequestError::NoAnswer));
+}
+
+#[tokio::test]
+async fn two_nodes_that_know_one_bootnode_find_each_other() {
+    let bootnode = Node::start(&[], Some(&[]));
+    let [first, second] = [(); 2].map(|()| Node::start(&[], Some(&[&bootnode])));
+    first.until(|view| view.peers.iter().any(|peer| peer.id == second.record().peer_id())).await;
+}
+
+#[tokio::test]
+async fn a_port_in_use_is_refused_with_the_setting_to_change() {
+    let refused = open(&Node::start(&[], None).config).err().unwrap();
+    assert!(refused.to_string().contains("Set P2P_PORT"), "{refused}");
+}

@@ -1,0 +1,63 @@
+//! Bounds the memory of answers that their peers have not read yet.
+
+use std::collections::HashMap;
+use std::time::Instant;
+
+use libp2p::PeerId;
+
+use crate::behaviour::ANSWER_TIME;
+
+/// Unread bytes from which one peer gets no further answer.
+const MAX_BYTES_OF_PEER: usize = 4 << 20;
+/// Unread bytes of all peers from which only listed peers get further answers. Each byte is held twice, plain and compressed.
+const MAX_BYTES: usize = 32 << 20;
+
+/// The answers that are being written, by their request.
+#[derive(Debug)]
+pub(crate) struct UnreadAnswers<Id>(HashMap<Id, (PeerId, usize, Instant)>);
+
+impl<Id: Eq + std::hash::Hash> UnreadAnswers<Id> {
+    pub(crate) fn new() -> Self {
+        Self(HashMap::new())
+    }
+
+    /// Tells whether a peer may get a further answer.
+    pub(crate) fn has_room(&self, peer: PeerId, is_listed: bool) -> bool {
+        let of_all: usize = self.0.values().map(|(_, bytes, _)| bytes).sum();
+        let of_peer: usize = self.0.values().filter(|(to, ..)| *to == peer).map(|(_, bytes, _)| bytes).sum();
+        of_peer < MAX_BYTES_OF_PEER && (is_listed || of_all < MAX_BYTES)
+    }
+
+    pub(crate) fn insert(&mut self, request: Id, peer: PeerId, bytes: usize, now: Instant) {
+        self.0.insert(request, (peer, bytes, now));
+    }
+
+    /// Forgets an answer that was read or has failed.
+    pub(crate) fn remove(&mut self, request: &Id) {
+        self.0.remove(request);
+    }
+
+    /// Forgets the answers whose streams have timed out, in case their end was reported before they were noted.
+    pub(crate) fn prune(&mut self, now: Instant) {
+        self.0.retain(|_, (.., since)| now < *since + ANSWER_TIME);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peers_that_do_not_read_get_no_further_answers_and_cannot_shut_out_a_listed_one() {
+        let (mut unread, now, honest) = (UnreadAnswers::new(), Instant::now(), PeerId::random());
+        let hostile = [(); 8].map(|()| PeerId::random());
+        unread.insert(0, hostile[0], MAX_BYTES_OF_PEER, now);
+        assert_eq!([unread.has_room(hostile[0], false), unread.has_room(honest, false)], [false, true]);
+        hostile.iter().enumerate().for_each(|(request, peer)| unread.insert(request, *peer, MAX_BYTES_OF_PEER, now));
+        assert_eq!([unread.has_room(honest, false), unread.has_room(honest, true)], [false, true]);
+        unread.remove(&0);
+        assert!(unread.has_room(hostile[0], false));
+        unread.prune(now + ANSWER_TIME);
+        assert!(unread.has_room(hostile[1], false));
+    }
+}
