@@ -9,7 +9,7 @@ use anyhow::Context;
 use ollin_consensus::Timers;
 use ollin_l1::BeaconEndpoint;
 use ollin_lead::TimerProfile;
-use ollin_mempool::{MAX_PENDING, PoolConfig};
+use ollin_mempool::{MAX_PENDING, PoolConfig, ValidatorLimits};
 use ollin_protocol::chain::MAX_BLOCKS_PER_CHECKPOINT;
 use ollin_protocol::genesis::GenesisSettings;
 use ollin_protocol::schedule::{Schedule, Timetable};
@@ -273,12 +273,18 @@ pub(crate) fn pool(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<P
     let min_age = reader.required("pool.min_age_ms", parse::milliseconds(0, DAY_S * 1000));
     let price_bump = reader.required("pool.price_bump_percent", parse::number(0, u64::from(u32::MAX)));
     let allow_list = reader.optional("pool.setup_allow_list", parse::allow_list).unwrap_or_default();
+    let limits = ValidatorLimits {
+        l2_gas_per_block: reader.optional("validator.max_l2_block_gas", parse::number(0, u64::MAX)),
+        da_gas_per_block: reader.optional("validator.max_da_block_gas", parse::number(0, u64::MAX)),
+        txs_per_block: reader.optional("validator.max_txs_per_block", parse::count),
+        txs_per_checkpoint: reader.optional("validator.max_txs_per_checkpoint", parse::count),
+    };
     // To an official node 0 is no limit.
     let max_pending = Some(asked?).filter(|asked| (1..=MAX_PENDING).contains(asked)).unwrap_or_else(|| {
         notes.push(format!("P2P_MAX_PENDING_TX_COUNT asks for more than the {MAX_PENDING} transactions that a pool holds"));
         MAX_PENDING
     });
-    Some(PoolConfig { is_open: !disabled?, max_pending, min_age: min_age?, price_bump_percent: price_bump?, allow_list })
+    Some(PoolConfig { is_open: !disabled?, max_pending, min_age: min_age?, price_bump_percent: price_bump?, allow_list, limits })
 }
 
 /// What L1 transactions may cost, and when they are raised.

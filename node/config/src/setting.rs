@@ -185,6 +185,10 @@ pub(crate) static SETTINGS: Table = &[
         .number()
         .flag("sequencer.attestationPropagationTime")
         .default("2"),
+    text("validator.max_l2_block_gas", "VALIDATOR_MAX_L2_BLOCK_GAS", "Most L2 gas of a block that is built or attested").number(),
+    text("validator.max_da_block_gas", "VALIDATOR_MAX_DA_BLOCK_GAS", "Most data gas of such a block").number(),
+    text("validator.max_txs_per_block", "VALIDATOR_MAX_TX_PER_BLOCK", "Most transactions of such a block").number(),
+    text("validator.max_txs_per_checkpoint", "VALIDATOR_MAX_TX_PER_CHECKPOINT", "Most transactions of its checkpoint").number(),
     text("publisher.gas_price_max_gwei", "L1_GAS_PRICE_MAX", "Most that L1 transactions pay for a unit of gas, tip and all")
         .number()
         .default("2000"),

@@ -111,7 +111,19 @@ impl Block {
     /// # Errors
     /// [`Left`].
     pub fn add(&mut self, tx: &Tx) -> Result<(), Left> {
-        self.push(execute(&self.state, tx, self.admit(tx)?, Purpose::Block(None))?)
+        self.add_before(tx, None)
+    }
+
+    /// Does the same as [`Self::add`], and gives up with [`Left::NoTime`] once `deadline` has come.
+    ///
+    /// # Errors
+    /// [`Left`].
+    pub fn add_before(&mut self, tx: &Tx, deadline: Option<Instant>) -> Result<(), Left> {
+        let purpose = Purpose::Block(deadline);
+        if purpose.is_overdue() {
+            return Err(Left::NoTime);
+        }
+        self.push(execute(&self.state, tx, self.admit(tx)?, purpose)?)
     }
 
     /// Roughly how many permutations the block costs that a proposer's clock has not seen: nothing is hashed before it is sealed, and

@@ -34,12 +34,20 @@ pub(crate) struct Half {
     pub(crate) published: Published,
 }
 
-/// Refuses what a proof would rule out, and what would harm the chain without one.
+/// Refuses what a proof would rule out, and what would harm the chain without one. It is a rule of admission to the pool.
 ///
 /// # Errors
 /// [`Invalid::Unprovable`], [`Invalid::FunctionBroadcast`].
 pub fn check_provable(tx: &Tx) -> Result<(), Invalid> {
-    Private::of(tx).map(drop)
+    let Private { non_revertible, revertible, .. } = Private::of(tx)?;
+    // An official archiver stops for good at a log of the registry that it cannot read, and only publications are checked here. So we put
+    // no broadcast into a block, although we execute one that another proposer has.
+    let is_broadcast = |log: &ContractClassLog| {
+        log.contract_address == CONTRACT_CLASS_REGISTRY
+            && matches!(ContractClass::from_log(log.contract_address, &log.fields), Ok(None))
+    };
+    let mut class_logs = [&non_revertible, &revertible].into_iter().flat_map(|half| &half.effect.contract_class_logs);
+    if class_logs.any(is_broadcast) { Err(Invalid::FunctionBroadcast) } else { Ok(()) }
 }
 
 impl Private {
@@ -99,11 +107,7 @@ impl Half {
     fn add_class_log(&mut self, hash: &ContractClassLogHash, fields: &ContractClassLogFields) -> Result<(), Invalid> {
         let emitted = usize::try_from(hash.length).ok().and_then(|length| fields.first(length));
         let fields = emitted.ok_or_else(|| unprovable("a contract class log emits more fields than it has"))?;
-        // An official archiver stops for good at a log of the registry that it cannot read, and only publications are checked here.
         let class = ContractClass::from_log(hash.contract_address, &fields).map_err(unprovable)?;
-        if class.is_none() && hash.contract_address == CONTRACT_CLASS_REGISTRY {
-            return Err(Invalid::FunctionBroadcast);
-        }
         self.effect.contract_class_logs.push(ContractClassLog { contract_address: hash.contract_address, fields });
         self.published.classes.extend(class.map(|class| (class.id, class)));
         Ok(())

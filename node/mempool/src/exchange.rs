@@ -9,12 +9,13 @@ use futures::future::join_all;
 use futures::{StreamExt, stream};
 use ollin_consensus::SigningLog;
 use ollin_link::Question;
-use ollin_protocol::tx::{Tx, TxHash};
+use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::ReplicaId;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::error::PoolError;
+use crate::form::CheckedTx;
 use crate::index::{MAX_PENDING, Source};
 use crate::mempool::{Mempool, read_body};
 use crate::message::{Bodies, POOL, Request};
@@ -92,7 +93,7 @@ async fn answer(mempool: &Mempool, from: ReplicaId, request: Request) -> Result<
     }
 }
 
-async fn take(mempool: &Mempool, tx: Tx) -> Result<bool, PoolError> {
+async fn take(mempool: &Mempool, tx: CheckedTx) -> Result<bool, PoolError> {
     let hash = tx.hash;
     let added = mempool.blocking(move |pool| pool.add(&tx, Source::Replica)).await?;
     Ok(added.inspect_err(|refusal| tracing::debug!(%hash, %refusal, "another replica's transaction is not taken")).is_ok())
@@ -121,7 +122,7 @@ async fn compare(mempool: &Mempool) {
 async fn compare_with(mempool: &Mempool, replica: ReplicaId, tried: &mut BTreeSet<TxHash>) -> Result<(), PoolError> {
     let mut lacking: Vec<TxHash> = mempool.ask(replica, &Request::Pending).await.unwrap_or_default();
     lacking.truncate(MAX_PENDING);
-    lacking.retain(|hash| !tried.contains(hash) && !mempool.pool().holds(*hash));
+    lacking.retain(|hash| !tried.contains(hash) && !mempool.pool().index.read().has_admitted(*hash));
     let mut fetched = pin!(mempool.fetch(replica, lacking));
     while let Some(tx) = fetched.next().await {
         tried.insert(tx.hash);

@@ -2,7 +2,9 @@
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/msg_validators/tx_validator`.
 
-use ollin_execution::{Invalid, Reasons, check_provable};
+use std::ops::Deref;
+
+use ollin_execution::{Invalid, Reasons};
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{
     Calldata, ContractClass, ContractInstance, KernelEnd, MAX_TX_BYTES, PROTOCOL_CONTRACTS_HASH, Tx, TxError, VK_TREE_ROOT,
@@ -18,13 +20,33 @@ pub(crate) struct Form {
     pub(crate) rollup_version: u64,
 }
 
-/// Why another replica's bytes are no body.
+/// A transaction from a peer or another replica that has the right hash and form. Only [`crate::Pool::check_body`] makes one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckedTx(Tx);
+
+/// Why a peer's or another replica's bytes are no transaction of this chain.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum BadBody {
+pub enum BadBody {
+    /// The bytes cannot be read.
     #[error(transparent)]
     Bytes(#[from] TxError),
+    /// The hash is wrong, or the parts do not belong together.
     #[error("{0}")]
     Invalid(Reasons),
+}
+
+impl CheckedTx {
+    pub(crate) fn into_inner(self) -> Tx {
+        self.0
+    }
+}
+
+impl Deref for CheckedTx {
+    type Target = Tx;
+
+    fn deref(&self) -> &Tx {
+        &self.0
+    }
 }
 
 impl Form {
@@ -45,21 +67,20 @@ impl Form {
     }
 
     /// Reads what another replica sent, whose hash is only claimed.
-    pub(crate) fn read(self, bytes: &[u8]) -> Result<Tx, BadBody> {
-        let invalid = |reason: Invalid| BadBody::Invalid(reason.into());
+    pub(crate) fn read(self, bytes: &[u8]) -> Result<CheckedTx, BadBody> {
         if bytes.len() > MAX_TX_BYTES {
-            return Err(invalid(Invalid::TooLarge));
+            return Err(BadBody::Invalid(Invalid::TooLarge.into()));
         }
-        let tx = Tx::from_bytes(bytes)?;
+        self.check_claimed(Tx::from_bytes(bytes)?)
+    }
+
+    /// Checks a transaction whose hash is only claimed. Every one that is not a wallet's passes here, so this is the place for its proof.
+    pub(crate) fn check_claimed(self, tx: Tx) -> Result<CheckedTx, BadBody> {
         if tx.data.tx_hash() != tx.hash {
-            return Err(invalid(Invalid::Hash));
+            return Err(BadBody::Invalid(Invalid::Hash.into()));
         }
         let reasons = self.check(&tx);
-        if !reasons.is_empty() {
-            return Err(BadBody::Invalid(reasons));
-        }
-        check_provable(&tx).map_err(invalid)?;
-        Ok(tx)
+        if reasons.is_empty() { Ok(CheckedTx(tx)) } else { Err(BadBody::Invalid(reasons)) }
     }
 }
 

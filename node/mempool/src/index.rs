@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use alloy_primitives::U256;
-use ollin_execution::AllowList;
+use ollin_execution::{AllowList, MAX_TRANSACTIONS, ValidatorLimits};
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::{BlockNumber, Slot};
@@ -17,8 +17,9 @@ use crate::error::Refusal;
 
 /// The most that [`PoolConfig::max_pending`] can be.
 pub const MAX_PENDING: usize = 16_384;
-/// Mined transactions whose bodies are kept, where finality does not come.
-const MAX_MINED: usize = 4_096;
+/// Mined transactions whose bodies are kept, where finality does not come. Official nodes ask for those of two unproven epochs, which
+/// are 4,608 on mainnet, and charge the committee with withholding if any is missing.
+const MAX_MINED: usize = 8_192;
 /// Dropped transactions whose reasons are remembered.
 const MAX_DROPPED: usize = 4_096;
 
@@ -35,6 +36,8 @@ pub struct PoolConfig {
     pub price_bump_percent: u64,
     /// The functions that may run in setup.
     pub allow_list: AllowList,
+    /// The operator's limits for blocks.
+    pub limits: ValidatorLimits,
 }
 
 /// What waits.
@@ -51,7 +54,7 @@ pub struct PoolSummary {
 /// What the pool knows of a hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It has the body: pending, or mined and not final.
+    /// It has the body: pending, held for a block, or mined and not final.
     Held,
     /// It had it, and dropped it for this reason.
     Dropped(String),
@@ -73,9 +76,11 @@ pub(crate) enum Source {
 pub(crate) enum Change {
     /// It waits, for the first time or again.
     Pending(Entry),
+    /// It is kept for a block of this slot, without having passed admission.
+    Held(Entry, Slot),
     Mined(TxHash, BlockNumber),
     Dropped(TxHash, String),
-    /// Mined, and not needed any more.
+    /// Mined or held, and not needed any more.
     Settled(TxHash),
 }
 
@@ -84,7 +89,9 @@ pub(crate) enum Change {
 pub(crate) struct Index {
     pending: BTreeMap<TxHash, Entry>,
     mined: BTreeMap<TxHash, (BlockNumber, Entry)>,
-    /// Named in a draft of that slot.
+    /// Fetched for a block of that slot, which L1 does not hold yet. These count against no limit of the pool.
+    held: BTreeMap<TxHash, (Slot, Entry)>,
+    /// Named in a draft or in a proposal of that slot.
     protected: BTreeMap<TxHash, Slot>,
     dropped: VecDeque<(TxHash, String)>,
 }
@@ -98,6 +105,7 @@ impl Default for PoolConfig {
             min_age: Duration::from_secs(2),
             price_bump_percent: 10,
             allow_list: AllowList::default(),
+            limits: ValidatorLimits::default(),
         }
     }
 }
@@ -168,9 +176,10 @@ impl Index {
     pub(crate) fn apply(&mut self, change: Change) {
         match change {
             Change::Pending(entry) => {
-                self.mined.remove(&entry.hash);
+                self.remove(entry.hash);
                 self.pending.insert(entry.hash, entry);
             }
+            Change::Held(entry, slot) => drop(self.held.insert(entry.hash, (slot, entry))),
             Change::Mined(hash, block) => {
                 if let Some(entry) = self.remove(hash) {
                     self.mined.insert(hash, (block, entry));
@@ -186,7 +195,21 @@ impl Index {
     }
 
     pub(crate) fn protect(&mut self, hash: TxHash, slot: Slot) {
-        self.protected.insert(hash, slot);
+        let until = self.protected.entry(hash).or_insert(slot);
+        *until = slot.max(*until);
+        if let Some((until, _)) = self.held.get_mut(&hash) {
+            *until = slot.max(*until);
+        }
+    }
+
+    /// Returns how many further transactions may be held for `slot`.
+    pub(crate) fn room_to_hold(&self, slot: Slot) -> usize {
+        MAX_TRANSACTIONS.saturating_sub(self.held().filter(|(_, until)| *until == slot).count())
+    }
+
+    /// Returns the held transactions, each with its slot.
+    pub(crate) fn held(&self) -> impl Iterator<Item = (TxHash, Slot)> {
+        self.held.iter().map(|(hash, (slot, _))| (*hash, *slot))
     }
 
     /// Drafts of earlier slots can no longer land.
@@ -202,8 +225,13 @@ impl Index {
         self.pending.contains_key(&hash)
     }
 
-    pub(crate) fn holds(&self, hash: TxHash) -> bool {
+    /// Tells whether the transaction has passed admission, or is on the chain.
+    pub(crate) fn has_admitted(&self, hash: TxHash) -> bool {
         self.is_pending(hash) || self.mined.contains_key(&hash)
+    }
+
+    pub(crate) fn holds(&self, hash: TxHash) -> bool {
+        self.has_admitted(hash) || self.held.contains_key(&hash)
     }
 
     pub(crate) fn standing(&self, hash: TxHash) -> Standing {
@@ -238,7 +266,7 @@ impl Index {
     }
 
     fn remove(&mut self, hash: TxHash) -> Option<Entry> {
-        self.pending.remove(&hash).or_else(|| Some(self.mined.remove(&hash)?.1))
+        self.pending.remove(&hash).or_else(|| Some(self.mined.remove(&hash)?.1)).or_else(|| Some(self.held.remove(&hash)?.1))
     }
 }
 

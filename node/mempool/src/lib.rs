@@ -7,6 +7,8 @@
 //! Invariants:
 //! - nothing enters on another replica's word: its hash and form are checked here;
 //! - a transaction in a draft is not pushed out before its slot is over;
+//! - a transaction that was fetched for a block is *held*: it is served and executed, and never enters a block of ours unless it passes
+//!   admission after that block's slot;
 //! - a mined one comes back if its block leaves the chain before it is final;
 //! - number and size of everything kept are bounded.
 //!
@@ -16,6 +18,7 @@ mod entry;
 mod error;
 mod exchange;
 mod form;
+mod held;
 mod index;
 mod mempool;
 mod message;
@@ -24,7 +27,8 @@ mod store;
 
 pub use error::{PoolError, Refusal};
 pub use exchange::Exchange;
+pub use form::{BadBody, CheckedTx};
 pub use index::{MAX_PENDING, PoolConfig, PoolSummary, Standing};
 pub use mempool::Mempool;
-pub use ollin_execution::AllowList;
+pub use ollin_execution::{AllowList, ValidatorLimits};
 pub use pool::Pool;

@@ -12,14 +12,15 @@ use ollin_consensus::{Link, Role};
 use ollin_execution::{MAX_TRANSACTIONS, Reasons};
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
-use ollin_protocol::units::ReplicaId;
+use ollin_protocol::units::{ReplicaId, Slot};
 use serde::de::DeserializeOwned;
-use tokio::sync::{Mutex, Semaphore, mpsc, watch};
+use tokio::sync::{Mutex, Semaphore, broadcast, mpsc, watch};
 use tokio::time::timeout;
 
 use crate::error::{PoolError, Refusal};
+use crate::form::CheckedTx;
 use crate::message::{BODIES_AT_ONCE, Bodies, POOL, Request};
-use crate::pool::Pool;
+use crate::pool::{Pool, Taken};
 
 /// How long a wallet's answer waits for further replicas once one has the transaction. Who takes longer fetches it by itself.
 const STRAGGLERS: Duration = Duration::from_millis(100);
@@ -27,6 +28,8 @@ const STRAGGLERS: Duration = Duration::from_millis(100);
 const ANSWER: Duration = Duration::from_secs(5);
 /// How long a transaction waits for its anchor: the node that the wallet reads from may have seen L1 a moment sooner.
 const ANCHOR: Duration = Duration::from_secs(2);
+/// Hashes of wallets' transactions that may wait to be gossiped.
+const ANNOUNCEMENTS: usize = 4096;
 
 /// Takes transactions for the whole cluster. Clones are the same one.
 #[derive(Clone)]
@@ -39,11 +42,18 @@ pub struct Mempool {
     fees: Arc<Mutex<BTreeMap<(B256, u64), GasFees>>>,
     /// Wallets are judged one at a time: a flood leaves the other cores to the slot.
     wallets: Arc<Semaphore>,
+    announcements: broadcast::Sender<TxHash>,
 }
 
 impl Mempool {
     pub(crate) fn new(pool: Pool, link: Link, role: watch::Receiver<Role>, failed: mpsc::Sender<Vec<(TxHash, String)>>) -> Self {
-        Self { pool: Arc::new(pool), link, role, failed, fees: Arc::default(), wallets: Arc::new(Semaphore::new(1)) }
+        let (wallets, announcements) = (Arc::new(Semaphore::new(1)), broadcast::Sender::new(ANNOUNCEMENTS));
+        Self { pool: Arc::new(pool), link, role, failed, fees: Arc::default(), wallets, announcements }
+    }
+
+    /// Returns the hashes of the new transactions that wallets send to this replica from now on. Other replicas' are not among them.
+    pub fn announcements(&self) -> broadcast::Receiver<TxHash> {
+        self.announcements.subscribe()
     }
 
     /// This replica's own.
@@ -57,20 +67,23 @@ impl Mempool {
     /// # Errors
     /// [`PoolError`] if it could not be judged.
     pub async fn send(&self, tx: Tx) -> Result<Result<(), Refusal>, PoolError> {
+        let hash = tx.hash;
         let submit = |pool: &Pool, tx: &Tx, fees| {
             let is_mined = pool.archiver.block_of(tx.hash)?.is_some();
-            Ok(pool.submit(tx, fees)?.map(|()| (!is_mined).then(|| POOL.encode(&Request::Offer(tx.to_bytes().into())))))
+            Ok(pool
+                .submit(tx, fees)?
+                .map(|taken| (taken, (!is_mined).then(|| POOL.encode(&Request::Offer(tx.to_bytes().into()))))))
         };
         let taken = self.judge(tx, submit).await?;
         metrics::counter!("ollin_pool_sent_total", "result" => if taken.is_ok() { "accepted" } else { "refused" }).increment(1);
-        // A leader may be the last full replica, and needs nobody to land it.
-        if let Ok(Some(offer)) = &taken
-            && !self.hand_over(offer).await
-            && self.role.borrow().active_term().is_none()
-        {
-            return Err(PoolError::NotHandedOver);
+        let Ok((newness, Some(offer))) = &taken else { return Ok(taken.map(drop)) };
+        let is_handed_over = self.hand_over(offer).await;
+        if *newness == Taken::New {
+            // It fails only where p2p is off.
+            drop(self.announcements.send(hash));
         }
-        Ok(taken.map(drop))
+        // A leader may be the last full replica, and needs nobody to land it.
+        if is_handed_over || self.role.borrow().active_term().is_some() { Ok(Ok(())) } else { Err(PoolError::NotHandedOver) }
     }
 
     /// Whether no other full replica was heard a moment ago.
@@ -126,17 +139,23 @@ impl Mempool {
         let own = move |pool: &Pool| Ok(wanted.into_iter().filter_map(|hash| Some((hash, pool.body(hash)?))).collect());
         let mut found: BTreeMap<TxHash, Tx> = self.blocking(own).await?;
         let lacking: Vec<TxHash> = hashes.iter().copied().filter(|hash| !found.contains_key(hash)).collect();
-        let mut fetches = Vec::new();
-        for replica in self.link.replicas() {
-            fetches.push(self.fetch(replica, lacking.clone()).boxed());
-        }
-        let mut fetched = pin!(stream::select_all(fetches));
+        let mut fetched = pin!(self.fetch_from_all(&lacking));
         while found.len() < hashes.len()
             && let Some(tx) = fetched.next().await
         {
-            found.insert(tx.hash, tx);
+            found.insert(tx.hash, tx.into_inner());
         }
         hashes.iter().map(|hash| found.remove(hash).ok_or(PoolError::Missing(*hash))).collect()
+    }
+
+    /// Asks all other replicas once for transactions of a block of `slot`, and holds those that they have.
+    pub async fn hold_from_replicas(&self, slot: Slot, hashes: Vec<TxHash>) {
+        let mut fetched = pin!(self.fetch_from_all(&hashes));
+        while let Some(tx) = fetched.next().await {
+            if let Err(error) = self.blocking(move |pool| pool.hold(slot, &[tx])).await {
+                tracing::warn!(%slot, %error, "a fetched transaction is not kept");
+            }
+        }
     }
 
     /// Has transactions that failed in a block dropped on every replica, so that a wallet hears the same from each. Returns at once.
@@ -148,8 +167,16 @@ impl Mempool {
         }
     }
 
+    fn fetch_from_all(&self, hashes: &[TxHash]) -> impl Stream<Item = CheckedTx> + Send {
+        let mut fetches = Vec::new();
+        for replica in self.link.replicas() {
+            fetches.push(self.fetch(replica, hashes.to_vec()).boxed());
+        }
+        stream::select_all(fetches)
+    }
+
     /// Bodies from one replica, checked. It ends where an answer is missing.
-    pub(crate) fn fetch(&self, replica: ReplicaId, hashes: Vec<TxHash>) -> impl Stream<Item = Tx> + Send {
+    pub(crate) fn fetch(&self, replica: ReplicaId, hashes: Vec<TxHash>) -> impl Stream<Item = CheckedTx> + Send {
         let next = move |mut asked: Vec<TxHash>| async move {
             asked.first()?;
             let rest = asked.split_off(asked.len().min(BODIES_AT_ONCE));
@@ -187,8 +214,11 @@ impl Mempool {
         drop(timeout(ANCHOR, view.wait_for(|view| view.tips.proposed.block >= anchor)).await);
     }
 
-    /// Hashes and disks stay off the runtime's threads, which the log's heartbeats share.
-    pub(crate) async fn blocking<T: Send + 'static>(
+    /// Runs `work` on a blocking thread. Hashes and disks stay off the runtime's threads, which the log's heartbeats share.
+    ///
+    /// # Errors
+    /// The error of `work`, or [`PoolError::Interrupted`].
+    pub async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Pool) -> Result<T, PoolError> + Send + 'static,
     ) -> Result<T, PoolError> {
@@ -213,7 +243,7 @@ impl Mempool {
 }
 
 /// A replica checks what it hands on, so that a bad body tells of a fault there.
-pub(crate) fn read_body(pool: &Pool, replica: ReplicaId, bytes: &[u8]) -> Option<Tx> {
+pub(crate) fn read_body(pool: &Pool, replica: ReplicaId, bytes: &[u8]) -> Option<CheckedTx> {
     let read = pool.form.read(bytes).inspect_err(|error| {
         metrics::counter!("ollin_pool_bad_bodies_total").increment(1);
         tracing::warn!(%replica, %error, "a body from another replica is dropped");

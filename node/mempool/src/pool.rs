@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ollin_archiver::{ArchiverHandle, Latest, Proposed};
-use ollin_execution::{Block, Conditions, Invalid, Reasons, Runtime, check_provable};
+use ollin_execution::{Block, Conditions, Invalid, Reasons, Runtime, ValidatorLimits, check_provable};
 use ollin_l1::L1;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::fee_juice_balance_slot;
@@ -18,7 +18,7 @@ use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 
 use crate::entry::Entry;
 use crate::error::{PoolError, Refusal};
-use crate::form::Form;
+use crate::form::{BadBody, CheckedTx, Form};
 use crate::index::{Change, Index, PoolConfig, PoolSummary, Source, Standing};
 use crate::store::Store;
 
@@ -27,7 +27,7 @@ use crate::store::Store;
 pub struct Pool {
     /// Wallets, replicas, the sequencer and the chain all change it. One at a time decides and writes to the disk while others read on;
     /// readers wait only while the result is applied.
-    index: RwLock<Index>,
+    pub(crate) index: RwLock<Index>,
     /// The hash of the tip and the slot that it was last brought in line with. Taken under `index`.
     followed: Mutex<Option<(Fr, Slot)>>,
     store: Store,
@@ -38,7 +38,14 @@ pub struct Pool {
     pub(crate) l1: L1,
 }
 
-type Writer<'a> = RwLockUpgradableReadGuard<'a, Index>;
+/// What the pool has made of a valid transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Taken {
+    New,
+    Known,
+}
+
+pub(crate) type Writer<'a> = RwLockUpgradableReadGuard<'a, Index>;
 
 /// The chain that the next block will stand on.
 struct Present {
@@ -64,6 +71,12 @@ impl Pool {
                 index.apply(Change::Mined(hash, block));
             }
         }
+        // Their slots are not stored. One that is still needed is listed again by its block, or else fetched again.
+        for entry in store.held()? {
+            if !index.holds(entry.hash) {
+                index.apply(Change::Held(entry, Slot::default()));
+            }
+        }
         let runtime = Runtime::new(archiver.clone(), config.allow_list.clone());
         Ok(Self { index: RwLock::new(index), followed: Mutex::default(), store, config, runtime, form, archiver, l1 })
     }
@@ -71,6 +84,29 @@ impl Pool {
     /// What transactions are judged by here, and are to be executed with.
     pub fn runtime(&self) -> Arc<Runtime> {
         Arc::clone(&self.runtime)
+    }
+
+    /// Returns the operator's limits for blocks.
+    pub const fn limits(&self) -> ValidatorLimits {
+        self.config.limits
+    }
+
+    /// Checks the hash and the form of a peer's transaction.
+    ///
+    /// # Errors
+    /// [`BadBody`].
+    pub fn check_body(&self, tx: Tx) -> Result<CheckedTx, BadBody> {
+        self.form.check_claimed(tx)
+    }
+
+    /// Offers a peer's transaction to the pool, and tells whether it is newly taken.
+    ///
+    /// # Errors
+    /// [`PoolError`] if it could not be judged.
+    pub fn admit(&self, tx: &CheckedTx) -> Result<bool, PoolError> {
+        let taken = self.add(tx, Source::Replica)?;
+        Ok(taken.inspect_err(|refusal| tracing::debug!(hash = %tx.hash, %refusal, "a peer's transaction is not taken"))
+            == Ok(Taken::New))
     }
 
     /// What waits.
@@ -133,11 +169,17 @@ impl Pool {
     /// # Errors
     /// [`PoolError`]; the next call does what is left.
     pub fn follow(&self) -> Result<(), PoolError> {
+        let slot = self.follow_admitted()?;
+        self.follow_held(slot)
+    }
+
+    /// Follows the chain with the pending and the mined transactions, and returns the slot that is open on L1.
+    fn follow_admitted(&self) -> Result<Slot, PoolError> {
         let (mut index, mut followed) = (self.index.upgradable_read(), self.followed.lock());
         let present = self.present(GasFees::default())?;
         let now = (present.state.leaf_node(Tree::Archive, present.state.block().get())?, present.slot);
         if *followed == Some(now) {
-            return Ok(());
+            return Ok(present.slot);
         }
         let is_extension = match followed.take() {
             Some((tip, _)) => present.state.find(Tree::Archive, tip)?.is_some(),
@@ -145,7 +187,7 @@ impl Pool {
         };
         let mut changes = Vec::new();
         for entry in index.pending().chain(index.mined().filter(|_| !is_extension)) {
-            let back = || (!index.is_pending(entry.hash)).then(|| Change::Pending(entry.clone()));
+            let back = || (!index.is_pending(entry.hash)).then(|| self.back_from_block(entry));
             changes.extend(self.fate(entry, &present)?.or_else(back));
         }
         self.change(&mut index, changes, &[])?;
@@ -154,14 +196,29 @@ impl Pool {
         let changes = [unpayable(&index, &present.state)?, index.settled(finalized)].concat();
         self.change(&mut index, changes, &[])?;
         *followed = Some(now);
-        Ok(())
+        Ok(present.slot)
     }
 
-    pub(crate) fn holds(&self, hash: TxHash) -> bool {
+    /// Decides on a transaction whose block is gone. One that was only fetched for a stranger's block has not passed admission.
+    fn back_from_block(&self, entry: &Entry) -> Change {
+        match self.bytes(entry.hash).and_then(|bytes| check_provable(&Tx::from_bytes(&bytes).ok()?).err()) {
+            Some(reason) => Change::Dropped(entry.hash, reason.to_string()),
+            None => Change::Pending(entry.clone()),
+        }
+    }
+
+    /// Tells whether a transaction waits for a block.
+    pub fn is_pending(&self, hash: TxHash) -> bool {
+        self.index.read().is_pending(hash)
+    }
+
+    /// Tells whether the pool has a transaction's body.
+    pub fn holds(&self, hash: TxHash) -> bool {
         self.index.read().holds(hash)
     }
 
-    pub(crate) fn bytes(&self, hash: TxHash) -> Option<Vec<u8>> {
+    /// Returns the official bytes of a transaction.
+    pub fn bytes(&self, hash: TxHash) -> Option<Vec<u8>> {
         self.store.body(hash)
     }
 
@@ -171,22 +228,24 @@ impl Pool {
     }
 
     /// Takes a wallet's transaction.
-    pub(crate) fn submit(&self, tx: &Tx, gas_fees: GasFees) -> Result<Result<(), Refusal>, PoolError> {
+    pub(crate) fn submit(&self, tx: &Tx, gas_fees: GasFees) -> Result<Result<Taken, Refusal>, PoolError> {
         let reasons = self.check(tx, gas_fees)?;
-        let reasons = if reasons.is_empty() { check_provable(tx).err().into_iter().collect() } else { reasons };
         if reasons.is_empty() {
             return self.add(tx, Source::Wallet);
         }
         // A wallet that lost the answer sends it again, and may find its own nullifiers spent.
         let is_known = self.holds(tx.hash) || self.archiver.block_of(tx.hash)?.is_some();
-        Ok(if is_known && self.form.check(tx).is_empty() { Ok(()) } else { Err(Refusal::Invalid(reasons)) })
+        Ok(if is_known && self.form.check(tx).is_empty() { Ok(Taken::Known) } else { Err(Refusal::Invalid(reasons)) })
     }
 
     /// Takes a transaction of the right form. The price of gas is not looked at: it may fall.
-    pub(crate) fn add(&self, tx: &Tx, source: Source) -> Result<Result<(), Refusal>, PoolError> {
+    pub(crate) fn add(&self, tx: &Tx, source: Source) -> Result<Result<Taken, Refusal>, PoolError> {
+        if let Err(reason) = check_provable(tx) {
+            return Ok(Err(Refusal::Invalid(reason.into())));
+        }
         let mut index = self.index.upgradable_read();
-        if index.holds(tx.hash) {
-            return Ok(Ok(()));
+        if index.has_admitted(tx.hash) {
+            return Ok(Ok(Taken::Known));
         }
         // Under the lock: a block that `follow` has seen is seen here.
         let present = self.present(GasFees::default())?;
@@ -196,7 +255,7 @@ impl Pool {
         }
         let balance = present.state.public_data(fee_juice_balance_slot(tx.data.fee_payer))?;
         match index.admit(Entry::of(tx, now_ms()), source, balance, &self.config) {
-            Ok(changes) => self.change(&mut index, changes, &[tx]).map(Ok),
+            Ok(changes) => self.change(&mut index, changes, &[tx]).map(|()| Ok(Taken::New)),
             Err(refusal) => Ok(Err(refusal)),
         }
     }
@@ -213,7 +272,9 @@ impl Pool {
         let closed = (!self.config.is_open).then_some(Invalid::NotPermitted);
         let block = Block::new(present.state.fork(), present.conditions, self.runtime())
             .knowing(Arc::clone(present.proposed.published()));
-        Ok(block.validate(tx)?.and(closed.into_iter().collect()))
+        let reasons = block.validate(tx)?.and(closed.into_iter().collect());
+        let fits = self.config.limits.admit(tx.data.constants.gas_settings.gas_limits);
+        Ok(if reasons.is_empty() && !fits { Invalid::GasLimitTooHigh.into() } else { reasons })
     }
 
     /// What the chain has made of a transaction; `None` if it can still be mined.
@@ -256,7 +317,7 @@ impl Pool {
         })
     }
 
-    fn change(&self, index: &mut Writer<'_>, changes: Vec<Change>, bodies: &[&Tx]) -> Result<(), PoolError> {
+    pub(crate) fn change(&self, index: &mut Writer<'_>, changes: Vec<Change>, bodies: &[&Tx]) -> Result<(), PoolError> {
         self.store.write(&changes, bodies)?;
         for change in &changes {
             if let Change::Dropped(hash, reason) = change {
@@ -283,6 +344,6 @@ fn unpayable(index: &Index, state: &View) -> Result<Vec<Change>, PoolError> {
     Ok(changes)
 }
 
-fn now_ms() -> u64 {
+pub(crate) fn now_ms() -> u64 {
     u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }

@@ -17,6 +17,8 @@ const FORMAT: u8 = 1;
 const BINDING_KEY: &[u8] = b"0";
 const BODY: u8 = b'b';
 const ENTRY: u8 = b'e';
+/// The entry of a held transaction. Earlier releases do not read it.
+const HELD: u8 = b'h';
 
 /// The pool's RocksDB.
 #[derive(Debug)]
@@ -41,6 +43,12 @@ impl Store {
         Ok((Self { db, path: path.to_owned() }, Vec::new()))
     }
 
+    /// Reads the entries of the transactions that were held for a block. A damaged one is left out.
+    pub(crate) fn held(&self) -> Result<Vec<Entry>, PoolError> {
+        let rows = rows(&self.db, HELD).collect::<Result<Vec<_>, _>>();
+        Ok(rows.map_err(|source| PoolError::Store { path: self.path.clone(), source })?.into_iter().flatten().collect())
+    }
+
     /// The official bytes of a transaction; `None` if they are not there as they were written.
     pub(crate) fn body(&self, hash: TxHash) -> Option<Vec<u8>> {
         let stored =
@@ -58,11 +66,14 @@ impl Store {
             match change {
                 Change::Pending(entry) => {
                     batch.put(key(ENTRY, entry.hash), sealed(entry.to_bytes()));
+                    batch.delete(key(HELD, entry.hash));
                 }
+                Change::Held(entry, _) => batch.put(key(HELD, entry.hash), sealed(entry.to_bytes())),
                 // After a start the chain tells it again.
                 Change::Mined(..) => {}
                 Change::Dropped(hash, _) | Change::Settled(hash) => {
                     batch.delete(key(ENTRY, *hash));
+                    batch.delete(key(HELD, *hash));
                     batch.delete(key(BODY, *hash));
                 }
             }
@@ -97,10 +108,14 @@ fn entries(db: &DB, binding: &[u8]) -> Result<Option<Vec<Entry>>, rocksdb::Error
         Some(found) if found != binding => return Ok(None),
         Some(_) => {}
     }
+    rows(db, ENTRY).collect()
+}
+
+/// Reads the entries of one kind; `None` for a damaged one.
+fn rows(db: &DB, kind: u8) -> impl Iterator<Item = Result<Option<Entry>, rocksdb::Error>> {
     let mut options = ReadOptions::default();
-    options.set_iterate_range(PrefixRange([ENTRY]));
-    let rows = db.iterator_opt(IteratorMode::Start, options);
-    rows.map(|row| Ok(unsealed(&row?.1).and_then(Entry::from_bytes))).collect()
+    options.set_iterate_range(PrefixRange([kind]));
+    db.iterator_opt(IteratorMode::Start, options).map(|row| Ok(unsealed(&row?.1).and_then(Entry::from_bytes)))
 }
 
 fn key(kind: u8, hash: TxHash) -> Vec<u8> {
@@ -146,6 +161,17 @@ mod tests {
         drop(store);
         let (store, entries) = Store::open(directory.path(), Form { rollup_version: 8, ..FORM }).unwrap();
         assert_eq!((entries, store.body(tx.hash)), (Vec::new(), None));
+    }
+
+    #[test]
+    fn a_held_transaction_does_not_come_back_as_a_pending_one() {
+        let (directory, tx) = (tempfile::tempdir().unwrap(), test_transaction(7, 1));
+        let held = Change::Held(Entry::of(&tx, 5), ollin_protocol::units::Slot::new(9));
+        Store::open(directory.path(), FORM).unwrap().0.write(&[held], &[&tx]).unwrap();
+        let (store, pending) = Store::open(directory.path(), FORM).unwrap();
+        assert_eq!((pending, store.held().unwrap()), (Vec::new(), vec![Entry::of(&tx, 5)]));
+        store.write(&[Change::Settled(tx.hash)], &[]).unwrap();
+        assert_eq!((store.held().unwrap(), store.body(tx.hash)), (Vec::new(), None));
     }
 
     #[test]

@@ -10,7 +10,7 @@ const FORM: Form = Form { chain_id: 31_337, rollup_version: 7 };
 fn a_body_that_does_not_hash_to_its_name_is_refused() {
     let tx = test_transaction(7, 1);
     let bytes = tx.to_bytes();
-    assert_eq!(FORM.read(&bytes).unwrap(), tx);
+    assert_eq!(*FORM.read(&bytes).unwrap(), tx);
     // The proof is not under the hash.
     for index in (31..32 + tx.data.size()).step_by(997) {
         let mut changed = bytes.clone();
@@ -26,8 +26,4 @@ fn what_no_wallet_could_have_sent_is_refused_from_a_replica_too() {
     let refusal = |bytes: &[u8]| FORM.read(bytes).unwrap_err().to_string();
     assert_eq!(refusal(&test_transaction(8, 1).to_bytes()), "Incorrect rollup version");
     assert_eq!(refusal(&vec![0; MAX_TX_BYTES + 1]), "Transaction size above size limit");
-    let mut tx = test_transaction(7, 1);
-    tx.data.end = KernelEnd::Rollup(Box::default());
-    tx.hash = tx.data.tx_hash();
-    assert_eq!(refusal(&tx.to_bytes()), "No proof can exist for this tx: it has no nullifier");
 }

@@ -81,12 +81,12 @@ fn nothing_pushes_out_a_drafted_transaction_before_its_slot_is_over() {
 #[test]
 fn what_is_kept_of_mined_and_dropped_ones_is_bounded() {
     let mut index = Index::default();
-    for number in 1..=5_000 {
+    for number in 1..=9_000 {
         index.apply(Change::Pending(entry(number, 0)));
         index.apply(Change::Mined(hash(number), BlockNumber::new(number)));
         index.apply(Change::Dropped(hash(10_000 + number), String::new()));
     }
-    assert_eq!((index.settled(BlockNumber::new(0)).len(), index.dropped.len()), (5_000 - MAX_MINED, MAX_DROPPED));
+    assert_eq!((index.settled(BlockNumber::new(0)).len(), index.dropped.len()), (9_000 - MAX_MINED, MAX_DROPPED));
     assert_eq!(index.settled(BlockNumber::new(2_000)).last(), Some(&Change::Settled(hash(2_000))));
 }
 
@@ -116,4 +116,16 @@ fn claimed_fee_juice_pays_for_its_own_transaction_and_for_worse_ones() {
     assert!(matches!(add(&mut index, dear(2, 60), Source::Wallet), Err(Refusal::Balance { .. })));
     assert_eq!(add(&mut index, dear(3, 40), Source::Wallet), Ok(()));
     assert!(matches!(add(&mut index, dear(4, 30), Source::Wallet), Err(Refusal::Balance { .. })));
+}
+
+#[test]
+fn a_held_transaction_is_served_but_neither_waits_nor_takes_room() {
+    let (mut index, slot) = (pool((1..=5).map(|number| entry(number, 1))), Slot::new(9));
+    index.apply(Change::Held(entry(6, 100), slot));
+    assert_eq!((index.standing(hash(6)), index.best(|_| true).len(), index.summary().pending), (Standing::Held, ROOM, ROOM));
+    assert_eq!([slot, Slot::new(10)].map(|slot| index.room_to_hold(slot)), [MAX_TRANSACTIONS - 1, MAX_TRANSACTIONS]);
+    index.protect(hash(6), Slot::new(10));
+    assert_eq!(index.held().collect::<Vec<_>>(), [(hash(6), Slot::new(10))], "the next proposer lists it too");
+    index.apply(Change::Mined(hash(6), BlockNumber::new(1)));
+    assert_eq!((index.held().count(), index.has_admitted(hash(6))), (0, true));
 }
