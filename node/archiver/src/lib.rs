@@ -42,6 +42,7 @@ pub use inbox::InboxFault;
 pub use place::Place;
 pub use proposed::{Latest, Proposed, ProposedBlock};
 pub use record::{InSlot, InvalidCheckpoint, MinedTx, StoredBlock, StoredCheckpoint, StoredMessage};
+pub use store::Durability;
 pub use tip::{Tip, TipState, Tips};
 pub use topic::{Log, Topic};
 pub use view::{ArchiverHandle, ArchiverView, MessageTree};

@@ -21,6 +21,7 @@ use rocksdb::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use self::executed::Durability;
 use crate::error::ArchiverError;
 use crate::inbox::{MESSAGES_PER_TREE, tree_start};
 use crate::place::Place;

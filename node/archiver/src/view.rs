@@ -19,7 +19,7 @@ use crate::error::ArchiverError;
 use crate::place::Place;
 use crate::proposed::{Latest, Proposed, ProposedBlock};
 use crate::record::{InSlot, InvalidCheckpoint, MinedTx, StoredBlock, StoredCheckpoint};
-use crate::store::Store;
+use crate::store::{Durability, Store};
 use crate::tip::{Tip, TipState, Tips};
 use crate::topic::Topic;
 
@@ -274,12 +274,12 @@ impl ArchiverHandle {
         self.either(|proposed| proposed.contract_update(address), |store| store.contract_update(address))
     }
 
-    /// Keeps the blob fields of a checkpoint that was executed here, and blocks until they are on the disk.
+    /// Keeps the blob fields of a checkpoint that was executed here.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
-    pub fn keep_executed(&self, header: &CheckpointHeader, fields: &[Fr]) -> Result<(), ArchiverError> {
-        self.store.keep_executed(header, fields)
+    pub fn keep_executed(&self, header: &CheckpointHeader, fields: &[Fr], durability: Durability) -> Result<(), ArchiverError> {
+        self.store.keep_executed(header, fields, durability)
     }
 
     /// The blob fields of the checkpoint with this header, if it was executed here in one of the latest slots.
@@ -290,12 +290,12 @@ impl ArchiverHandle {
         self.store.executed(header)
     }
 
-    /// Keeps the effects of a block that was executed here, and blocks until they are on the disk.
+    /// Keeps the effects of a block that was executed here.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
-    pub fn keep_executed_block(&self, block: &ProposedBlock) -> Result<(), ArchiverError> {
-        self.store.keep_executed_block(block)
+    pub fn keep_executed_block(&self, block: &ProposedBlock, durability: Durability) -> Result<(), ArchiverError> {
+        self.store.keep_executed_block(block, durability)
     }
 
     /// The content of the block with this header, if it was executed here in one of the latest slots.

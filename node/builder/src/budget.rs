@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use ollin_execution::Room;
+use ollin_execution::{Room, ValidatorLimits};
 
 use crate::claims::Claims;
 use crate::pace::SubSlot;
@@ -38,6 +38,27 @@ pub struct Budget {
 }
 
 impl BlockPolicy {
+    /// Returns the policy with a default for a proposer among official validators, whose own proposers take no more.
+    ///
+    /// Their trees alone take 12 to 38 ms a transaction, so that they might not attest a larger block in time.
+    #[must_use]
+    pub fn among_peers(self) -> Self {
+        const OFFICIAL_MAX_PER_BLOCK: usize = 32;
+        let is_unbounded = self.max_per_block.is_none() && self.max_per_checkpoint.is_none();
+        if is_unbounded { Self { max_per_block: Some(OFFICIAL_MAX_PER_BLOCK), ..self } } else { self }
+    }
+
+    /// Returns the policy within the operator's limits for validation, so that we build nothing that we would not attest.
+    #[must_use]
+    pub fn within(self, limits: ValidatorLimits) -> Self {
+        let lower = |one: Option<usize>, other: Option<usize>| one.into_iter().chain(other).min();
+        Self {
+            max_per_block: lower(self.max_per_block, limits.txs_per_block),
+            max_per_checkpoint: lower(self.max_per_checkpoint, limits.txs_per_checkpoint),
+            ..self
+        }
+    }
+
     /// Of the block that follows `earlier`.
     pub fn budget(&self, earlier: &Claims, sub_slot: SubSlot, mana_limit: u128) -> Budget {
         let part = |whole: usize| {
@@ -86,6 +107,14 @@ mod tests {
         assert_eq!(bounds(BlockPolicy { max_per_block: Some(100), ..MAINNET }, 3, 3, 4), (1, 69));
         assert_eq!(bounds(BlockPolicy { max_per_checkpoint: Some(3), ..MAINNET }, 3, 3, 4), (1, 0));
         assert_eq!(bounds(MAINNET, 0, 0, 1), (0, 72));
+    }
+
+    #[test]
+    fn among_peers_a_block_takes_32_unless_a_limit_is_set_and_never_more_than_a_validator_would() {
+        let unbounded = BlockPolicy { max_per_checkpoint: None, ..MAINNET };
+        assert_eq!([unbounded.among_peers(), MAINNET.among_peers()].map(|policy| bounds(policy, 0, 0, 1).1), [32, 72]);
+        let limits = ValidatorLimits { txs_per_block: Some(5), txs_per_checkpoint: Some(7), ..ValidatorLimits::default() };
+        assert_eq!([0, 3].map(|blocks| bounds(MAINNET.within(limits), blocks, 3, 4).1), [5, 4]);
     }
 
     #[test]

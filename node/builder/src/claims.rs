@@ -2,8 +2,10 @@
 
 use ollin_consensus::{BoundDuty, DutyKind};
 use ollin_planted::{Fault, planted};
+use ollin_protocol::gossip::BlockProposal;
 use ollin_protocol::payload::{BlockPayload, CheckpointPayload, DutyPayload};
-use ollin_protocol::units::BlockIndex;
+use ollin_protocol::propose::ProposeArgs;
+use ollin_protocol::units::{BlockIndex, CheckpointNumber};
 use serde::{Deserialize, Serialize};
 
 /// What a proposer claims in a slot, from its first block on.
@@ -28,6 +30,30 @@ impl Claims {
     /// A checkpoint that has no block but the one in it.
     pub fn single(checkpoint: CheckpointPayload) -> Self {
         Self { blocks: vec![checkpoint.last_block.clone()], checkpoint: Some(checkpoint) }
+    }
+
+    /// Returns another proposer's blocks, and its checkpoint if that is given. The fields that no signature covers are left empty.
+    pub fn heard(blocks: &[BlockProposal], closing: Option<ProposeArgs>, checkpoint: CheckpointNumber) -> Self {
+        let payload = |block: &BlockProposal| {
+            let BlockProposal { header, index, in_hash, archive, .. } = *block;
+            BlockPayload {
+                header,
+                index,
+                in_hash,
+                archive,
+                tx_hashes: block.tx_hashes.clone(),
+                is_last: false,
+                checkpoint,
+                start: None,
+            }
+        };
+        let (blocks, block_count): (Vec<_>, _) =
+            (blocks.iter().map(payload).collect(), blocks.len().try_into().unwrap_or(u32::MAX));
+        let closed =
+            closing.zip(blocks.last().cloned()).map(|(ProposeArgs { archive, fee_asset_price_modifier, header }, last_block)| {
+                CheckpointPayload { header, archive, fee_asset_price_modifier, block_count, last_block, checkpoint }
+            });
+        Self { blocks, checkpoint: closed }
     }
 
     /// What the log binds of a proposer's duties. `None` if the checkpoint's payload was dropped: then the slot is over.

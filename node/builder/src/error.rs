@@ -1,11 +1,11 @@
-//! Why a block was not built or repeated.
+//! The errors of building and repeating a block.
 
 use ollin_l1::L1Error;
 use tokio::task::JoinError;
 
 use crate::proposal::{AbandonReason, BuildError};
 
-/// Why a block was not built or repeated, by what the caller does next.
+/// The reason that a block was not built or repeated. Each variant calls for another reaction.
 #[derive(Debug, thiserror::Error)]
 pub enum ExecutionError {
     /// Something is missing now. The same step may succeed later.
@@ -43,6 +43,9 @@ pub enum Unavailable {
     /// The block is not worth making yet.
     #[error("fewer transactions wait than SEQ_MIN_TX_PER_BLOCK, and SEQ_BUILD_CHECKPOINT_IF_EMPTY is off")]
     TooFewTransactions,
+    /// A stranger's block was not executed before its deadline.
+    #[error("the block was not executed before the slot's last L1 block")]
+    OutOfTime,
     /// The process is ending.
     #[error("the execution was interrupted: {0}")]
     Interrupted(#[from] JoinError),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::B256;
-use ollin_archiver::ArchiverHandle;
+use ollin_archiver::{ArchiverHandle, Durability};
 use ollin_execution::{Block, Left};
 use ollin_mempool::Mempool;
 use ollin_protocol::blob::{BlobCommitment, decode_blob_input};
@@ -28,7 +28,7 @@ use crate::pace::SubSlot;
 use crate::progress::{Made, Progress};
 use crate::proposal::{AbandonReason, L1Inputs, Proposal, Recipients};
 
-/// Forks that stay in memory: that of the claimed blocks, and those of drafts on top of it. Any other is made again from the disk.
+/// Forks of one slot that stay in memory: that of the claimed blocks, and those of drafts on top of it. Any other is made again from the disk.
 const FORKS: usize = 4;
 
 /// Executes blocks, for the sequencer and for rehearsals. Clones are the same one.
@@ -36,7 +36,7 @@ const FORKS: usize = 4;
 pub struct Executor {
     archiver: ArchiverHandle,
     mempool: Mempool,
-    /// Of one slot, the newest first. Sequencer and rehearsals share them, so that a successor goes on where it has rehearsed.
+    /// Of two slots, the newest first. Sequencer and rehearsals share them, so that a successor goes on where it has rehearsed.
     forks: Arc<parking_lot::Mutex<VecDeque<Progress>>>,
     /// Held while blocks are repeated: who wants the same ones meanwhile finds their fork afterwards.
     repeating: Arc<Mutex<()>>,
@@ -50,6 +50,18 @@ pub struct Executed {
     pub claims: Claims,
     /// Once the checkpoint is closed.
     pub proposal: Option<Proposal>,
+}
+
+/// Whose blocks are repeated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Author {
+    /// Our cluster's. Their effects are synced to the disk, and their transactions are pending ones.
+    Ours,
+    /// Another proposer's. They must keep the operator's limits, and the caller has put their transactions into the pool.
+    Stranger {
+        /// When their execution is given up, so that it does not delay the next slot.
+        deadline: Instant,
+    },
 }
 
 /// A block to build.
@@ -97,6 +109,15 @@ pub struct Ready {
 enum Source {
     Effects(BlockContent),
     Bodies(Vec<Tx>),
+}
+
+impl Author {
+    const fn durability(self) -> Durability {
+        match self {
+            Self::Ours => Durability::Synced,
+            Self::Stranger { .. } => Durability::Buffered,
+        }
+    }
 }
 
 impl Executed {
@@ -148,13 +169,13 @@ impl Executor {
 
     /// Builds the block that follows `earlier` from the best transactions, and in the last sub-slot closes the checkpoint.
     pub async fn build(&self, earlier: &[BlockPayload], order: Order, inputs: L1Inputs) -> Result<Executed, ExecutionError> {
-        let (this, earlier) = (self.clone(), self.progress(earlier, &inputs).await?);
+        let (this, earlier) = (self.clone(), self.progress(earlier, &inputs, Author::Ours).await?);
         // Not on the runtime's threads, which the log's heartbeats share.
         let built = spawn_blocking(move || {
             let begin = || Progress::begin(order.slot, order.recipients, &inputs, this.archiver.state());
             let earlier = earlier.map_or_else(begin, Ok)?;
             let made = this.fill(&earlier, &order.budget, inputs.fee_per_l2_gas)?;
-            let progress = this.keep(earlier.with_built(made, order.sub_slot)?)?;
+            let progress = this.keep(earlier.with_built(made, order.sub_slot)?, Author::Ours)?;
             if order.sub_slot.is_last() { this.closed(progress, &inputs) } else { Ok(open(&progress)) }
         });
         built.await?
@@ -162,17 +183,17 @@ impl Executor {
 
     /// Closes a checkpoint that gets no further block.
     pub async fn close(&self, blocks: &[BlockPayload], inputs: L1Inputs) -> Result<Executed, ExecutionError> {
-        let (this, progress) = (self.clone(), self.progress(blocks, &inputs).await?.ok_or_else(no_block)?);
+        let (this, progress) = (self.clone(), self.progress(blocks, &inputs, Author::Ours).await?.ok_or_else(no_block)?);
         spawn_blocking(move || this.closed(progress, &inputs)).await?
     }
 
-    /// Makes drafted or claimed blocks again, and their checkpoint if they have one (rule R16).
-    pub async fn repeat(&self, claims: Claims, inputs: L1Inputs) -> Result<Executed, ExecutionError> {
-        let (this, progress) = (self.clone(), self.progress(&claims.blocks, &inputs).await?.ok_or_else(no_block)?);
+    /// Makes drafted, claimed or another proposer's blocks again, and their checkpoint if they have one (rule R16).
+    pub async fn repeat(&self, claims: Claims, inputs: L1Inputs, author: Author) -> Result<Executed, ExecutionError> {
+        let (this, progress) = (self.clone(), self.progress(&claims.blocks, &inputs, author).await?.ok_or_else(no_block)?);
         let Some(checkpoint) = claims.checkpoint.clone() else { return Ok(open(&progress)) };
         let closed = spawn_blocking(move || {
             let proposal = progress.assembly.close_as(checkpoint, &inputs).map_err(ExecutionError::Abandoned)?;
-            this.keep_closed(claims.blocks, proposal)
+            this.keep_closed(claims.blocks, proposal, author)
         });
         closed.await?
     }
@@ -190,7 +211,12 @@ impl Executor {
 
     /// The state after `blocks`: from memory, else from the effects that an execution here has left, else from the bodies. `None`
     /// without blocks.
-    async fn progress(&self, blocks: &[BlockPayload], inputs: &L1Inputs) -> Result<Option<Progress>, ExecutionError> {
+    async fn progress(
+        &self,
+        blocks: &[BlockPayload],
+        inputs: &L1Inputs,
+        author: Author,
+    ) -> Result<Option<Progress>, ExecutionError> {
         let Some(first) = blocks.first() else { return Ok(None) };
         inputs.check(blocks).map_err(ExecutionError::Abandoned)?;
         // Before the lock: a draft that was never claimed may still be running.
@@ -206,9 +232,9 @@ impl Executor {
                 let _turn = turn;
                 let made = match source {
                     Source::Effects(content) => progress.restore(content)?,
-                    Source::Bodies(bodies) => this.execute(&progress, &bodies)?,
+                    Source::Bodies(bodies) => this.execute(&progress, &bodies, author)?,
                 };
-                this.keep(progress.with_repeated(made, &claimed)?)
+                this.keep(progress.with_repeated(made, &claimed)?, author)
             });
             progress = repeated.await??;
         }
@@ -247,32 +273,52 @@ impl Executor {
             Err(error) => return Err(error.into()),
         };
         let (started, mut block) = (Instant::now(), earlier.next_block(pool.runtime()));
+        block.confine(pool.limits().room());
         let filled = fill(&mut block, best, |hash| pool.body(hash), budget).map_err(SealError::from)?;
         let is_enough = filled.is_enough(budget);
         self.mempool.fail(filled.failed);
-        if is_enough { self.seal(earlier.slot, block, &filled.included, started) } else { Err(Unavailable::TooFewTransactions) }
+        if !is_enough {
+            return Err(Unavailable::TooFewTransactions);
+        }
+        self.protect(earlier.slot, &filled.included);
+        self.seal(earlier.slot, block, &filled.included, started)
     }
 
-    fn execute(&self, earlier: &Progress, bodies: &[Tx]) -> Result<Made, ExecutionError> {
+    /// Executes given transactions. One that fails makes the block bad and stays in the pool, or else a proposer could empty it.
+    fn execute(&self, earlier: &Progress, bodies: &[Tx], author: Author) -> Result<Made, ExecutionError> {
         let (started, mut block) = (Instant::now(), earlier.next_block(self.mempool.pool().runtime()));
+        let mut deadline = None;
+        if let Author::Stranger { deadline: latest } = author {
+            block.confine(self.mempool.pool().limits().room());
+            deadline = Some(latest);
+        }
         for tx in bodies {
-            match block.add(tx) {
+            match block.add_before(tx, deadline) {
                 Ok(()) => {}
+                Err(Left::NoTime) => return Err(Unavailable::OutOfTime.into()),
                 Err(Left::State(error)) => return Err(SealError::from(error).into()),
                 Err(left) => {
                     return Err(ExecutionError::Abandoned(AbandonReason::Execution(format!("transaction {}: {left}", tx.hash))));
                 }
             }
         }
+        if author == Author::Ours {
+            self.protect(earlier.slot, bodies);
+        }
         Ok(self.seal(earlier.slot, block, bodies, started)?)
+    }
+
+    fn protect(&self, slot: Slot, bodies: &[Tx]) {
+        if !bodies.is_empty()
+            && let Err(error) = self.mempool.pool().protect(slot, bodies)
+        {
+            tracing::warn!(%slot, %error, "the bodies of the block are not all kept");
+        }
     }
 
     fn seal(&self, slot: Slot, block: Block, bodies: &[Tx], started: Instant) -> Result<Made, Unavailable> {
         if bodies.is_empty() {
             return Ok(block.seal()?);
-        }
-        if let Err(error) = self.mempool.pool().protect(slot, bodies) {
-            tracing::warn!(%slot, %error, "the bodies of the block are not all kept");
         }
         let (number, execution) = (block.number(), started.elapsed());
         let made = block.seal()?;
@@ -286,27 +332,35 @@ impl Executor {
     }
 
     /// Keeps the newest block on disk, unless it follows from its header, and the fork in memory.
-    fn keep(&self, progress: Progress) -> Result<Progress, ExecutionError> {
+    fn keep(&self, progress: Progress, author: Author) -> Result<Progress, ExecutionError> {
         if let Some(block) = progress.proposed.last().filter(|block| !block.effects.is_empty()) {
-            self.archiver.keep_executed_block(block)?;
+            self.archiver.keep_executed_block(block, author.durability())?;
         }
         let mut forks = self.forks.lock();
-        forks.retain(|fork| fork.slot == progress.slot);
-        forks.truncate(FORKS - 1);
         forks.push_front(progress.clone());
+        // A slow block of the previous slot must not evict the forks of this one.
+        let mut of_this_slot = 0;
+        forks.retain(|fork| {
+            of_this_slot += usize::from(fork.slot == progress.slot);
+            if fork.slot == progress.slot { of_this_slot <= FORKS } else { fork.slot.get().abs_diff(progress.slot.get()) == 1 }
+        });
         Ok(progress)
     }
 
     fn closed(&self, progress: Progress, inputs: &L1Inputs) -> Result<Executed, ExecutionError> {
-        self.keep_closed(progress.blocks().to_vec(), progress.assembly.close(inputs).map_err(ExecutionError::NotBuilt)?)
+        self.keep_closed(
+            progress.blocks().to_vec(),
+            progress.assembly.close(inputs).map_err(ExecutionError::NotBuilt)?,
+            Author::Ours,
+        )
     }
 
     /// The publisher takes the blobs from the disk. Those of an empty checkpoint follow from its header.
-    fn keep_closed(&self, blocks: Vec<BlockPayload>, proposal: Proposal) -> Result<Executed, ExecutionError> {
+    fn keep_closed(&self, blocks: Vec<BlockPayload>, proposal: Proposal, author: Author) -> Result<Executed, ExecutionError> {
         let claims = Claims { blocks, checkpoint: Some(proposal.checkpoint.clone()) };
         let header = &proposal.checkpoint.header;
         if claims.transactions() > 0 && self.archiver.executed(header)?.is_none() {
-            self.archiver.keep_executed(header, &proposal.blob_fields)?;
+            self.archiver.keep_executed(header, &proposal.blob_fields, author.durability())?;
         }
         Ok(Executed { claims, proposal: Some(proposal) })
     }

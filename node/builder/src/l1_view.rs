@@ -1,7 +1,7 @@
 //! What this replica has read of L1, as the checkpoint of a slot needs it.
 
 use alloy_primitives::Address;
-use ollin_archiver::ArchiverHandle;
+use ollin_archiver::{ArchiverHandle, ArchiverView};
 use ollin_l1::L1;
 use ollin_protocol::units::Slot;
 
@@ -53,9 +53,24 @@ impl L1View {
             Err(error) if error.revert().is_some() => return Err(Unavailable::NotProposable(error.to_string())),
             Err(error) => return Err(error.into()),
         }
-        let messages = self.archiver.messages(checkpoint)?;
-        let previous_out_hashes = view.tip.previous_out_hashes(schedule.epoch_of(slot));
-        let constants = self.l1.constants();
+        let fee_per_l2_gas = self.l1.mana_min_fee(synced.hash, next_l1_block, invalidation).await?;
+        self.inputs_on(&view, slot, fee_per_l2_gas)
+    }
+
+    /// Returns the inputs of another proposer's checkpoint on top of the archiver's tip. It asks L1 nothing.
+    ///
+    /// The fee is the one that the proposer names. Official validators do not check it either, and L1 refuses a wrong one.
+    ///
+    /// # Errors
+    /// [`Unavailable`].
+    pub fn inputs_of_stranger(&self, slot: Slot, fee_per_l2_gas: u128) -> Result<L1Inputs, Unavailable> {
+        let view = self.archiver.view().borrow().clone();
+        self.inputs_on(&view, slot, fee_per_l2_gas)
+    }
+
+    fn inputs_on(&self, view: &ArchiverView, slot: Slot, fee_per_l2_gas: u128) -> Result<L1Inputs, Unavailable> {
+        let (schedule, constants, checkpoint) = (self.l1.schedule(), self.l1.constants(), view.tip.checkpoint.saturating_add(1));
+        let synced = view.synced_at.ok_or(Unavailable::NotSynced)?;
         Ok(L1Inputs {
             l1_block: synced.number,
             l1_block_hash: synced.hash,
@@ -64,12 +79,12 @@ impl L1View {
             parent: view.tip.chain.clone(),
             checkpoint,
             block: view.tip.block.saturating_add(1),
-            timestamp: slot_start,
-            fee_per_l2_gas: self.l1.mana_min_fee(synced.hash, next_l1_block, invalidation).await?,
+            timestamp: schedule.slot_start(slot),
+            fee_per_l2_gas,
             mana_limit: constants.mana_limit,
-            messages: messages.ok_or(Unavailable::NotSynced)?,
-            previous_out_hashes,
-            invalidation: invalidation.cloned(),
+            messages: self.archiver.messages(checkpoint)?.ok_or(Unavailable::NotSynced)?,
+            previous_out_hashes: view.tip.previous_out_hashes(schedule.epoch_of(slot)),
+            invalidation: view.invalidation().cloned(),
         })
     }
 }

@@ -22,6 +22,6 @@ pub mod sample;
 
 pub use budget::{BlockPolicy, Budget};
 pub use error::{ExecutionError, Unavailable};
-pub use executor::{Executed, ExecutedBlock, Executor, Order, Ready};
+pub use executor::{Author, Executed, ExecutedBlock, Executor, Order, Ready};
 pub use l1_view::L1View;
 pub use proposal::L1Inputs;

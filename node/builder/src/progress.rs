@@ -37,13 +37,13 @@ impl Progress {
         inputs: &L1Inputs,
         state: &WorldState,
     ) -> Result<Self, ExecutionError> {
-        let tip = state.tip().map_err(SealError::from)?;
-        // The archiver may have moved since the inputs were read.
-        if tip.state().archive != inputs.parent.archive() {
+        let parent = state.at(inputs.block.saturating_sub(1)).map_err(SealError::from)?;
+        // A reorg may have replaced it since the inputs were read.
+        if parent.state().archive != inputs.parent.archive() {
             return Err(Unavailable::NotSynced.into());
         }
         let assembly = Assembly::begin(slot, recipients, inputs).map_err(ExecutionError::not_built)?;
-        let mut fork = tip.fork();
+        let mut fork = parent.fork();
         fork.begin_checkpoint(&inputs.messages).map_err(|_| SealError::Full(Tree::L1ToL2Message))?;
         let (conditions, room) = (inputs.conditions(), Room::of_checkpoint(inputs.mana_limit));
         Ok(Self { slot, assembly, proposed: Proposed::default(), fork, conditions, room })

@@ -86,7 +86,10 @@ impl L1Inputs {
 
     /// Whether claimed blocks still stand on what L1 says, as far as that shows before they are executed. In the order in which L1 would
     /// refuse.
-    pub(crate) fn check(&self, blocks: &[BlockPayload]) -> Result<(), AbandonReason> {
+    ///
+    /// # Errors
+    /// [`AbandonReason`].
+    pub fn check(&self, blocks: &[BlockPayload]) -> Result<(), AbandonReason> {
         let Some(first) = blocks.first() else { return Ok(()) };
         let transactions = blocks.iter().map(|block| block.tx_hashes.len()).max().unwrap_or_default();
         require(transactions <= MAX_TRANSACTIONS, || AbandonReason::TooLarge { transactions })?;

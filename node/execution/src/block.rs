@@ -16,7 +16,7 @@ use ollin_world_state::{Fork, Published, ReadError, SealError, Sealed};
 use crate::invalid::Reasons;
 use crate::left::{Failure, Left};
 use crate::phase::{Executed, execute};
-use crate::private::{Private, blob_fields};
+use crate::private::{Private, blob_fields, check_provable};
 use crate::purpose::{Payment, Purpose};
 use crate::room::{MAX_TRANSACTIONS, Room};
 use crate::runtime::Runtime;
@@ -94,7 +94,7 @@ impl Block {
     }
 
     /// Adds a transaction as a proposer does: only if there is room for all the gas that it allows itself, and if its public calls end
-    /// before the deadline.
+    /// before the deadline. It refuses a function broadcast, which [`Self::add`] executes.
     ///
     /// # Errors
     /// [`Left`].
@@ -102,6 +102,7 @@ impl Block {
         let allowed = tx.data.constants.gas_settings.gas_limits;
         self.taken_with(allowed, 0)?;
         let private = self.admit(tx)?;
+        check_provable(tx)?;
         self.taken_with(allowed, private.fields)?;
         self.push(execute(&self.state, tx, private, Purpose::Block(deadline))?)
     }

@@ -34,7 +34,7 @@ pub(crate) struct Half {
     pub(crate) published: Published,
 }
 
-/// Refuses what a proof would rule out, and what would harm the chain without one. It is a rule of admission to the pool.
+/// Refuses what a proof would rule out, and what would harm the chain without one. It guards the pool and our own blocks.
 ///
 /// # Errors
 /// [`Invalid::Unprovable`], [`Invalid::FunctionBroadcast`].

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_builder::claims::Claims;
-use ollin_builder::{Executed, ExecutionError, Executor, L1Inputs, L1View, Ready, Unavailable};
+use ollin_builder::{Author, Executed, ExecutionError, Executor, L1Inputs, L1View, Ready, Unavailable};
 use ollin_clock::slot_to_build;
 use ollin_consensus::{Duty, DutyKind, SigningLog};
 use ollin_l1::L1;
@@ -121,7 +121,7 @@ fn is_executed(executor: &Executor, claims: &Claims) -> bool {
 /// What this replica would do as successor.
 async fn rehearse(view: &L1View, executor: &Executor, Draft { proposer, claims }: Draft) -> Result<Ready, NotReady> {
     let slot = claims.blocks.first().map(|first| first.header.global_variables.slot).unwrap_or_default();
-    let repeated = async { executor.repeat(claims, inputs(view, slot, proposer).await?).await };
+    let repeated = async { executor.repeat(claims, inputs(view, slot, proposer).await?, Author::Ours).await };
     readiness(repeated.await).inspect_err(|refusal| tracing::debug!(%slot, %refusal, "not ready to finish the leader's slot"))
 }
 

@@ -55,6 +55,7 @@ impl SlotReport {
     pub(crate) fn waiting(slot: Slot, retry: &Retry) -> Option<Self> {
         let hindrance = match retry {
             Retry::Unavailable(Unavailable::NotSynced | Unavailable::Archiver(_)) => Hindrance::L1Behind,
+            Retry::Unavailable(Unavailable::OutOfTime) => Hindrance::Late,
             Retry::HandingOver => Hindrance::HandingOver,
             Retry::Unavailable(Unavailable::NotProposable(_)) => Hindrance::NotProposable,
             Retry::Unavailable(Unavailable::L1(_)) => Hindrance::L1Down,

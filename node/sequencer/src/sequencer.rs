@@ -7,7 +7,7 @@ use alloy_primitives::Address;
 use ollin_builder::claims::{Asked, Claims};
 use ollin_builder::pace::{Pace, SubSlot, pace, start_deadline};
 use ollin_builder::proposal::Recipients;
-use ollin_builder::{BlockPolicy, Budget, Executed, Executor, L1Inputs, L1View, Order, Unavailable};
+use ollin_builder::{Author, BlockPolicy, Budget, Executed, Executor, L1Inputs, L1View, Order, Unavailable};
 use ollin_clock::{Horizon, since_build_start, slot_to_build};
 use ollin_consensus::{Role, SigningLog, failpoint};
 use ollin_guard::{Duty, DutyKind};
@@ -242,7 +242,7 @@ impl Sequencer {
     /// deadline for beginning, the checkpoint ends before that block.
     async fn resume(&self, proposer: Address, claims: &Claims) -> Result<Executed, Pass> {
         let inputs = self.view.inputs(self.work.slot, proposer).await?;
-        let repeated = self.executor.repeat(claims.clone(), inputs.clone()).await.map_err(Pass::from);
+        let repeated = self.executor.repeat(claims.clone(), inputs.clone(), Author::Ours).await.map_err(Pass::from);
         let Err(Pass::Again(Retry::Unavailable(Unavailable::Pool(error)))) = &repeated else { return repeated };
         let held = self.executor.held(&claims.blocks);
         let has_time = since_build_start(&self.schedule, self.work.slot) < self.config.timetable.initialize_deadline;

@@ -15,9 +15,23 @@ use crate::proposed::ProposedBlock;
 /// Slots for which they stay. L1 takes a checkpoint in its own slot only; afterwards they spare the archiver a download.
 const KEPT_SLOTS: u64 = 32;
 
+/// Whether a write of executed effects waits for the disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Durability {
+    /// It does, because a successor may need them to finish our slot (safety rule R17). L1 could not make their loss good.
+    Synced,
+    /// It does not. Another proposer's effects only spare the archiver a download.
+    Buffered,
+}
+
 impl Store {
-    pub(crate) fn keep_executed(&self, header: &CheckpointHeader, fields: &[Fr]) -> Result<(), ArchiverError> {
-        self.keep(header.slot, header.hash(), fields)
+    pub(crate) fn keep_executed(
+        &self,
+        header: &CheckpointHeader,
+        fields: &[Fr],
+        durability: Durability,
+    ) -> Result<(), ArchiverError> {
+        self.keep(header.slot, header.hash(), fields, durability)
     }
 
     pub(crate) fn executed(&self, header: &CheckpointHeader) -> Result<Option<Vec<Fr>>, ArchiverError> {
@@ -25,9 +39,9 @@ impl Store {
     }
 
     /// In the form of a checkpoint that has no other block, so that the decoder of blobs reads it.
-    pub(crate) fn keep_executed_block(&self, block: &ProposedBlock) -> Result<(), ArchiverError> {
+    pub(crate) fn keep_executed_block(&self, block: &ProposedBlock, durability: Durability) -> Result<(), ArchiverError> {
         let fields = alone(block).ok_or_else(|| self.corrupt(format!("block {} fits no blob", block.record.number())))?;
-        self.keep(block.record.header.global_variables.slot, block.record.hash, &fields)
+        self.keep(block.record.header.global_variables.slot, block.record.hash, &fields, durability)
     }
 
     pub(crate) fn executed_block(&self, header: &BlockHeader) -> Result<Option<BlockContent>, ArchiverError> {
@@ -35,15 +49,14 @@ impl Store {
         Ok(fields.and_then(|fields| decode_checkpoint(&fields).ok()?.blocks.pop()?.try_into().ok()))
     }
 
-    /// Returns once they are on the disk (safety rule R17): the only write to this store that L1 could not make good.
-    fn keep(&self, slot: Slot, hash: Fr, fields: &[Fr]) -> Result<(), ArchiverError> {
+    fn keep(&self, slot: Slot, hash: Fr, fields: &[Fr], durability: Durability) -> Result<(), ArchiverError> {
         let mut value = fields_to_bytes(fields);
         value.extend(crc32fast::hash(&value).to_be_bytes());
         let mut batch = WriteBatch::default();
         batch.delete_range(slot_key(Slot::new(0)), slot_key(slot.saturating_sub(KEPT_SLOTS)));
         batch.put(executed_key(slot, hash), value);
         let mut options = WriteOptions::default();
-        options.set_sync(true);
+        options.set_sync(durability == Durability::Synced);
         self.db.write_opt(batch, &options).map_err(|source| self.failed(source))
     }
 

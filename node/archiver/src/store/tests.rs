@@ -83,7 +83,7 @@ fn an_executed_checkpoint_is_found_by_its_header_unless_it_is_damaged_or_old() {
     let (header, fields) =
         (|slot| CheckpointHeader { slot: Slot::new(slot), ..CheckpointHeader::default() }, vec![Fr::from_u64(5)]);
     for slot in [1, 30, 40] {
-        store.keep_executed(&header(slot), &fields).unwrap();
+        store.keep_executed(&header(slot), &fields, Durability::Synced).unwrap();
     }
     assert_eq!((store.executed(&header(1)).unwrap(), store.executed(&header(30)).unwrap()), (None, Some(fields)));
     assert_eq!(store.executed(&CheckpointHeader { timestamp: 1, ..header(40) }).unwrap(), None, "another draft of the slot");
