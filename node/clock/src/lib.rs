@@ -23,6 +23,11 @@ pub fn now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
+/// Returns the time that is left until a moment of the wall clock, counted from 1970.
+pub fn time_until(moment: Duration) -> Duration {
+    moment.saturating_sub(now())
+}
+
 /// The slot that is running; `None` before genesis.
 pub fn current_slot(schedule: &Schedule) -> Option<Slot> {
     schedule.slot_at(now().as_secs())

@@ -1,0 +1,88 @@
+//! The committees of the epochs near the present, read ahead so that no message waits for L1.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use alloy_primitives::{Address, B256};
+use ollin_clock::slot_to_build;
+use ollin_l1::{L1, L1Error, L1Head, PastEpoch};
+use ollin_protocol::schedule::Schedule;
+use ollin_protocol::units::{Epoch, Slot};
+use tokio::sync::watch;
+
+use crate::gossip::GossipParts;
+
+/// Longest pause between two checks whether a committee is due. A check asks L1 nothing unless one is.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// The duties of one slot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Turn {
+    /// The committee, in its order. It is empty if the rollup has none.
+    pub committee: Arc<[Address]>,
+    /// The member whose turn it is to propose.
+    pub proposer: Option<Address>,
+    /// Whether the epoch's escape hatch is open. Nobody attests while it is.
+    pub is_hatch_open: bool,
+}
+
+/// The epochs that have been read.
+#[derive(Default)]
+pub(crate) struct Committees(watch::Sender<BTreeMap<Epoch, Reading>>);
+
+struct Reading {
+    duties: PastEpoch,
+    committee: Arc<[Address]>,
+    is_hatch_open: bool,
+    /// L1's head at the reading, if the epoch had not begun there. Such a reading is repeated at the next head.
+    provisional_at: Option<B256>,
+}
+
+impl Committees {
+    pub(crate) fn known(&self, schedule: &Schedule, slot: Slot) -> Option<Turn> {
+        let epochs = self.0.borrow();
+        let Reading { duties, committee, is_hatch_open, .. } = epochs.get(&schedule.epoch_of(slot))?;
+        Some(Turn { committee: Arc::clone(committee), proposer: duties.proposer(slot), is_hatch_open: *is_hatch_open })
+    }
+
+    pub(crate) async fn turn(&self, schedule: &Schedule, slot: Slot) -> Turn {
+        let mut epochs = self.0.subscribe();
+        loop {
+            if let Some(turn) = self.known(schedule, slot) {
+                return turn;
+            }
+            epochs.changed().await.expect("the sender is borrowed here");
+        }
+    }
+
+    /// Reads the epochs of the slot that is being built and of its two neighbours, for ever.
+    pub(crate) async fn read(&self, GossipParts { l1, archiver, .. }: &GossipParts) {
+        let (schedule, mut view) = (l1.schedule(), archiver.view());
+        loop {
+            let head = view.borrow_and_update().l1_head;
+            if let Some((head, slot)) = head.zip(slot_to_build(&schedule)) {
+                let [first, last] = [slot.saturating_sub(1), slot.saturating_add(1)].map(|slot| schedule.epoch_of(slot));
+                for epoch in (first.get()..=last.get()).map(Epoch::new) {
+                    if let Err(error) = self.refresh(l1, &head, epoch).await {
+                        tracing::debug!(%epoch, %error, "the committee is not read yet");
+                    }
+                }
+                self.0.send_modify(|epochs| epochs.retain(|epoch, _| (first..=last).contains(epoch)));
+            }
+            drop(tokio::time::timeout(CHECK_EVERY, view.changed()).await);
+        }
+    }
+
+    async fn refresh(&self, l1: &L1, head: &L1Head, epoch: Epoch) -> Result<(), L1Error> {
+        if self.0.borrow().get(&epoch).is_some_and(|reading| reading.provisional_at.is_none_or(|hash| hash == head.hash)) {
+            return Ok(());
+        }
+        let (duties, is_hatch_open) = tokio::try_join!(l1.past_epoch(epoch), l1.escape_hatch_open(head.hash, epoch))?;
+        let schedule = l1.schedule();
+        let provisional_at = (head.timestamp < schedule.slot_start(schedule.epoch_start(epoch))).then_some(head.hash);
+        let reading = Reading { committee: duties.committee.as_slice().into(), duties, is_hatch_open, provisional_at };
+        self.0.send_modify(|epochs| drop(epochs.insert(epoch, reading)));
+        Ok(())
+    }
+}

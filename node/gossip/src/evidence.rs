@@ -1,0 +1,74 @@
+//! Reports a second signer of our keys that was heard by gossip, which freezes the attester (safety rule R10).
+
+use std::time::Duration;
+
+use ollin_consensus::{Evidence, LogError, NotReportable, Sighting};
+use ollin_protocol::field::Fr;
+use ollin_protocol::gossip::{Attestation, CheckpointProposal, ConsensusMessage};
+use tokio::sync::mpsc;
+
+use crate::gate::SignedPart;
+use crate::gossip::Shared;
+
+/// Pause before a report is tried again.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+
+/// Queues a signature of ours that this replica's log does not bind, unless it proves nothing.
+pub(crate) fn suspect(shared: &Shared, message: &ConsensusMessage, part: SignedPart) {
+    let SignedPart { duty, root, .. } = part;
+    let log = &shared.parts.log;
+    let is_frozen = log.attesters().iter().any(|(attester, state)| *attester == duty.attester && state.frozen.is_some());
+    if is_frozen || log.no_evidence(&Evidence { duty, root, seen: Sighting::Gossip }).is_some() {
+        return;
+    }
+    if !is_of_this_chain(shared, message) {
+        tracing::warn!(%duty, %root, "a signature of our key was heard that builds on no block of this chain: is the key used on another network?");
+        return;
+    }
+    // If the queue is full, it holds enough evidence.
+    let _ = shared.foreign.try_send(part);
+}
+
+/// Reports the queued signatures, each until the log has decided on it. The leader first compares it with its own state, which may be ahead.
+pub(crate) async fn report(shared: &Shared, mut foreign: mpsc::Receiver<SignedPart>) {
+    let log = &shared.parts.log;
+    while let Some(SignedPart { duty, root, signature }) = foreign.recv().await {
+        let mut has_warned = false;
+        while log.no_evidence(&Evidence { duty, root, seen: Sighting::Gossip }).is_none() {
+            let obstacle = match log.heard_by_gossip(duty, root, signature) {
+                Err(NotReportable::OtherSigner) => break,
+                Err(rules @ NotReportable::Rules(_)) => rules.to_string(),
+                Ok(seen) => match log.report_signature(seen).await {
+                    Ok(()) => {
+                        tracing::error!(%duty, %root, "a second signer of our key was heard by gossip: the attester is frozen");
+                        break;
+                    }
+                    Err(LogError::Refused(_)) => break,
+                    Err(error) => error.to_string(),
+                },
+            };
+            if !std::mem::replace(&mut has_warned, true) {
+                tracing::error!(%duty, %root, obstacle, "a signature of our key that the log does not bind is not reported yet");
+            }
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        }
+    }
+}
+
+/// Tells whether a message was made for this rollup. It names none, so a stranger could replay it from another network with the same key.
+fn is_of_this_chain(shared: &Shared, message: &ConsensusMessage) -> bool {
+    let (parent, timestamp) = match message {
+        ConsensusMessage::Block(block) => (block.header.last_archive.root, block.header.global_variables.timestamp),
+        ConsensusMessage::Checkpoint(CheckpointProposal { terms, .. })
+        | ConsensusMessage::Attestation(Attestation { terms, .. }) => (terms.header.last_archive_root, terms.header.timestamp),
+    };
+    // Many networks share their genesis, so the slot's time must be ours too.
+    timestamp == shared.schedule.slot_start(message.slot()) && is_known_archive(shared, parent)
+}
+
+fn is_known_archive(shared: &Shared, root: Fr) -> bool {
+    let parts = &shared.parts;
+    root == parts.l1.constants().genesis_archive_root
+        || parts.archiver.block_by_archive(root).is_ok_and(|block| block.is_some())
+        || shared.board.borrow().block_by_archive(root).is_some()
+}

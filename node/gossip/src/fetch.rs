@@ -1,0 +1,162 @@
+//! Fetches the transactions of a block that this replica lacks, from the other replicas and from peers.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::future::select_all;
+use ollin_mempool::{Pool, PoolError};
+use ollin_p2p::{PeerId, Penalty, Response};
+use ollin_protocol::field::Fr;
+use ollin_protocol::request::{BlockTxsRequest, BlockTxsResponse};
+use ollin_protocol::tx::TxHash;
+use ollin_protocol::units::Slot;
+use tokio::time::sleep;
+
+use crate::gossip::{Gossip, Shared};
+use crate::serve::BODIES_PER_ANSWER;
+
+/// Peers that are asked at once: the one that delivered the block, and three others.
+const LANES: usize = 4;
+/// Pause between two requests of one lane, which keeps it within eight a second.
+const ASK_EVERY: Duration = Duration::from_millis(130);
+/// Pause after a peer has said that it is asked too often.
+const RATE_LIMIT_BACKOFF: Duration = Duration::from_secs(1);
+/// Pause between two requests to the other replicas.
+const ASK_REPLICAS_EVERY: Duration = Duration::from_millis(250);
+/// Pause between two checks of the pool, into which gossip may bring a transaction too.
+const CHECK_EVERY: Duration = Duration::from_millis(5);
+
+/// The fetching of one block's transactions.
+struct Fetch<'a> {
+    shared: &'a Shared,
+    slot: Slot,
+    archive: Fr,
+    hashes: Vec<TxHash>,
+    delivered_by: Option<PeerId>,
+}
+
+impl Gossip {
+    /// Returns once the pool holds all transactions of a block, and keeps them there for its slot. The caller needs a deadline.
+    ///
+    /// `archive` is the root after the block, and `delivered_by` the peer that is most likely to have the transactions.
+    pub async fn fetch_bodies(&self, slot: Slot, archive: Fr, tx_hashes: &[Fr], delivered_by: Option<PeerId>) {
+        let hashes: Vec<TxHash> = tx_hashes.iter().copied().map(TxHash::new).collect();
+        let fetch = Fetch { shared: &self.0, slot, archive, hashes, delivered_by };
+        if fetch.hashes.is_empty() {
+            return;
+        }
+        let listed = fetch.hashes.clone();
+        let reserved = self.0.parts.mempool.blocking(move |pool| {
+            pool.reserve(slot, &listed);
+            Ok(())
+        });
+        drop(reserved.await);
+        let complete = async {
+            while !fetch.lacking().is_empty() {
+                sleep(CHECK_EVERY).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = complete => {}
+            never = fetch.ask_replicas() => match never {},
+            (never, ..) = select_all((0..LANES).map(|lane| Box::pin(fetch.ask_peers(lane)))) => match never {},
+        }
+    }
+}
+
+impl Fetch<'_> {
+    fn lacking(&self) -> Vec<TxHash> {
+        let pool = self.shared.parts.mempool.pool();
+        self.hashes.iter().copied().filter(|hash| !pool.holds(*hash)).collect()
+    }
+
+    async fn ask_replicas(&self) -> Infallible {
+        loop {
+            self.shared.parts.mempool.hold_from_replicas(self.slot, self.lacking()).await;
+            sleep(ASK_REPLICAS_EVERY).await;
+        }
+    }
+
+    /// Asks one peer after another. The lanes ask different peers for different transactions, so that a silent peer stalls only one.
+    async fn ask_peers(&self, lane: usize) -> Infallible {
+        let mut round = 0;
+        loop {
+            let lacking = self.lacking();
+            let chunks: Vec<&[TxHash]> = lacking.chunks(BODIES_PER_ANSWER).collect();
+            let connected = self.shared.parts.network.view().borrow().peers.iter().map(|peer| peer.id).collect();
+            let pause = match choose_peer(connected, self.delivered_by, lane, round).filter(|_| !chunks.is_empty()) {
+                Some(peer) => self.ask(peer, chunks[(lane + round) % chunks.len()].iter().copied().collect()).await,
+                None => ASK_EVERY,
+            };
+            sleep(pause).await;
+            round += 1;
+        }
+    }
+
+    /// Asks a peer for some transactions, holds those that it sends, and returns the pause before the next request.
+    async fn ask(&self, peer: PeerId, wanted: BTreeSet<TxHash>) -> Duration {
+        let (parts, slot) = (&self.shared.parts, self.slot);
+        let request = BlockTxsRequest {
+            archive: self.archive,
+            tx_hashes: wanted.iter().map(|hash| hash.get()).collect(),
+            wanted: self.hashes.iter().map(|hash| wanted.contains(hash)).collect(),
+        };
+        let bytes = match parts.network.ask_block_txs(peer, request.encode()).await {
+            Ok(Response::Success(bytes)) => bytes,
+            Ok(Response::RateLimited) => return RATE_LIMIT_BACKOFF,
+            Ok(Response::BadRequest | Response::NotFound | Response::Failed) | Err(_) => return ASK_EVERY,
+        };
+        match parts.mempool.blocking(move |pool| take(pool, slot, &wanted, &bytes)).await {
+            Ok(None) => {}
+            Ok(Some(penalty)) => {
+                metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_answer").increment(1);
+                parts.network.penalize(peer, penalty).await;
+            }
+            Err(error) => tracing::warn!(%slot, %error, "fetched transactions are not kept"),
+        }
+        ASK_EVERY
+    }
+}
+
+/// Holds the transactions in a peer's answer. Returns the penalty that the answer deserves, if any.
+fn take(pool: &Pool, slot: Slot, wanted: &BTreeSet<TxHash>, bytes: &[u8]) -> Result<Option<Penalty>, PoolError> {
+    let Ok(response) = BlockTxsResponse::decode(bytes) else { return Ok(Some(Penalty::Severe)) };
+    // An unwanted transaction is no fault: the peer may know another block under the same archive root.
+    let new = response.txs.into_iter().filter(|tx| wanted.contains(&tx.hash) && !pool.holds(tx.hash)).take(BODIES_PER_ANSWER);
+    let Ok(bodies) = new.map(|tx| pool.check_body(tx)).collect::<Result<Vec<_>, _>>() else { return Ok(Some(Penalty::Severe)) };
+    metrics::counter!("ollin_p2p_fetched_transactions_total").increment(bodies.len() as u64);
+    pool.hold(slot, &bodies).map(|()| None)
+}
+
+/// Returns the peer that a lane asks in a round. Lane 0 stays with the peer that delivered the block, and the others rotate.
+fn choose_peer(mut connected: Vec<PeerId>, delivered_by: Option<PeerId>, lane: usize, round: usize) -> Option<PeerId> {
+    let pinned = delivered_by.filter(|peer| connected.contains(peer));
+    connected.retain(|peer| Some(*peer) != pinned);
+    let pinned_lanes = usize::from(pinned.is_some());
+    let Some(rotating_lane) = lane.checked_sub(pinned_lanes) else { return pinned };
+    let rotating_lanes = (LANES - pinned_lanes).min(connected.len());
+    (rotating_lane < rotating_lanes).then(|| connected[(round * rotating_lanes + rotating_lane) % connected.len()])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lanes_ask_different_peers_and_in_time_all_of_them() {
+        for count in 1..12 {
+            let peers: Vec<PeerId> = (0..count).map(|_| PeerId::random()).collect();
+            for delivered_by in [None, Some(peers[0]), Some(PeerId::random())] {
+                let round = |round| {
+                    (0..LANES).filter_map(|lane| choose_peer(peers.clone(), delivered_by, lane, round)).collect::<Vec<_>>()
+                };
+                let rounds: Vec<Vec<PeerId>> = (0..4).map(round).collect();
+                assert!(rounds.iter().all(|asked| asked.iter().collect::<BTreeSet<_>>().len() == count.min(LANES)));
+                assert_eq!(rounds.iter().flatten().collect::<BTreeSet<_>>().len(), count);
+            }
+        }
+        assert_eq!(choose_peer(Vec::new(), None, 0, 0), None);
+    }
+}

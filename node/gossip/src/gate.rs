@@ -1,0 +1,190 @@
+//! Validates each proposal and attestation and puts it on the board, whether a peer or another replica brings it.
+//!
+//! The gate never waits for a block's execution. It holds a message only until its committee is read, its window opens or our own log has
+//! applied its claim.
+
+mod rules;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use ollin_clock::time_until;
+use ollin_consensus::{Accounted, DutyKind, Unaccounted};
+use ollin_p2p::{Heard, Verdict};
+use ollin_protocol::gossip::{ConsensusMessage, EmbeddedTxs, Topic, unwrap_message};
+use parking_lot::Mutex;
+pub(crate) use rules::{Recovered, SignedPart};
+use rules::{Refusal, check_timing};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::{sleep, timeout};
+
+use crate::board::{Posted, Source};
+use crate::evidence;
+use crate::gossip::Gossip;
+use crate::outlet::{Release, wait_for_window};
+
+/// Longest wait for this replica to apply the claim of a signature of ours.
+pub(crate) const CLAIM_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Judges messages.
+pub(crate) struct Gate {
+    gossip: Gossip,
+    /// One thread decodes and recovers proposals and one attestations, so that a flood of one kind does not delay the other.
+    proposal_thread: Arc<Semaphore>,
+    attestation_thread: Arc<Semaphore>,
+    /// The proposer's signature in the latest attestation. The lock is held for one copy.
+    latest_proposal: Mutex<Option<SignedPart>>,
+}
+
+impl Gate {
+    pub(crate) fn new(gossip: Gossip) -> Self {
+        let [proposal_thread, attestation_thread] = [(); 2].map(|()| Arc::new(Semaphore::new(1)));
+        Self { gossip, proposal_thread, attestation_thread, latest_proposal: Mutex::default() }
+    }
+
+    /// Judges a queue's messages side by side. The network bounds how many of them are unjudged.
+    pub(crate) async fn judge_all(&self, mut queue: mpsc::Receiver<Heard>) {
+        let judge = |Heard { topic, bytes, ticket }| async move {
+            let verdict = self.judge(topic, bytes, Source::Peer(ticket.peer())).await;
+            ticket.judge(verdict);
+        };
+        stream::poll_fn(|context| queue.poll_recv(context)).for_each_concurrent(None, judge).await;
+    }
+
+    /// Puts a message on the board if it passes, and returns the verdict for the network. `wrapped` has its length in front.
+    pub(crate) async fn judge(&self, topic: Topic, wrapped: Vec<u8>, source: Source) -> Verdict {
+        let Err(refusal) = self.admit(topic, wrapped, source).await else { return Verdict::Accept };
+        // The mirror repeats whole boards, with slots that are over. That says nothing about anybody's clock.
+        let is_repeated = source == Source::Mirror && matches!(refusal, Refusal::NearSlot | Refusal::FarSlot);
+        if refusal != Refusal::Known && !is_repeated {
+            metrics::counter!("ollin_p2p_refusals_total", "reason" => refusal.to_string()).increment(1);
+            tracing::debug!(topic = topic.name(), reason = %refusal, "a message is not accepted");
+        }
+        refusal.verdict(topic)
+    }
+
+    async fn admit(&self, topic: Topic, wrapped: Vec<u8>, source: Source) -> Result<(), Refusal> {
+        let shared = &self.gossip.0;
+        let (recovered, embedded) = self.read(topic, wrapped).await?;
+        let slot = recovered.message.slot();
+        let window = shared.schedule.window(slot);
+        let turn = timeout(time_until(window.closes), self.gossip.turn(slot)).await.map_err(|_| Refusal::NoCommittee)?;
+        recovered.check_signers(&turn)?;
+        if let Some(embedded) = embedded {
+            self.take_embedded(&recovered, embedded).await?;
+        }
+        if !time_until(window.opens).is_zero() {
+            sleep(time_until(window.opens)).await;
+        }
+        self.note_our_key(&recovered.signer);
+        let ours = self.account(&recovered).await?;
+        let mut posted = Posted::Known;
+        shared.board.send_if_modified(|board| {
+            posted = board.post(&recovered, source);
+            !matches!(posted, Posted::Known | Posted::NoRoom)
+        });
+        if ours.first().is_some_and(|accounted| *accounted.duty() == recovered.signer.duty) {
+            let block_signature = recovered.companion.filter(|_| topic == Topic::CheckpointProposal).map(|block| block.signature);
+            self.gossip.release(Release { duty: recovered.signer.duty, signature: recovered.signer.signature, block_signature });
+        }
+        check_posted(posted, &recovered)?;
+        if source == Source::Mirror || ours.is_empty() {
+            return Ok(());
+        }
+        // Forwarding a signature of ours is an outlet too, so it keeps the outlet's times and record.
+        if !wait_for_window(&window).await {
+            return Err(Refusal::NearSlot);
+        }
+        let is_recorded = ours.iter().all(|accounted| shared.outlet.record(shared, accounted));
+        if is_recorded { Ok(()) } else { Err(Refusal::Internal) }
+    }
+
+    /// Decodes a message, and recovers its signers if it is timely.
+    async fn read(&self, topic: Topic, wrapped: Vec<u8>) -> Result<(Recovered, Option<EmbeddedTxs>), Refusal> {
+        let (schedule, domain, known) = (self.gossip.0.schedule, self.gossip.0.domain, *self.latest_proposal.lock());
+        let read = self.blocking(topic, move || {
+            let (message, embedded) = ConsensusMessage::decode(topic, unwrap_message(&wrapped)?)?;
+            check_timing(schedule.timing(message.slot(), ollin_clock::now()))?;
+            Ok((Recovered::of(message, &domain, known)?, embedded))
+        });
+        let (recovered, embedded) = read.await?;
+        if topic == Topic::CheckpointAttestation {
+            *self.latest_proposal.lock() = recovered.companion;
+        }
+        Ok((recovered, embedded))
+    }
+
+    /// Checks the transactions inside a proposal, and holds those of the right form for their block.
+    async fn take_embedded(&self, recovered: &Recovered, embedded: EmbeddedTxs) -> Result<(), Refusal> {
+        let (gossip, recovered) = (self.gossip.clone(), recovered.clone());
+        let taken = self.blocking(Topic::BlockProposal, move || {
+            recovered.check_embedded(&embedded, &gossip.0.domain)?;
+            let (pool, slot) = (gossip.0.parts.mempool.pool(), recovered.message.slot());
+            let new = embedded.txs.into_iter().filter(|tx| !pool.holds(tx.hash));
+            if let Err(error) = pool.hold(slot, &new.filter_map(|tx| pool.check_body(tx).ok()).collect::<Vec<_>>()) {
+                tracing::warn!(%slot, %error, "the transactions inside a proposal are not kept");
+            }
+            Ok(())
+        });
+        taken.await
+    }
+
+    /// Checks every signature of ours in the message against our own log, and reports one that the log does not bind (rules R4 and R10).
+    async fn account(&self, recovered: &Recovered) -> Result<Vec<Accounted>, Refusal> {
+        let (shared, mut accounted, mut are_all_bound) = (&self.gossip.0, Vec::new(), true);
+        let log = &shared.parts.log;
+        for part in recovered.parts().filter(|part| log.answers_for(&part.duty.attester, part.duty.slot)) {
+            match log.accounted(part.duty, part.signature, CLAIM_PATIENCE).await {
+                Ok(one) => accounted.push(one),
+                Err(Unaccounted::OtherSignature) => are_all_bound = false,
+                Err(Unaccounted::Unbound | Unaccounted::OtherRoot | Unaccounted::Withdrawn(_) | Unaccounted::Closing) => {
+                    evidence::suspect(shared, &recovered.message, part);
+                    are_all_bound = false;
+                }
+            }
+        }
+        if are_all_bound { Ok(accounted) } else { Err(Refusal::Unaccounted) }
+    }
+
+    /// Remembers that a key of our keystore has attested, for whoever is about to bind it (rule R9).
+    fn note_our_key(&self, SignedPart { duty, root, .. }: &SignedPart) {
+        let shared = &self.gossip.0;
+        if duty.kind == DutyKind::Attestation && shared.parts.keystore.holds(&duty.attester) {
+            shared.heard_keys.lock().insert(duty.attester, (duty.slot, *root));
+        }
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        topic: Topic,
+        work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let thread = if topic == Topic::CheckpointAttestation { &self.attestation_thread } else { &self.proposal_thread };
+        let permit = Arc::clone(thread).acquire_owned().await;
+        let done = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            work()
+        });
+        done.await.unwrap_or(Err(Refusal::Internal))
+    }
+}
+
+/// Reports an equivocation, and tells whether the message may be forwarded.
+fn check_posted(posted: Posted, recovered: &Recovered) -> Result<(), Refusal> {
+    let equivocation = match posted {
+        Posted::Equivocation => Some(recovered.signer),
+        Posted::EmbeddedEquivocation => recovered.companion,
+        Posted::New | Posted::Known | Posted::NoRoom => None,
+    };
+    if let Some(SignedPart { duty, root, .. }) = equivocation {
+        metrics::counter!("ollin_p2p_equivocations_total").increment(1);
+        tracing::warn!(%duty, %root, "another validator has signed two roots for one duty");
+    }
+    match posted {
+        Posted::New | Posted::Equivocation => Ok(()),
+        Posted::EmbeddedEquivocation => Err(Refusal::EmbeddedEquivocation),
+        Posted::Known => Err(Refusal::Known),
+        Posted::NoRoom => Err(Refusal::BoardFull),
+    }
+}

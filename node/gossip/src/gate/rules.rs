@@ -1,0 +1,236 @@
+//! The gate's rules: plain functions of a message, the time and its slot's committee.
+//!
+//! A message that official nodes accept is never rejected here, because its sender may be an honest forwarder.
+//!
+//! Source: npm @aztec/p2p 4.1.2, `src/msg_validators/{proposal_validator,attestation_validator}`.
+
+use std::collections::BTreeSet;
+
+use ollin_consensus::{Duty, DutyKind};
+use ollin_p2p::{Penalty, Verdict};
+use ollin_protocol::gossip::{BlockProposal, ConsensusMessage, EmbeddedTxs, SigningDomain, Topic, WireError};
+use ollin_protocol::schedule::Timing;
+use ollin_protocol::signature::{Signature, recover};
+use ollin_protocol::units::SigningRoot;
+
+use crate::committees::Turn;
+
+/// A message with the signers of its signatures.
+#[derive(Clone, Debug)]
+pub(crate) struct Recovered {
+    pub(crate) message: ConsensusMessage,
+    /// The message's own signature.
+    pub(crate) signer: SignedPart,
+    /// The proposer's signature that travels in it: of the last block in a checkpoint, or of the checkpoint in an attestation.
+    pub(crate) companion: Option<SignedPart>,
+}
+
+/// One signature of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SignedPart {
+    /// The duty, whose attester is the recovered signer.
+    pub(crate) duty: Duty,
+    pub(crate) root: SigningRoot,
+    pub(crate) signature: Signature,
+}
+
+/// Why a message is not forwarded. Its text is the label in the metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("undecodable")]
+    Undecodable,
+    #[error("near_slot")]
+    NearSlot,
+    #[error("far_slot")]
+    FarSlot,
+    #[error("no_signer")]
+    NoSigner,
+    #[error("no_committee")]
+    NoCommittee,
+    #[error("not_proposer")]
+    NotProposer,
+    #[error("not_in_committee")]
+    NotInCommittee,
+    #[error("unlisted_transaction")]
+    UnlistedTransaction,
+    #[error("wrong_transaction_hash")]
+    WrongTransactionHash,
+    /// The message bears a signature of ours that this replica's log does not bind.
+    #[error("unaccounted")]
+    Unaccounted,
+    #[error("known")]
+    Known,
+    #[error("embedded_equivocation")]
+    EmbeddedEquivocation,
+    #[error("board_full")]
+    BoardFull,
+    /// The process is ending, or its outlet record cannot be written.
+    #[error("internal")]
+    Internal,
+}
+
+impl Refusal {
+    pub(crate) fn verdict(self, topic: Topic) -> Verdict {
+        let is_attestation = topic == Topic::CheckpointAttestation;
+        match self {
+            Self::Undecodable | Self::WrongTransactionHash => Verdict::Reject(Penalty::Severe),
+            Self::NoSigner if is_attestation => Verdict::Reject(Penalty::Severe),
+            Self::NotProposer if is_attestation => Verdict::Reject(Penalty::Mild),
+            Self::NoSigner | Self::NotProposer | Self::UnlistedTransaction => Verdict::Reject(Penalty::Moderate),
+            Self::FarSlot | Self::NotInCommittee => Verdict::Reject(Penalty::Mild),
+            Self::NearSlot
+            | Self::NoCommittee
+            | Self::Unaccounted
+            | Self::Known
+            | Self::EmbeddedEquivocation
+            | Self::BoardFull
+            | Self::Internal => Verdict::Ignore,
+        }
+    }
+}
+
+impl From<WireError> for Refusal {
+    fn from(error: WireError) -> Self {
+        if matches!(error, WireError::Signature(_)) { Self::NoSigner } else { Self::Undecodable }
+    }
+}
+
+impl Recovered {
+    /// Recovers the signers. `known` is a signature that was recovered before: all attestations of a slot repeat the proposer's.
+    pub(crate) fn of(message: ConsensusMessage, domain: &SigningDomain, known: Option<SignedPart>) -> Result<Self, Refusal> {
+        let part = |slot, kind, root, signature| {
+            let known = known.filter(|known| (known.root, known.signature) == (root, signature)).map(|known| known.duty.attester);
+            let attester = known.or_else(|| recover(&root, &signature).ok()).ok_or(Refusal::NoSigner)?;
+            Ok::<_, Refusal>(SignedPart { duty: Duty { attester, slot, kind }, root, signature })
+        };
+        let slot = message.slot();
+        let of_block = |block: &BlockProposal| {
+            part(block.slot(), DutyKind::BlockProposal { index: block.index }, domain.block_root(block), block.signature)
+        };
+        let of_checkpoint = |terms, signature| part(slot, DutyKind::CheckpointProposal, domain.checkpoint_root(terms), signature);
+        let (signer, companion) = match &message {
+            ConsensusMessage::Block(block) => (of_block(block)?, None),
+            ConsensusMessage::Checkpoint(checkpoint) => (
+                of_checkpoint(&checkpoint.terms, checkpoint.signature)?,
+                checkpoint.last_block.as_ref().map(of_block).transpose()?,
+            ),
+            ConsensusMessage::Attestation(attestation) => (
+                part(slot, DutyKind::Attestation, domain.attestation_root(&attestation.terms), attestation.signature)?,
+                Some(of_checkpoint(&attestation.terms, attestation.proposer_signature)?),
+            ),
+        };
+        Ok(Self { message, signer, companion })
+    }
+
+    pub(crate) fn parts(&self) -> impl Iterator<Item = SignedPart> {
+        std::iter::once(self.signer).chain(self.companion)
+    }
+
+    /// Checks that each signer has that duty in the slot.
+    pub(crate) fn check_signers(&self, turn: &Turn) -> Result<(), Refusal> {
+        let proposer = turn.proposer.ok_or(Refusal::NoCommittee)?;
+        for Duty { attester, kind, .. } in self.parts().map(|part| part.duty) {
+            if kind == DutyKind::Attestation && !turn.committee.contains(&attester) {
+                return Err(Refusal::NotInCommittee);
+            }
+            if kind != DutyKind::Attestation && attester != proposer {
+                return Err(Refusal::NotProposer);
+            }
+        }
+        // Official nodes accept a last block of the neighbouring slot while both windows are open. It can never belong to the checkpoint.
+        if self.parts().any(|part| part.duty.slot != self.message.slot()) { Err(Refusal::NearSlot) } else { Ok(()) }
+    }
+
+    /// Checks that the proposer has signed the embedded transactions, and that its block lists them.
+    pub(crate) fn check_embedded(&self, embedded: &EmbeddedTxs, domain: &SigningDomain) -> Result<(), Refusal> {
+        if recover(&domain.embedded_txs_root(&embedded.txs), &embedded.signature) != Ok(self.signer.duty.attester) {
+            return Err(Refusal::NotProposer);
+        }
+        let listed: BTreeSet<_> = self.message.block().into_iter().flat_map(|block| &block.tx_hashes).collect();
+        if !embedded.txs.iter().all(|tx| listed.contains(&tx.hash.get())) {
+            return Err(Refusal::UnlistedTransaction);
+        }
+        if embedded.txs.iter().all(|tx| tx.data.tx_hash() == tx.hash) { Ok(()) } else { Err(Refusal::WrongTransactionHash) }
+    }
+}
+
+pub(crate) const fn check_timing(timing: Timing) -> Result<(), Refusal> {
+    match timing {
+        Timing::Open | Timing::Early => Ok(()),
+        Timing::Near => Err(Refusal::NearSlot),
+        Timing::Far => Err(Refusal::FarSlot),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_dev_l1::test_transaction;
+    use ollin_protocol::tx::Tx;
+
+    use super::*;
+    use crate::sample::{DOMAIN, PROPOSER, attestation, block, checkpoint, recovered, sign, terms, turn};
+
+    const STRANGER: u8 = 9;
+
+    /// Returns the verdict on bytes whose slot is open.
+    fn verdict(topic: Topic, bytes: &[u8]) -> Verdict {
+        let judged = ConsensusMessage::decode(topic, bytes).map_err(Refusal::from);
+        let judged = judged.and_then(|(message, _)| Recovered::of(message, &DOMAIN, None)?.check_signers(&turn()));
+        judged.map_or_else(|refusal| refusal.verdict(topic), |()| Verdict::Accept)
+    }
+
+    #[test]
+    fn a_message_counts_only_under_the_signatures_of_those_whose_duty_it_is() {
+        let cases = [
+            (ConsensusMessage::Block(block(PROPOSER, 0, vec![])), Verdict::Accept),
+            (ConsensusMessage::Block(block(2, 0, vec![])), Verdict::Reject(Penalty::Moderate)),
+            (checkpoint(PROPOSER, terms(0), Some(block(PROPOSER, 0, vec![]))), Verdict::Accept),
+            (checkpoint(PROPOSER, terms(0), Some(block(2, 0, vec![]))), Verdict::Reject(Penalty::Moderate)),
+            (checkpoint(2, terms(0), None), Verdict::Reject(Penalty::Moderate)),
+            (attestation(4, PROPOSER, terms(0)), Verdict::Accept),
+            (attestation(STRANGER, PROPOSER, terms(0)), Verdict::Reject(Penalty::Mild)),
+            (attestation(4, 2, terms(0)), Verdict::Reject(Penalty::Mild)),
+        ];
+        for (message, expected) in cases {
+            assert_eq!(verdict(message.topic(), &message.encode()), expected, "{message:?}");
+        }
+        let without_committee = Turn { committee: [].into(), proposer: None, is_hatch_open: false };
+        assert_eq!(recovered(attestation(4, PROPOSER, terms(0))).check_signers(&without_committee), Err(Refusal::NoCommittee));
+    }
+
+    #[test]
+    fn undecodable_bytes_and_signatures_that_nobody_makes_are_rejected() {
+        // Both messages have their signature behind the 380 bytes of the terms.
+        let cases =
+            [(checkpoint(PROPOSER, terms(0), None), Penalty::Moderate), (attestation(2, PROPOSER, terms(0)), Penalty::Severe)];
+        for (message, penalty) in cases {
+            let (topic, bytes) = (message.topic(), message.encode());
+            assert_eq!(verdict(topic, &bytes[..bytes.len() - 1]), Verdict::Reject(Penalty::Severe));
+            let (mut high_s, mut zero_r) = (bytes.clone(), bytes);
+            high_s[380 + 32] = 0xff;
+            zero_r[380..380 + 32].fill(0);
+            assert_eq!([verdict(topic, &high_s), verdict(topic, &zero_r)], [Verdict::Reject(penalty); 2]);
+        }
+    }
+
+    #[test]
+    fn a_slot_that_is_one_off_is_ignored_and_one_further_off_is_rejected() {
+        let verdicts = [Timing::Early, Timing::Near, Timing::Far]
+            .map(|timing| check_timing(timing).map_err(|refusal| refusal.verdict(Topic::BlockProposal)));
+        assert_eq!(verdicts, [Ok(()), Err(Verdict::Ignore), Err(Verdict::Reject(Penalty::Mild))]);
+    }
+
+    #[test]
+    fn embedded_transactions_must_be_listed_signed_and_hash_to_their_names() {
+        let (listed, other) = (test_transaction(7, 1), test_transaction(7, 2));
+        let proposal = recovered(ConsensusMessage::Block(block(PROPOSER, 0, vec![listed.hash.get()])));
+        let check = |signer, tx: Tx| {
+            let txs = vec![tx];
+            proposal.check_embedded(&EmbeddedTxs { signature: sign(signer, &DOMAIN.embedded_txs_root(&txs)), txs }, &DOMAIN)
+        };
+        assert_eq!(check(PROPOSER, listed.clone()), Ok(()));
+        assert_eq!(check(2, listed.clone()), Err(Refusal::NotProposer));
+        assert_eq!(check(PROPOSER, other.clone()), Err(Refusal::UnlistedTransaction));
+        assert_eq!(check(PROPOSER, Tx { hash: listed.hash, ..other }), Err(Refusal::WrongTransactionHash));
+    }
+}

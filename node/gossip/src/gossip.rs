@@ -1,0 +1,184 @@
+//! The handle that the rest of the node uses, and the tasks behind it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use alloy_primitives::Address;
+use ollin_archiver::ArchiverHandle;
+use ollin_consensus::{Link, SigningLog};
+use ollin_keystore::Keystore;
+use ollin_l1::L1;
+use ollin_link::Question;
+use ollin_mempool::Mempool;
+use ollin_p2p::{Handle, Inbound, NetworkView};
+use ollin_protocol::gossip::SigningDomain;
+use ollin_protocol::request::Status;
+use ollin_protocol::schedule::Schedule;
+use ollin_protocol::tx::TxHash;
+use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+
+use crate::board::Board;
+use crate::committees::{Committees, Turn};
+use crate::gate::{Gate, SignedPart};
+use crate::mirror::{MIRROR, Mirror};
+use crate::outlet::{Outlet, Release};
+use crate::{evidence, serve, transactions};
+
+/// Signatures of ours that may wait for the outlet: several slots of the largest committee.
+const RELEASES: usize = 4096;
+/// Foreign signatures that may wait to be reported. One is enough to freeze its attester.
+const FOREIGN_SIGNATURES: usize = 64;
+/// Transactions that other replicas may have asked this one to publish.
+const DELEGATED_TRANSACTIONS: usize = 256;
+
+/// The parts of a replica that gossip works with.
+#[derive(Clone)]
+pub struct GossipParts {
+    /// The p2p network.
+    pub network: Handle,
+    /// The signing log.
+    pub log: SigningLog,
+    /// The keys, which answer challenges, and the outlet record.
+    pub keystore: Arc<Keystore>,
+    /// L1, from which committees are read.
+    pub l1: L1,
+    /// The chain.
+    pub archiver: ArchiverHandle,
+    /// The transactions.
+    pub mempool: Mempool,
+}
+
+/// A replica's gossip. Clones are the same one.
+#[derive(Clone)]
+pub struct Gossip(pub(crate) Arc<Shared>);
+
+/// The tasks behind a [`Gossip`].
+pub struct GossipTasks {
+    gossip: Gossip,
+    inbound: Inbound,
+    releases: mpsc::Receiver<Release>,
+    foreign: mpsc::Receiver<SignedPart>,
+    delegated: mpsc::Receiver<TxHash>,
+    questions: mpsc::Receiver<Question>,
+}
+
+pub(crate) struct Shared {
+    pub(crate) parts: GossipParts,
+    pub(crate) schedule: Schedule,
+    pub(crate) domain: SigningDomain,
+    pub(crate) board: watch::Sender<Board>,
+    pub(crate) committees: Committees,
+    pub(crate) outlet: Outlet,
+    pub(crate) mirror: Mirror,
+    pub(crate) link: Link,
+    pub(crate) foreign: mpsc::Sender<SignedPart>,
+    pub(crate) delegated: mpsc::Sender<TxHash>,
+    /// The latest attestation that was heard of each key in the keystore. The gate writes it and the admin port reads it.
+    pub(crate) heard_keys: Mutex<BTreeMap<Address, (Slot, SigningRoot)>>,
+}
+
+impl Gossip {
+    /// Connects the parts. Nothing is heard or sent until the returned tasks run.
+    pub fn new(parts: GossipParts, inbound: Inbound) -> (Self, GossipTasks) {
+        let (link, questions) = parts.log.link(MIRROR);
+        let (to_outlet, releases) = mpsc::channel(RELEASES);
+        let (to_evidence, foreign) = mpsc::channel(FOREIGN_SIGNATURES);
+        let (to_publish, delegated) = mpsc::channel(DELEGATED_TRANSACTIONS);
+        let gossip = Self(Arc::new(Shared {
+            schedule: parts.l1.schedule(),
+            domain: SigningDomain::of_version_4(parts.l1.constants().chain_id, parts.l1.contracts().rollup),
+            parts,
+            board: watch::Sender::default(),
+            committees: Committees::default(),
+            outlet: Outlet::new(to_outlet),
+            mirror: Mirror::new(),
+            link,
+            foreign: to_evidence,
+            delegated: to_publish,
+            heard_keys: Mutex::default(),
+        }));
+        (gossip.clone(), GossipTasks { gossip, inbound, releases, foreign, delegated, questions })
+    }
+
+    /// Returns the board of accepted proposals and attestations, ours included.
+    pub fn board(&self) -> watch::Receiver<Board> {
+        self.0.board.subscribe()
+    }
+
+    /// Returns the view of this replica's peers.
+    pub fn network(&self) -> watch::Receiver<Arc<NetworkView>> {
+        self.0.parts.network.view()
+    }
+
+    /// Returns the domain in which messages are signed.
+    pub fn domain(&self) -> SigningDomain {
+        self.0.domain
+    }
+
+    /// Waits until the committee of `slot` is read. That happens only for slots near the present, so the caller needs a deadline.
+    pub async fn turn(&self, slot: Slot) -> Turn {
+        self.0.committees.turn(&self.0.schedule, slot).await
+    }
+
+    /// Returns the committee of `slot` if it is read.
+    pub fn known_turn(&self, slot: Slot) -> Option<Turn> {
+        self.0.committees.known(&self.0.schedule, slot)
+    }
+
+    /// Has every replica gossip a signature of ours. It returns at once.
+    pub fn release(&self, release: Release) {
+        self.0.outlet.release(release);
+    }
+
+    /// Returns the slot and the root of the latest attestation that was heard of each key in the keystore.
+    pub fn heard_keys(&self) -> BTreeMap<Address, (Slot, SigningRoot)> {
+        self.0.heard_keys.lock().clone()
+    }
+
+    /// Returns the other replicas that have the same peer key as this one.
+    pub fn replicas_with_our_peer_key(&self) -> Vec<ReplicaId> {
+        self.0.mirror.replicas_with(self.network().borrow().record.peer_id())
+    }
+}
+
+impl GossipTasks {
+    /// Works until `shutdown`.
+    pub async fn run(self, shutdown: CancellationToken) {
+        let Self { gossip, inbound, releases, foreign, delegated, questions } = self;
+        let (shared, gate) = (&*gossip.0, Gate::new(gossip.clone()));
+        let work = async {
+            tokio::join!(
+                shared.committees.read(&shared.parts),
+                gate.judge_all(inbound.proposals),
+                gate.judge_all(inbound.attestations),
+                shared.outlet.run(&gossip, releases),
+                shared.mirror.run(shared, &gate, questions),
+                evidence::report(shared, foreign),
+                transactions::run(shared, inbound.transactions, delegated),
+                serve::run(&gossip, inbound.requests),
+                announce_tips(&shared.parts),
+            )
+        };
+        shutdown.run_until_cancelled(work).await;
+    }
+}
+
+/// Keeps the status with which handshakes are answered in line with the chain.
+async fn announce_tips(GossipParts { network, archiver, .. }: &GossipParts) {
+    let mut view = archiver.view();
+    loop {
+        let tips = view.borrow_and_update().tips;
+        network.set_status(Status {
+            latest_block: tips.proposed.block,
+            latest_block_hash: tips.proposed.block_hash.to_word().to_string(),
+            finalized_block: tips.finalized.block,
+            ..network.status()
+        });
+        if view.changed().await.is_err() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Signed messages for tests. Validator `n` has the private key whose bytes are all `n`.
+
+use alloy_primitives::{Address, B256, I256};
+use ollin_protocol::field::Fr;
+use ollin_protocol::gossip::{Attestation, BlockProposal, CheckpointProposal, CheckpointTerms, ConsensusMessage, SigningDomain};
+use ollin_protocol::header::{BlockHeader, CheckpointHeader};
+use ollin_protocol::signature::{Signature, recover};
+use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
+use secp256k1::{Message, SECP256K1, SecretKey};
+
+use crate::committees::Turn;
+use crate::gate::Recovered;
+
+pub(crate) const DOMAIN: SigningDomain = SigningDomain::of_version_4(31_337, Address::ZERO);
+pub(crate) const SLOT: Slot = Slot::new(9);
+pub(crate) const PROPOSER: u8 = 1;
+
+pub(crate) fn sign(validator: u8, root: &SigningRoot) -> Signature {
+    let key = SecretKey::from_slice(&[validator; 32]).unwrap();
+    let (id, halves) = SECP256K1.sign_ecdsa_recoverable(&Message::from_digest(root.get().0), &key).serialize_compact();
+    Signature::new(B256::from_slice(&halves[..32]), B256::from_slice(&halves[32..]), 27 + u8::try_from(i32::from(id)).unwrap())
+        .unwrap()
+}
+
+pub(crate) fn address(validator: u8) -> Address {
+    let root = SigningRoot::new(B256::repeat_byte(1));
+    recover(&root, &sign(validator, &root)).unwrap()
+}
+
+/// Returns a committee of validators 1 to 4.
+pub(crate) fn turn() -> Turn {
+    Turn { committee: [1, 2, 3, 4].map(address).into(), proposer: Some(address(PROPOSER)), is_hatch_open: false }
+}
+
+/// Returns the terms of a checkpoint. All variants have the same archive root.
+pub(crate) fn terms(variant: u64) -> CheckpointTerms {
+    let header = CheckpointHeader { slot: SLOT, timestamp: variant, ..CheckpointHeader::default() };
+    CheckpointTerms { header, archive: Fr::ZERO, fee_asset_price_modifier: I256::ZERO }
+}
+
+pub(crate) fn block(signer: u8, index: u64, tx_hashes: Vec<Fr>) -> BlockProposal {
+    let mut header = BlockHeader::default();
+    header.global_variables.slot = SLOT;
+    let signature = sign(signer, &SigningRoot::new(B256::repeat_byte(1)));
+    let unsigned =
+        BlockProposal { header, index: BlockIndex::new(index), in_hash: Fr::ZERO, archive: Fr::ZERO, tx_hashes, signature };
+    BlockProposal { signature: sign(signer, &DOMAIN.block_root(&unsigned)), ..unsigned }
+}
+
+pub(crate) fn checkpoint(signer: u8, terms: CheckpointTerms, last_block: Option<BlockProposal>) -> ConsensusMessage {
+    ConsensusMessage::Checkpoint(CheckpointProposal {
+        terms,
+        signature: sign(signer, &DOMAIN.checkpoint_root(&terms)),
+        last_block,
+    })
+}
+
+pub(crate) fn attestation(attester: u8, proposer: u8, terms: CheckpointTerms) -> ConsensusMessage {
+    let (signature, proposer_signature) =
+        (sign(attester, &DOMAIN.attestation_root(&terms)), sign(proposer, &DOMAIN.checkpoint_root(&terms)));
+    ConsensusMessage::Attestation(Attestation { terms, signature, proposer_signature })
+}
+
+pub(crate) fn recovered(message: ConsensusMessage) -> Recovered {
+    Recovered::of(message, &DOMAIN, None).unwrap()
+}

@@ -1,0 +1,159 @@
+//! Answers peers' requests for transactions, and the challenges of nodes that talk only to validators.
+//!
+//! Source: npm @aztec/p2p 4.1.2, `src/services/reqresp/protocols`.
+
+use std::time::{Duration, Instant};
+
+use futures::{StreamExt, stream};
+use ollin_clock::{current_slot, slot_to_build};
+use ollin_p2p::{Penalty, Protocol, Request, Response};
+use ollin_protocol::field::Fr;
+use ollin_protocol::payload::DutyPayload;
+use ollin_protocol::request::{
+    AuthRequest, AuthResponse, BitVector, BlockTxsRequest, BlockTxsResponse, decode_tx_request, encode_tx_response,
+};
+use ollin_protocol::tx::TxHash;
+use tokio::sync::mpsc;
+
+use crate::gossip::{Gossip, Shared};
+
+/// Most transactions in one answer.
+pub(crate) const BODIES_PER_ANSWER: usize = 16;
+/// Requests that are answered at once.
+const ANSWERING: usize = 4;
+/// Time that a remote signer has for a challenge.
+const SIGN_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(crate) async fn run(gossip: &Gossip, mut requests: mpsc::Receiver<Request>) {
+    let answer = |mut request: Request| async move {
+        let (network, bytes) = (&gossip.0.parts.network, std::mem::take(&mut request.bytes));
+        let response = if request.protocol == Protocol::Auth {
+            authenticate(&gossip.0, &bytes).await
+        } else {
+            let (gossip, protocol) = (gossip.clone(), request.protocol);
+            tokio::task::spawn_blocking(move || transactions(&gossip.0, protocol, &bytes)).await.unwrap_or(Response::Failed)
+        };
+        if response == Response::BadRequest {
+            metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_request").increment(1);
+            network.penalize(request.peer, Penalty::Severe).await;
+        }
+        network.respond(request, response).await;
+    };
+    stream::poll_fn(|context| requests.poll_recv(context)).for_each_concurrent(ANSWERING, answer).await;
+}
+
+fn transactions(shared: &Shared, protocol: Protocol, bytes: &[u8]) -> Response {
+    let pool = shared.parts.mempool.pool();
+    let holds = |hash| pool.holds(TxHash::new(hash));
+    let body = |hash| pool.bytes(TxHash::new(hash));
+    if protocol == Protocol::Tx {
+        // Official nodes answer a malformed list as an empty one.
+        return Response::Success(encode_tx_response(&bodies(decode_tx_request(bytes).unwrap_or_default(), holds, body)));
+    }
+    let Ok(request) = BlockTxsRequest::decode(bytes) else { return Response::BadRequest };
+    let listed = hashes_of_block(shared, request.archive);
+    block_txs(request, listed, holds, body)
+}
+
+/// Answers a request for a block whose transactions are `listed`, or that is unknown here.
+fn block_txs(
+    request: BlockTxsRequest,
+    listed: Option<Vec<Fr>>,
+    holds: impl Fn(Fr) -> bool,
+    body: impl Fn(Fr) -> Option<Vec<u8>>,
+) -> Response {
+    let Some(listed) = listed else {
+        if request.tx_hashes.is_empty() {
+            return Response::NotFound;
+        }
+        return Response::Success(BlockTxsResponse::encode(
+            Fr::ZERO,
+            &bodies(request.tx_hashes, holds, body),
+            &BitVector::default(),
+        ));
+    };
+    let available = listed.iter().copied().map(&holds).collect();
+    let wanted = listed.into_iter().zip(request.wanted.bits()).filter(|(_, is_wanted)| **is_wanted).map(|(hash, _)| hash);
+    Response::Success(BlockTxsResponse::encode(request.archive, &bodies(wanted, holds, body), &available))
+}
+
+fn bodies(
+    hashes: impl IntoIterator<Item = Fr>,
+    holds: impl Fn(Fr) -> bool,
+    body: impl Fn(Fr) -> Option<Vec<u8>>,
+) -> Vec<Vec<u8>> {
+    hashes.into_iter().filter(|hash| holds(*hash)).filter_map(body).take(BODIES_PER_ANSWER).collect()
+}
+
+/// Finds a block's transaction hashes among our claimed blocks, in the archive or on the board. A draft is in none of them.
+fn hashes_of_block(shared: &Shared, archive: Fr) -> Option<Vec<Fr>> {
+    let (log, schedule) = (&shared.parts.log, &shared.schedule);
+    let heard = || shared.board.borrow().block_by_archive(archive).map(|block| block.tx_hashes.clone());
+    let claimed = || {
+        let duties =
+            [current_slot(schedule), slot_to_build(schedule)].into_iter().flatten().flat_map(|slot| log.duties_in_slot(slot));
+        duties.filter_map(|duty| log.bound(&duty)?.payload).find_map(|payload| {
+            let DutyPayload::Block(block) = payload else { return None };
+            (block.archive == archive).then_some(block.tx_hashes)
+        })
+    };
+    let archived =
+        || Some(shared.parts.archiver.block_by_archive(archive).ok()??.transactions.iter().map(|hash| hash.get()).collect());
+    // The board comes last, because a proposer can name any archive root for a block that it has heard.
+    claimed().or_else(archived).or_else(heard)
+}
+
+/// Signs a listed peer's challenge. An empty answer says that no attester of ours can.
+async fn authenticate(shared: &Shared, bytes: &[u8]) -> Response {
+    let Ok(AuthRequest { challenge, .. }) = AuthRequest::decode(bytes) else { return Response::BadRequest };
+    let parts = &shared.parts;
+    let attesters = parts.keystore.attesters();
+    let mut waivers: Vec<_> = attesters.filter_map(|entry| parts.log.waive_challenge(entry.address, challenge)).collect();
+    // The peer ties an attester to one peer id, so each replica shows another attester if there are enough.
+    let Some(place) = usize::try_from(parts.log.replica().get()).ok().and_then(|replica| replica.checked_rem(waivers.len()))
+    else {
+        tracing::warn!(
+            "a peer that talks only to validators is not answered: the cluster signs for no attester of this keystore"
+        );
+        return Response::Success(Vec::new());
+    };
+    match parts.keystore.sign_waived(waivers.swap_remove(place), None, Instant::now() + SIGN_TIMEOUT).await {
+        Ok(signature) => Response::Success(AuthResponse { status: parts.network.status(), signature }.encode()),
+        Err(error) => {
+            tracing::warn!(%error, "a peer's challenge is not signed");
+            Response::Failed
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the answer of a replica that holds the transactions with even hashes, each with its number as its body.
+    fn answer(listed: Option<u64>, explicit: &[u64], wanted: &[bool]) -> Response {
+        let tx_hashes = explicit.iter().copied().map(Fr::from_u64).collect();
+        let request = BlockTxsRequest { archive: Fr::from_u64(99), tx_hashes, wanted: wanted.iter().copied().collect() };
+        let number = |hash: Fr| hash.to_be_bytes()[31];
+        let listed = listed.map(|count| (0..count).map(Fr::from_u64).collect());
+        block_txs(request, listed, |hash| number(hash) % 2 == 0, |hash| Some(vec![number(hash)]))
+    }
+
+    fn success(archive: u64, bodies: impl IntoIterator<Item = u8>, listed: u8) -> Response {
+        let (bodies, available) = (bodies.into_iter().map(|body| vec![body]), (0..listed).map(|number| number % 2 == 0));
+        Response::Success(BlockTxsResponse::encode(Fr::from_u64(archive), &bodies.collect::<Vec<_>>(), &available.collect()))
+    }
+
+    #[test]
+    fn a_known_block_is_served_by_its_indices_and_an_unknown_one_by_explicit_hashes() {
+        assert_eq!(answer(Some(5), &[], &[false, true, true, false, true]), success(99, [2, 4], 5));
+        assert_eq!(answer(Some(2), &[], &[true; 9]), success(99, [0], 2), "bits beyond the block ask for nothing");
+        assert_eq!(answer(None, &[3, 8], &[true; 2]), success(0, [8], 0));
+        assert_eq!(answer(None, &[], &[true; 2]), Response::NotFound);
+    }
+
+    #[test]
+    fn an_answer_has_sixteen_transactions_at_most() {
+        assert_eq!(answer(Some(100), &[], &[true; 100]), success(99, (0..32).step_by(2), 100));
+    }
+}
