@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::B256;
 use ollin_archiver::{ArchiverHandle, Durability};
-use ollin_execution::{Block, Left};
+use ollin_execution::{Block, Left, ValidatorLimits};
 use ollin_mempool::Mempool;
 use ollin_protocol::blob::{BlobCommitment, decode_blob_input};
 use ollin_protocol::chain::{BlockContent, ChainError};
@@ -52,7 +52,7 @@ pub struct Executed {
     pub proposal: Option<Proposal>,
 }
 
-/// Whose blocks are repeated.
+/// The proposer of the blocks that are repeated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Author {
     /// Our cluster's. Their effects are synced to the disk, and their transactions are pending ones.
@@ -94,7 +94,7 @@ pub struct ExecutedBlock {
     pub rehearsed_by: Option<ReplicaId>,
 }
 
-/// What the execution of a draft came to.
+/// The result of executing a draft, which the leader compares with its own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ready {
     /// The slot.
@@ -141,6 +141,11 @@ impl Executor {
     /// Returns the archiver on whose state blocks are executed.
     pub const fn archiver(&self) -> &ArchiverHandle {
         &self.archiver
+    }
+
+    /// Returns the operator's limits for blocks.
+    pub fn limits(&self) -> ValidatorLimits {
+        self.mempool.pool().limits()
     }
 
     /// The last block with transactions that this process has executed.
@@ -289,7 +294,7 @@ impl Executor {
         let (started, mut block) = (Instant::now(), earlier.next_block(self.mempool.pool().runtime()));
         let mut deadline = None;
         if let Author::Stranger { deadline: latest } = author {
-            block.confine(self.mempool.pool().limits().room());
+            block.confine(self.limits().room());
             deadline = Some(latest);
         }
         for tx in bodies {

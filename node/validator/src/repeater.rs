@@ -1,0 +1,208 @@
+//! Executes another proposer's blocks as they arrive, and then its checkpoint.
+
+use std::fmt::Display;
+use std::future::pending;
+use std::time::{Duration, Instant};
+
+use ollin_archiver::InSlot;
+use ollin_builder::claims::Claims;
+use ollin_builder::{Author, Executed, ExecutionError, Executor, L1Inputs, L1View, Unavailable};
+use ollin_execution::ValidatorLimits;
+use ollin_gossip::{Board, Gossip};
+use ollin_protocol::gossip::{BlockProposal, CheckpointProposal};
+use ollin_protocol::propose::ProposeArgs;
+use ollin_protocol::units::{BlockIndex, Slot};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use crate::check::{Validated, check_block};
+use crate::obstacle::Obstacle;
+
+/// Pause before a step that lacked something is tried again.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// First and longest pause between two requests to the archiver to read L1 now. Providers bill every request.
+const FIRST_LOOK_BACKOFF: Duration = Duration::from_millis(25);
+const LONGEST_LOOK_BACKOFF: Duration = Duration::from_secs(2);
+
+/// The execution of one slot of another proposer.
+pub(crate) struct Repeater<'a> {
+    pub(crate) slot: Slot,
+    pub(crate) gossip: &'a Gossip,
+    pub(crate) executor: &'a Executor,
+    pub(crate) view: &'a L1View,
+    pub(crate) limits: ValidatorLimits,
+    /// When the execution of blocks is given up.
+    pub(crate) deadline: Instant,
+    /// Where the repeater says what it is waiting for.
+    pub(crate) obstacle: &'a watch::Sender<Option<Obstacle>>,
+}
+
+/// The blocks that have been executed, and the inputs that they stand on.
+#[derive(Default)]
+struct Repeated {
+    blocks: Vec<BlockProposal>,
+    inputs: Option<L1Inputs>,
+}
+
+impl Repeater<'_> {
+    /// Returns the attestation to the slot's checkpoint, or why that checkpoint is invalid. The caller needs a deadline.
+    pub(crate) async fn run(&self) -> Result<Validated, Obstacle> {
+        // The execution comes first, so that a checkpoint which was found invalid is not attested for being on L1.
+        tokio::select! {
+            biased;
+            executed = self.execute_all() => executed,
+            landed = self.landed() => Ok(landed),
+        }
+    }
+
+    async fn execute_all(&self) -> Result<Validated, Obstacle> {
+        let mut repeated = Repeated::default();
+        loop {
+            let archive = repeated.blocks.last().map(|block| block.archive);
+            let closing =
+                self.heard(|board| board.checkpoint(self.slot).filter(|heard| Some(heard.terms.archive) == archive).cloned());
+            // A proposer may end its checkpoint before a block whose transactions nobody has.
+            let next = tokio::select! {
+                biased;
+                checkpoint = closing => return self.close(&repeated, &checkpoint).await,
+                next = self.execute_next(&repeated) => next,
+            };
+            match next {
+                Ok((block, inputs)) => {
+                    repeated.blocks.push(block);
+                    repeated.inputs = Some(inputs);
+                }
+                Err(invalid) => return self.close_before(&repeated, invalid).await,
+            }
+        }
+    }
+
+    /// Waits for the next block, and executes and shows it. `Err` if it is invalid.
+    async fn execute_next(&self, repeated: &Repeated) -> Result<(BlockProposal, L1Inputs), Obstacle> {
+        let index = BlockIndex::new(repeated.blocks.len() as u64);
+        let invalid = |reason: &dyn Display| Obstacle::Invalid(format!("block {index}: {reason}"));
+        let (block, delivered_by) = self
+            .heard(|board| {
+                let peers = self.gossip.network().borrow().peers.len();
+                self.wait_for(match board.checkpoint(self.slot) {
+                    None => Obstacle::CheckpointNotHeard { peers },
+                    Some(checkpoint) if repeated.blocks.iter().any(|block| block.archive == checkpoint.terms.archive) => {
+                        Obstacle::Invalid("its checkpoint leaves out blocks that were proposed and executed".to_owned())
+                    }
+                    Some(_) => Obstacle::BlockNotHeard(index),
+                });
+                board.block(self.slot, index).map(|(block, peer)| (block.clone(), peer))
+            })
+            .await;
+        let inputs = match &repeated.inputs {
+            Some(inputs) => inputs.clone(),
+            None => self.inputs(&block).await,
+        };
+        check_block(&block, &repeated.blocks, &inputs, &self.limits).map_err(|fault| invalid(&fault))?;
+        self.wait_for(Obstacle::TransactionsMissing(index));
+        self.gossip.fetch_bodies(self.slot, block.archive, &block.tx_hashes, delivered_by).await;
+
+        let blocks = [&repeated.blocks[..], std::slice::from_ref(&block)].concat();
+        let claims = Claims::heard(&blocks, None, inputs.checkpoint);
+        self.repeat(&claims, &inputs).await.map_err(|reason| invalid(&reason))?;
+        // A wallet would anchor in an empty block, gain nothing, and lose its transaction with that block's slot.
+        if claims.transactions() > 0
+            && let Err(error) = self.executor.show(&claims.blocks).await
+        {
+            tracing::debug!(slot = %self.slot, %error, "proposed blocks are not shown");
+        }
+        Ok((block, inputs))
+    }
+
+    /// Stops at a bad block. As official validators do, it still accepts a checkpoint that ends before that block.
+    async fn close_before(&self, repeated: &Repeated, invalid: Obstacle) -> Result<Validated, Obstacle> {
+        self.wait_for(invalid.clone());
+        let checkpoint = self.heard(|board| board.checkpoint(self.slot).cloned()).await;
+        let ends_before = repeated.blocks.last().is_some_and(|last| last.archive == checkpoint.terms.archive);
+        if ends_before { self.close(repeated, &checkpoint).await } else { Err(invalid) }
+    }
+
+    async fn close(&self, repeated: &Repeated, checkpoint: &CheckpointProposal) -> Result<Validated, Obstacle> {
+        let invalid = |reason: &dyn Display| Obstacle::Invalid(format!("its checkpoint: {reason}"));
+        let attestation = checkpoint.attestation_payload().ok_or_else(|| invalid(&"the price modifier is outside -100..=100"))?;
+        let inputs = repeated.inputs.as_ref().ok_or_else(|| invalid(&"it has no block"))?;
+        let claims = Claims::heard(&repeated.blocks, Some(attestation.propose_args()), inputs.checkpoint);
+        let executed = self.repeat(&claims, inputs).await.map_err(|reason| invalid(&reason))?;
+        Validated::by_execution(attestation, &executed).ok_or_else(|| invalid(&"its execution gives another one"))
+    }
+
+    /// Executes, and tries again while something is missing. `Err` says why the blocks are invalid.
+    async fn repeat(&self, claims: &Claims, inputs: &L1Inputs) -> Result<Executed, ExecutionError> {
+        let index = claims.blocks.last().map_or(BlockIndex::new(0), |block| block.index);
+        self.wait_for(Obstacle::not_executed(index, &Unavailable::OutOfTime));
+        loop {
+            match self.executor.repeat(claims.clone(), inputs.clone(), Author::Stranger { deadline: self.deadline }).await {
+                Err(ExecutionError::Unavailable(Unavailable::OutOfTime)) => return pending().await,
+                Err(ExecutionError::Unavailable(missing)) => self.wait_for(Obstacle::not_executed(index, &missing)),
+                done => return done,
+            }
+            sleep(RETRY_BACKOFF).await;
+        }
+    }
+
+    /// Waits until L1 is read up to the slot and its tip is the first block's parent.
+    async fn inputs(&self, first: &BlockProposal) -> L1Inputs {
+        let (parent, fee) = (first.header.last_archive.root, first.header.global_variables.gas_fees.fee_per_l2_gas);
+        self.wait_for(Obstacle::ParentUnknown(parent));
+        let (mut archiver, mut backoff) = (self.view.archiver.view(), FIRST_LOOK_BACKOFF);
+        loop {
+            archiver.mark_unchanged();
+            if !self.view.is_synced(self.slot) {
+                // The proposer has seen an L1 block that the archiver has not.
+                self.view.archiver.look_now();
+            } else if let Ok(inputs) = self.view.inputs_of_stranger(self.slot, fee)
+                && inputs.parent.archive().root == parent
+            {
+                return inputs;
+            }
+            // Both a new view and the pause must come, or an L1 that fails at once would be asked without end.
+            let (_, ()) = tokio::join!(timeout(backoff, archiver.changed()), sleep(FIRST_LOOK_BACKOFF.max(backoff / 4)));
+            backoff = (backoff * 2).min(LONGEST_LOOK_BACKOFF);
+        }
+    }
+
+    /// Waits until L1 has the very checkpoint that was proposed. Official nodes count an attester as absent unless they hear it.
+    async fn landed(&self) -> Validated {
+        let attestation = self.heard(|board| board.checkpoint(self.slot)?.attestation_payload()).await;
+        let mut archiver = self.view.archiver.view();
+        loop {
+            if archiver.borrow_and_update().tip.slot >= Some(self.slot)
+                && let Ok(InSlot::Checkpoint(stored)) = self.view.archiver.checkpoint_in(self.slot)
+            {
+                let on_l1 = ProposeArgs {
+                    archive: stored.archive.root,
+                    fee_asset_price_modifier: stored.fee_asset_price_modifier,
+                    header: stored.header,
+                };
+                if let Some(validated) = Validated::by_l1(attestation.clone(), &on_l1) {
+                    return validated;
+                }
+            }
+            if archiver.changed().await.is_err() {
+                return pending().await;
+            }
+        }
+    }
+
+    /// Waits until `find` finds something on the board.
+    async fn heard<T>(&self, find: impl Fn(&Board) -> Option<T>) -> T {
+        let mut board = self.gossip.board();
+        loop {
+            if let Some(found) = find(&board.borrow_and_update()) {
+                return found;
+            }
+            if board.changed().await.is_err() {
+                return pending().await;
+            }
+        }
+    }
+
+    fn wait_for(&self, obstacle: Obstacle) {
+        self.obstacle.send_replace(Some(obstacle));
+    }
+}

@@ -1,0 +1,185 @@
+//! The task that works the slots of other proposers, each by itself.
+
+use std::time::{Duration, Instant};
+
+use alloy_primitives::Address;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use ollin_builder::{Executor, L1View};
+use ollin_clock::{Horizon, slot_to_build, time_until};
+use ollin_consensus::{Duty, DutyKind};
+use ollin_gossip::{Gossip, Turn};
+use ollin_keystore::SignError;
+use ollin_l1::L1;
+use ollin_protocol::payload::{AttestationPayload, DutyPayload};
+use ollin_protocol::units::Slot;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{MissedTickBehavior, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::attester::{AttestError, Attester};
+use crate::check::Validated;
+use crate::obstacle::{Obstacle, Unattested};
+use crate::repeater::Repeater;
+
+/// Pause between two checks whether a new slot is near.
+const TICK: Duration = Duration::from_millis(250);
+/// Pause before a claim or a signature that may still succeed is tried again.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
+/// Executes other proposers' blocks, and attests their checkpoints while this replica is active.
+pub struct Validator {
+    attester: Attester,
+    gossip: Gossip,
+    executor: Executor,
+    view: L1View,
+    horizon: Horizon,
+    reports: mpsc::Sender<Unattested>,
+}
+
+impl Validator {
+    /// Wires a validator; [`Self::run`] starts it. Each slot that ends without our attestation is told to `reports`.
+    pub fn new(
+        attester: Attester,
+        gossip: Gossip,
+        executor: Executor,
+        l1: L1,
+        horizon: Horizon,
+        reports: mpsc::Sender<Unattested>,
+    ) -> Self {
+        let view = L1View { l1, archiver: executor.archiver().clone() };
+        Self { attester, gossip, executor, view, horizon, reports }
+    }
+
+    /// Works until `shutdown`.
+    pub async fn run(self, shutdown: CancellationToken) {
+        let (mut slots, mut begun) = (FuturesUnordered::new(), Vec::new());
+        let mut tick = tokio::time::interval(TICK);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        loop {
+            tokio::select! {
+                () = shutdown.cancelled() => return,
+                Some(ended) = slots.next() => begun.retain(|slot| *slot != ended),
+                _ = tick.tick() => {}
+            }
+            // The next slot begins ahead of its time, so that its first block waits for no tick.
+            let near = slot_to_build(&self.view.l1.schedule()).into_iter().flat_map(|slot| [slot, slot.saturating_add(1)]);
+            for slot in near {
+                if !begun.contains(&slot) {
+                    begun.push(slot);
+                    slots.push(self.work(slot));
+                }
+            }
+        }
+    }
+
+    /// Works one slot from the opening of its window to its end, and returns the slot.
+    async fn work(&self, slot: Slot) -> Slot {
+        let window = self.view.l1.schedule().window(slot);
+        sleep(time_until(window.opens)).await;
+        let obstacle = watch::Sender::new(Some(Obstacle::CommitteeUnread));
+        let duty = async {
+            let turn = self.gossip.turn(slot).await;
+            obstacle.send_replace(None);
+            // A key that is still in the keystore may have been released, and propose elsewhere.
+            let is_ours = |proposer: &Address| self.attester.signs_for(proposer) && self.attester.log.answers_for(proposer, slot);
+            if turn.proposer.is_some_and(|proposer| !is_ours(&proposer)) {
+                self.validate(slot, &turn, &obstacle).await;
+            }
+        };
+        drop(timeout(time_until(window.closes), duty).await);
+        let last_obstacle = obstacle.send_replace(None);
+        sleep(time_until(window.closes)).await;
+        if let Some(obstacle) = last_obstacle {
+            tracing::debug!(%slot, %obstacle, "the slot is not attested");
+            // A report that finds no room is lost, and the record of missed duties then says less.
+            drop(self.reports.try_send(Unattested { slot, obstacle }));
+        }
+        slot
+    }
+
+    async fn validate(&self, slot: Slot, turn: &Turn, obstacle: &watch::Sender<Option<Obstacle>>) {
+        let Self { gossip, executor, view, .. } = self;
+        let deadline = Instant::now() + time_until(view.l1.schedule().window(slot).execute_until);
+        let repeater = Repeater { slot, gossip, executor, view, limits: executor.limits(), deadline, obstacle };
+        let validated = watch::Sender::new(None);
+        let repeat = async {
+            match repeater.run().await {
+                Ok(attestation) => {
+                    tracing::debug!(%slot, "another proposer's checkpoint is valid");
+                    obstacle.send_replace(turn.is_hatch_open.then_some(Obstacle::HatchOpen));
+                    validated.send_replace(Some(attestation));
+                }
+                Err(invalid) => {
+                    metrics::counter!("ollin_proposals_invalid_total").increment(1);
+                    tracing::warn!(%slot, reason = %invalid, "another proposer's checkpoint is not attested");
+                    obstacle.send_replace(Some(invalid));
+                }
+            }
+        };
+        let members = if turn.is_hatch_open { Vec::new() } else { self.attester.members_of(&turn.committee) };
+        tokio::join!(repeat, self.attest(slot, members, validated.subscribe(), obstacle));
+    }
+
+    /// Attests as soon as this replica is active and has something to attest, unless another leader has done so.
+    async fn attest(
+        &self,
+        slot: Slot,
+        mut members: Vec<Address>,
+        mut validated: watch::Receiver<Option<Validated>>,
+        obstacle: &watch::Sender<Option<Obstacle>>,
+    ) {
+        let mut role = self.attester.log.role();
+        loop {
+            members
+                .retain(|member| !self.gossip.board().borrow().attestations(slot).any(|(post, _)| post.duty.attester == *member));
+            if members.is_empty() {
+                return;
+            }
+            let is_active = role.borrow_and_update().active_term().is_some();
+            // What an earlier leader has claimed comes first: no other attestation may follow it (rule R14).
+            let payload = self.bound(slot, &members).or(validated.borrow_and_update().clone().map(Validated::into_payload));
+            let Some(payload) = payload.filter(|_| is_active) else {
+                tokio::select! {
+                    changed = role.changed() => if changed.is_err() { return },
+                    changed = validated.changed() => if changed.is_err() { return },
+                }
+                continue;
+            };
+            let (failure, may_pass) = self.attest_once(&mut members, payload).await;
+            obstacle.send_replace(failure);
+            if !may_pass {
+                return;
+            }
+            sleep(RETRY_BACKOFF).await;
+        }
+    }
+
+    /// Claims and signs once, and takes those who have signed out of `members`. Returns the failure, and whether to try again.
+    async fn attest_once(&self, members: &mut Vec<Address>, payload: AttestationPayload) -> (Option<Obstacle>, bool) {
+        let slot = payload.header.slot;
+        self.horizon.advance();
+        let batch = match self.attester.attest(members, payload, Some(&self.gossip)).await {
+            Ok(batch) => batch,
+            Err(AttestError::Claim(error)) => return (Some(Obstacle::NoQuorum(error.to_string())), true),
+            Err(AttestError::Conflict(refusal)) => return (Some(Obstacle::Refused(refusal)), true),
+            Err(AttestError::Refused(refusal)) => return (Some(Obstacle::Refused(refusal)), false),
+        };
+        let signed: Vec<Address> = batch.iter().flatten().map(|signed| signed.duty.attester).collect();
+        if !signed.is_empty() {
+            metrics::counter!("ollin_attestations_total").increment(signed.len() as u64);
+            tracing::info!(%slot, attesters = signed.len(), "attested");
+        }
+        members.retain(|member| !signed.contains(member));
+        let failure = batch.into_iter().filter_map(Result::err).max_by_key(SignError::may_pass);
+        (failure.as_ref().map(|error| Obstacle::SignerFailed(error.to_string())), failure.is_some_and(|error| error.may_pass()))
+    }
+
+    fn bound(&self, slot: Slot, members: &[Address]) -> Option<AttestationPayload> {
+        members.iter().find_map(|attester| {
+            let bound = self.attester.log.bound(&Duty { attester: *attester, slot, kind: DutyKind::Attestation })?;
+            let DutyPayload::Attestation(attestation) = bound.payload? else { return None };
+            Some(attestation)
+        })
+    }
+}
