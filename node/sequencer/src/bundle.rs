@@ -11,11 +11,14 @@ use ollin_protocol::payload::BundlePayload;
 use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::SigningRoot;
 
+/// Most attesters that a message names as not heard.
+const NAMED_ABSENTEES: usize = 8;
+
 /// Why no bundle is made. A bad bundle once claimed is final, so everything is checked before the claim (rule R16).
-#[derive(Debug, thiserror::Error, PartialEq, Eq)]
+#[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum BundleError {
     /// Not enough attestations.
-    #[error("{have} of {needed} attestations of a committee of {committee}")]
+    #[error("{have} of {needed} attestations of a committee of {committee}; not heard: {}", name_some(unheard))]
     Insufficient {
         /// Valid ones of committee members.
         have: usize,
@@ -23,6 +26,8 @@ pub enum BundleError {
         needed: usize,
         /// n.
         committee: usize,
+        /// The members without a valid one.
+        unheard: Vec<Address>,
     },
     /// The proposer's own attestation is missing: L1 refuses the checkpoint without it.
     #[error("the proposer {proposer} has no attestation among those collected")]
@@ -30,80 +35,90 @@ pub enum BundleError {
         /// The slot's proposer.
         proposer: Address,
     },
-    /// A signature does not recover to the attester it is filed under.
-    #[error("the attestation of {attester} recovers to {recovered:?}")]
-    WrongSigner {
-        /// Whose it should be.
-        attester: Address,
-        /// Whose it is, `None` if it recovers to nobody.
-        recovered: Option<Address>,
-    },
 }
 
-/// What there is of a batch of attestations. A signer that fails costs its own signature and no other's, as long as the proposer's is there
-/// and `needed` are left.
-///
-/// # Errors
-/// Otherwise why a signature is missing: one that may still come decides whether to ask again.
-pub(crate) fn gather(
-    batch: Vec<Result<Signed, SignError>>,
-    proposer: Address,
-    needed: usize,
-) -> Result<BTreeMap<Address, Signature>, SignError> {
-    let (mut signatures, mut failed) = (BTreeMap::new(), None);
-    for one in batch {
-        match one {
-            Ok(signed) => drop(signatures.insert(signed.duty.attester, signed.signature)),
-            Err(error) => failed = failed.filter(SignError::may_pass).or(Some(error)),
+/// The attestations of our own attesters to our checkpoint.
+#[derive(Debug)]
+pub(crate) struct OwnAttestations {
+    pub(crate) proposer: Address,
+    /// The root under all of them.
+    pub(crate) root: SigningRoot,
+    pub(crate) signatures: BTreeMap<Address, Signature>,
+    /// Why one is missing. Of several reasons it is one that may pass, because that decides whether to ask again.
+    pub(crate) failure: Option<SignError>,
+}
+
+impl OwnAttestations {
+    /// Takes what there is of a batch. A signer that fails costs its own signature and no other's.
+    ///
+    /// # Errors
+    /// The failure, if the proposer's own signature is missing.
+    pub(crate) fn gather(batch: Vec<Result<Signed, SignError>>, root: SigningRoot, proposer: Address) -> Result<Self, SignError> {
+        let (mut signatures, mut failure) = (BTreeMap::new(), None);
+        for one in batch {
+            match one {
+                Ok(signed) => drop(signatures.insert(signed.duty.attester, signed.signature)),
+                Err(error) => failure = failure.filter(SignError::may_pass).or(Some(error)),
+            }
+        }
+        match failure {
+            Some(failure) if !signatures.contains_key(&proposer) => Err(failure),
+            failure => Ok(Self { proposer, root, signatures, failure }),
         }
     }
-    let are_enough = signatures.contains_key(&proposer) && signatures.len() >= needed;
-    failed.filter(|_| !are_enough).map_or(Ok(signatures), Err)
 }
 
-/// Packs the attestations of a checkpoint, trimmed to exactly the required number: the proposer's first, then committee order.
+/// Packs exactly the required number of attestations: the proposer's, our others, and then those `heard` in committee order.
+///
+/// A signature that does not recover to its attester is left out.
 ///
 /// # Errors
 /// [`BundleError`]; nothing is packed then.
 ///
 /// Source: npm @aztec/sequencer-client 4.1.2, `src/sequencer/checkpoint_proposal_job.ts`.
-pub fn assemble(
+pub(crate) fn assemble(
     proposal: &Proposal,
-    root: &SigningRoot,
     committee: &[Address],
-    proposer: Address,
-    attestations: &BTreeMap<Address, Signature>,
+    own: &OwnAttestations,
+    heard: &BTreeMap<Address, Signature>,
 ) -> Result<BundlePayload, BundleError> {
-    for (attester, signature) in attestations {
-        let recovered = recover(root, signature).ok();
-        if recovered != Some(*attester) && !planted(Fault::BundleUnchecked) {
-            return Err(BundleError::WrongSigner { attester: *attester, recovered });
-        }
-    }
-    if !attestations.contains_key(&proposer) || !committee.contains(&proposer) {
+    let (proposer, needed) = (own.proposer, required_signatures(committee.len()));
+    let mut preferred: Vec<Address> = committee.to_vec();
+    preferred.sort_by_key(|member| (*member != proposer, !own.signatures.contains_key(member)));
+    let valid = preferred.into_iter().filter_map(|member| {
+        let signature = *own.signatures.get(&member).or_else(|| heard.get(&member))?;
+        (recover(&own.root, &signature) == Ok(member) || planted(Fault::BundleUnchecked)).then_some((member, signature))
+    });
+    let chosen: BTreeMap<Address, Signature> = valid.take(needed).collect();
+    if !chosen.contains_key(&proposer) {
         return Err(BundleError::ProposerMissing { proposer });
     }
-    let needed = required_signatures(committee.len());
-    let others = committee.iter().filter(|member| **member != proposer && attestations.contains_key(*member));
-    let chosen: Vec<Address> = std::iter::once(&proposer).chain(others).take(needed).copied().collect();
     if chosen.len() < needed {
-        return Err(BundleError::Insufficient { have: chosen.len(), needed, committee: committee.len() });
+        let unheard = committee.iter().filter(|member| !chosen.contains_key(*member)).copied().collect();
+        return Err(BundleError::Insufficient { have: chosen.len(), needed, committee: committee.len(), unheard });
     }
     let entries: Vec<CommitteeEntry> = committee
         .iter()
-        .map(|member| match attestations.get(member) {
-            Some(signature) if chosen.contains(member) => CommitteeEntry::Signed(*signature),
-            Some(_) | None => CommitteeEntry::Unsigned(*member),
+        .map(|member| {
+            chosen.get(member).map_or(CommitteeEntry::Unsigned(*member), |signature| CommitteeEntry::Signed(*signature))
         })
         .collect();
     Ok(BundlePayload {
         attestations: CommitteeAttestations::pack(&entries),
-        signers: committee.iter().filter(|member| chosen.contains(member)).copied().collect(),
+        signers: committee.iter().filter(|member| chosen.contains_key(*member)).copied().collect(),
         propose: proposal.checkpoint.propose_args(),
         blob_input: proposal.blob_input.clone(),
         checkpoint: proposal.checkpoint.checkpoint,
         invalidation: proposal.invalidation.clone(),
     })
+}
+
+fn name_some(attesters: &[Address]) -> String {
+    let named = attesters.iter().take(NAMED_ABSENTEES).map(Address::to_string).collect::<Vec<_>>().join(", ");
+    match attesters.len().saturating_sub(NAMED_ABSENTEES) {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    }
 }
 
 #[cfg(test)]
@@ -136,9 +151,13 @@ mod tests {
     }
 
     fn of(attestations: &[(Address, Signature)]) -> Result<BundlePayload, BundleError> {
-        let attestations = attestations.iter().copied().collect();
+        with_heard(attestations, &[])
+    }
+
+    fn with_heard(own: &[(Address, Signature)], heard: &[(Address, Signature)]) -> Result<BundlePayload, BundleError> {
+        let own = OwnAttestations { proposer: address(3), root: ROOT, signatures: own.iter().copied().collect(), failure: None };
         let proposal = Proposal { checkpoint: claimed(), blob_input: Vec::new(), blob_fields: Vec::new(), invalidation: None };
-        assemble(&proposal, &ROOT, &committee(), address(3), &attestations)
+        assemble(&proposal, &committee(), &own, &heard.iter().copied().collect())
     }
 
     #[test]
@@ -146,15 +165,22 @@ mod tests {
         let all: Vec<_> = [1, 2, 3, 4].map(|number| (address(number), sign(number))).to_vec();
         assert_eq!(of(&all).unwrap().signers, [1, 2, 3].map(address), "two thirds and one, in the committee's order");
         assert_eq!(of(&all[1..]).unwrap().signers, [2, 3, 4].map(address));
+        assert_eq!(with_heard(&all[2..], &all[..2]).unwrap().signers, [1, 3, 4].map(address), "ours come before those of others");
     }
 
     #[test]
     fn a_bundle_that_l1_would_refuse_is_not_made() {
         let [first, second, proposer, fourth] = [1, 2, 3, 4].map(|number| (address(number), sign(number)));
         assert_eq!(of(&[first, second, fourth]), Err(BundleError::ProposerMissing { proposer: address(3) }));
-        assert_eq!(of(&[first, proposer]), Err(BundleError::Insufficient { have: 2, needed: 3, committee: 4 }));
-        let wrong = BundleError::WrongSigner { attester: address(2), recovered: Some(address(1)) };
-        assert_eq!(of(&[first, (address(2), sign(1)), proposer]), Err(wrong), "a bad bundle once claimed is final");
+        let too_few = Err(BundleError::Insufficient { have: 2, needed: 3, committee: 4, unheard: vec![address(2), address(4)] });
+        assert_eq!(of(&[first, proposer]), too_few);
+        let (wrong, stranger) = ((address(2), sign(1)), (address(9), sign(9)));
+        assert_eq!(with_heard(&[proposer], &[first, wrong, stranger]), too_few, "a bad bundle once claimed is final");
+        assert_eq!(
+            with_heard(&[proposer], &[first, wrong, fourth]).unwrap().signers,
+            [1, 3, 4].map(address),
+            "a bad one is left out"
+        );
     }
 
     fn signed(number: u8) -> Result<Signed, SignError> {
@@ -167,15 +193,15 @@ mod tests {
     fn a_signer_that_fails_costs_its_own_attestation_and_no_other() {
         let silent = |number| Err(SignError::NoAnswer { address: address(number), reason: "timeout".to_owned() });
         let broken = |number| Err(SignError::Signer { address: address(number), reason: "another key".to_owned() });
-        let of = |batch| gather(batch, address(3), 3);
+        let of = |batch| OwnAttestations::gather(batch, ROOT, address(3));
         for failed in [silent(1), broken(1)] {
-            let left = of(vec![failed, signed(2), signed(3), signed(4)]).unwrap();
+            let left = of(vec![failed, signed(2), signed(3), signed(4)]).unwrap().signatures;
             assert_eq!(left, BTreeMap::from([2, 3, 4].map(|number| (address(number), sign(number)))), "three of four are enough");
         }
-        let too_few = of(vec![broken(1), silent(2), signed(3), signed(4)]);
-        assert!(matches!(too_few, Err(error) if error.may_pass()), "the one that may still answer is asked again");
+        let too_few = of(vec![broken(1), silent(2), signed(3), signed(4)]).unwrap();
+        assert!(too_few.failure.is_some_and(|error| error.may_pass()), "the one that may still answer is asked again");
         let without_proposer = of(vec![signed(1), signed(2), broken(3), signed(4)]);
         assert!(matches!(without_proposer, Err(SignError::Signer { .. })), "L1 refuses a bundle without the proposer's");
-        assert_eq!(of(vec![signed(3)]).unwrap().len(), 1, "nothing failed: others may be the committee's");
+        assert_eq!(of(vec![signed(3)]).unwrap().signatures.len(), 1, "nothing failed: others may be the committee's");
     }
 }

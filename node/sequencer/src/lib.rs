@@ -6,11 +6,13 @@
 //!
 //! - [`decide`]: whether to start, finish or leave a slot. Pure.
 //! - [`bundle`]: admission of attestations and the bundle for L1. Pure.
-//! - [`Sequencer`]: the loop that reads L1, builds, claims, signs.
+//! - [`Sequencer`]: the loop that reads L1, builds, claims and signs. Each signature goes to gossip at once.
+//! - `collect`: waits for the committee's attestations, and claims the bundle.
 //! - [`Readiness`]: has another replica execute what is about to be claimed.
 //! - [`Rehearsal`]: executes what another replica is about to claim, and shows what is claimed.
 
 pub mod bundle;
+mod collect;
 pub mod decide;
 mod outcome;
 mod readiness;

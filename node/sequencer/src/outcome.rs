@@ -25,7 +25,7 @@ pub enum SlotOutcome {
     /// The log refuses, for good.
     #[error("refused: {0}")]
     Refused(Refusal),
-    /// The committee holds too few attesters of ours (others' attestations need the p2p network).
+    /// Too few members of the committee have attested.
     #[error("no bundle: {0}")]
     NoBundle(#[from] BundleError),
     /// The checkpoint cannot be built.
@@ -45,6 +45,8 @@ pub(crate) enum Retry {
     Claim(#[from] ClaimError),
     #[error("the checkpoint is open for the next block")]
     NextBlock,
+    #[error("collecting: {0}")]
+    Collecting(BundleError),
     #[error("leadership is about to go over: the next leader begins the block")]
     HandingOver,
     #[error("another payload is bound, and is adopted if it is one for this slot: {0}")]

@@ -56,6 +56,7 @@ impl SlotReport {
         let hindrance = match retry {
             Retry::Unavailable(Unavailable::NotSynced | Unavailable::Archiver(_)) => Hindrance::L1Behind,
             Retry::Unavailable(Unavailable::OutOfTime) => Hindrance::Late,
+            Retry::Collecting(_) => Hindrance::TooFewAttestations,
             Retry::HandingOver => Hindrance::HandingOver,
             Retry::Unavailable(Unavailable::NotProposable(_)) => Hindrance::NotProposable,
             Retry::Unavailable(Unavailable::L1(_)) => Hindrance::L1Down,

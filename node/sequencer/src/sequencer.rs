@@ -4,22 +4,26 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
+use futures::future::join_all;
 use ollin_builder::claims::{Asked, Claims};
 use ollin_builder::pace::{Pace, SubSlot, pace, start_deadline};
 use ollin_builder::proposal::Recipients;
-use ollin_builder::{Author, BlockPolicy, Budget, Executed, Executor, L1Inputs, L1View, Order, Unavailable};
+use ollin_builder::{Author, BlockPolicy, Budget, Executed, ExecutionError, Executor, L1Inputs, L1View, Order, Unavailable};
 use ollin_clock::{Horizon, since_build_start, slot_to_build};
 use ollin_consensus::{Role, SigningLog, failpoint};
+use ollin_gossip::{Board, Gossip};
 use ollin_guard::{Duty, DutyKind};
 use ollin_keystore::Keystore;
 use ollin_l1::L1;
 use ollin_protocol::payload::BlockPayload;
 use ollin_protocol::schedule::{Schedule, Timetable};
 use ollin_protocol::units::{BlockIndex, Slot};
-use tokio::sync::mpsc;
+use ollin_validator::Attester;
+use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
+use crate::collect::Collecting;
 use crate::decide::{Decision, LeaveReason, SlotFacts, WaitReason, decide};
 use crate::outcome::{Pass, Retry, SlotOutcome};
 use crate::readiness::{Draft, Readiness};
@@ -32,6 +36,8 @@ use crate::signing::Signing;
 const TICK: Duration = Duration::from_millis(50);
 /// Pause after a step that somebody else refused, L1 or a remote signer, unless something has moved.
 const REFUSED: Duration = Duration::from_millis(300);
+/// Longest time of one attempt to fetch a claimed block's transactions from peers.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What the sequencer needs to know besides L1 and the log.
 #[derive(Clone, Debug)]
@@ -71,6 +77,8 @@ struct Work {
     first_free: u64,
     /// The slot has one block, whatever is configured.
     is_single: bool,
+    /// The checkpoint, from its proposal until the claim of its bundle.
+    collecting: Option<Collecting>,
 }
 
 /// Whose turn a slot is.
@@ -94,7 +102,7 @@ impl Sequencer {
     ) -> Self {
         let schedule = l1.schedule();
         Self {
-            signing: Signing { log, keystore, claim_timeout: config.claim_timeout },
+            signing: Signing { attester: Attester { log, keystore, timeout: config.claim_timeout }, gossip: None },
             view: L1View { l1, archiver: executor.archiver().clone() },
             executor,
             readiness,
@@ -107,10 +115,18 @@ impl Sequencer {
         }
     }
 
+    /// Has the sequencer gossip its proposals, and collect the attestations of the rest of the committee.
+    #[must_use]
+    pub fn with_gossip(mut self, gossip: Option<Gossip>) -> Self {
+        self.signing.gossip = gossip;
+        self
+    }
+
     /// Works until `shutdown`. A step that was begun ends by itself: every wait in it has a deadline.
     pub async fn run(mut self, horizon: Horizon, shutdown: CancellationToken) {
-        let mut role = self.signing.log.role();
+        let mut role = self.signing.attester.log.role();
         let mut view = self.view.archiver.view();
+        let mut board = self.signing.gossip.as_ref().map(Gossip::board);
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut concluded: Option<Slot> = None;
@@ -120,6 +136,7 @@ impl Sequencer {
             tokio::select! {
                 () = shutdown.cancelled() => return,
                 _ = tick.tick() => {}
+                () = board_changed(&mut board), if self.work.collecting.is_some() => {}
                 changed = view.changed() => if changed.is_err() { return } else { refused = None },
                 // A slot that was left may be ours to finish in another term.
                 changed = role.changed() => if changed.is_err() { return } else { (concluded, refused) = (None, None) },
@@ -163,17 +180,31 @@ impl Sequencer {
     }
 
     async fn work(&mut self, slot: Slot) -> Result<SlotOutcome, Pass> {
+        if self.work.slot != slot {
+            self.end_collecting();
+        }
         let turn = self.turn(slot).await?;
         if self.work.slot != slot {
-            self.work = Work { slot, is_single: has_earlier_release(&self.signing.log), ..Work::default() };
+            self.work = Work { slot, is_single: has_earlier_release(&self.signing.attester.log), ..Work::default() };
         }
-        let ours = turn.proposer.filter(|address| self.signing.builds_for(address));
+        let ours = turn.proposer.filter(|address| self.signing.attester.signs_for(address));
         match (decide(&self.facts(slot, ours)), ours) {
             (Decision::Leave(reason), _) => Ok(SlotOutcome::Left(reason)),
             (Decision::Wait(WaitReason::NotSynced), _) => Err(Unavailable::NotSynced.into()),
             (Decision::Wait(WaitReason::Transactions), _) => Err(Unavailable::TooFewTransactions.into()),
             (Decision::Start | Decision::Finish, Some(proposer)) => self.step(proposer, &turn.committee).await,
             (Decision::Start | Decision::Finish, None) => Ok(SlotOutcome::Left(LeaveReason::NotOurs)),
+        }
+    }
+
+    /// Gives up a checkpoint that has not got its attestations before its slot's last L1 block. Its claim stays.
+    fn end_collecting(&mut self) {
+        let (slot, Some(collecting)) = (self.work.slot, self.work.collecting.take()) else { return };
+        let is_finished = self.signing.is_bound(collecting.proposer(), slot, DutyKind::AttestationsAndSigners);
+        if let Some(shortfall) = collecting.shortfall.filter(|_| !is_finished) {
+            let outcome = SlotOutcome::NoBundle(shortfall);
+            report(slot, &outcome);
+            self.tell(SlotReport::concluded(slot, &outcome));
         }
     }
 
@@ -193,7 +224,7 @@ impl Sequencer {
 
     fn facts(&self, slot: Slot, ours: Option<Address>) -> SlotFacts {
         let (view, nothing) = (self.view.archiver.view().borrow().clone(), Claims::default());
-        let bound = |kind| ours.is_some_and(|attester| self.signing.log.bound(&Duty { attester, slot, kind }).is_some());
+        let bound = |kind| ours.is_some_and(|attester| self.signing.is_bound(attester, slot, kind));
         // By the last sub-slot's needs: until then a slot that lacks transactions only waits.
         let last_chance = self.budget(&nothing, SubSlot::latest(&self.timetable()));
         SlotFacts {
@@ -210,10 +241,24 @@ impl Sequencer {
         }
     }
 
-    /// From wherever the log is to the signature of one more block, or to the bundle's claim.
+    /// Proposes what is left to propose, and then claims the bundle if enough have attested.
     async fn step(&mut self, proposer: Address, committee: &[Address]) -> Result<SlotOutcome, Pass> {
+        let mut collecting = match self.work.collecting.take() {
+            Some(collecting) => collecting,
+            None => self.propose(proposer, committee).await?,
+        };
+        let passed = collecting.pass(&self.signing, &self.view, committee).await;
+        // After a signer's failure everything is signed again. After any other obstacle the collecting goes on.
+        if matches!(&passed, Err(Pass::Again(retry)) if !matches!(retry, Retry::Signer(_))) {
+            self.work.collecting = Some(collecting);
+        }
+        passed.map(|()| SlotOutcome::BundleClaimed)
+    }
+
+    /// From wherever the log is to the signature of one more block, or to the proposal of the checkpoint.
+    async fn propose(&mut self, proposer: Address, committee: &[Address]) -> Result<Collecting, Pass> {
         let slot = self.work.slot;
-        let Some(bound) = self.bound(proposer) else { return Ok(SlotOutcome::Left(LeaveReason::Landed)) };
+        let bound = self.bound(proposer).ok_or_else(|| Pass::concluded(SlotOutcome::Left(LeaveReason::Landed)))?;
         let claims = bound.clone().or_asked(self.work.asked.as_ref());
         let is_signed = claims.checkpoint.is_none() && claims.blocks.len() <= self.work.signed;
         let executed = if is_signed { self.extend(proposer, &claims).await? } else { self.resume(proposer, &claims).await? };
@@ -234,15 +279,20 @@ impl Sequencer {
                 self.work.signed += 1;
             }
         }
-        self.signing.conclude(proposer, committee, &executed.proposal.ok_or(Retry::NextBlock)?).await?;
-        Ok(SlotOutcome::BundleClaimed)
+        let proposal = executed.proposal.ok_or(Retry::NextBlock)?;
+        Collecting::begin(&self.signing, (proposer, committee), executed.claims.blocks, proposal).await
     }
 
     /// Executes what is claimed, or may be, before it is signed (rule R16). If the bodies of a block are not to be had by the official
     /// deadline for beginning, the checkpoint ends before that block.
     async fn resume(&self, proposer: Address, claims: &Claims) -> Result<Executed, Pass> {
         let inputs = self.view.inputs(self.work.slot, proposer).await?;
-        let repeated = self.executor.repeat(claims.clone(), inputs.clone(), Author::Ours).await.map_err(Pass::from);
+        let repeat = async || self.executor.repeat(claims.clone(), inputs.clone(), Author::Ours).await;
+        let mut repeated = repeat().await;
+        if matches!(repeated, Err(ExecutionError::Unavailable(Unavailable::Pool(_)))) && self.fetch_from_peers(claims).await {
+            repeated = repeat().await;
+        }
+        let repeated = repeated.map_err(Pass::from);
         let Err(Pass::Again(Retry::Unavailable(Unavailable::Pool(error)))) = &repeated else { return repeated };
         let held = self.executor.held(&claims.blocks);
         let has_time = since_build_start(&self.schedule, self.work.slot) < self.config.timetable.initialize_deadline;
@@ -251,6 +301,15 @@ impl Sequencer {
         }
         tracing::warn!(slot = %self.work.slot, index = held, %error, "the checkpoint ends before a block that cannot be rebuilt");
         self.close(proposer, &claims.blocks[..held], inputs).await
+    }
+
+    /// Asks peers for the transactions of claimed blocks, and tells whether all have come. Validators that have executed a block would
+    /// refuse a checkpoint that ends before it.
+    async fn fetch_from_peers(&self, claims: &Claims) -> bool {
+        let Some(gossip) = &self.signing.gossip else { return false };
+        let lacking = claims.blocks.iter().skip(self.executor.held(&claims.blocks));
+        let fetched = join_all(lacking.map(|block| gossip.fetch_bodies(self.work.slot, block.archive, &block.tx_hashes, None)));
+        tokio::time::timeout(FETCH_TIMEOUT, fetched).await.is_ok()
     }
 
     /// The next block, or the checkpoint once no sub-slot is left.
@@ -267,10 +326,10 @@ impl Sequencer {
         if !self.executor.has_enough(earlier, &budget) {
             return Err(self.too_few(earlier).into());
         }
-        if !self.signing.log.leadership().starts() {
+        if !self.signing.attester.log.leadership().starts() {
             return Err(Retry::HandingOver.into());
         }
-        let Some(entry) = self.signing.keystore.attester(&proposer) else {
+        let Some(entry) = self.signing.attester.keystore.attester(&proposer) else {
             return Err(Pass::concluded(SlotOutcome::Left(LeaveReason::NotOurs)));
         };
         let recipients = Recipients { coinbase: entry.coinbase, fee_recipient: entry.fee_recipient };
@@ -350,7 +409,7 @@ impl Sequencer {
     }
 
     fn bound(&self, proposer: Address) -> Option<Claims> {
-        Claims::bound(|kind| self.signing.log.bound(&Duty { attester: proposer, slot: self.work.slot, kind }))
+        Claims::bound(|kind| self.signing.attester.log.bound(&Duty { attester: proposer, slot: self.work.slot, kind }))
     }
 
     /// A want of transactions hinders only a slot that gets no checkpoint without them.
@@ -361,6 +420,16 @@ impl Sequencer {
             Retry::NextBlock
         }
     }
+}
+
+/// Waits for a change of the board. Where p2p is off there is none.
+async fn board_changed(board: &mut Option<watch::Receiver<Board>>) {
+    if let Some(board) = board
+        && board.changed().await.is_ok()
+    {
+        return;
+    }
+    std::future::pending().await
 }
 
 fn report(slot: Slot, outcome: &SlotOutcome) {

@@ -1,141 +1,89 @@
-//! From executed payloads to signatures: each is claimed, and signed by its grant.
-
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+//! From executed payloads to signatures: each is claimed, signed by its grant, and released to gossip.
 
 use alloy_primitives::Address;
 use ollin_builder::proposal::Proposal;
-use ollin_consensus::{ClaimRequest, Grant, SigningLog, failpoint};
+use ollin_consensus::{ClaimRequest, Grant, failpoint};
+use ollin_gossip::{Gossip, Release};
 use ollin_guard::{Duty, DutyKind, Refusal};
-use ollin_keystore::{Keystore, SignError};
-use ollin_protocol::attestations::required_signatures;
-use ollin_protocol::payload::{AttestationPayload, BlockPayload, DutyPayload};
+use ollin_keystore::{SignError, Signed};
+use ollin_protocol::payload::{AttestationPayload, BlockPayload, BundlePayload, DutyPayload};
+use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::signature::Signature;
-use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
+use ollin_protocol::units::{BlockIndex, Slot};
+use ollin_validator::{AttestError, Attester};
 
-use crate::bundle;
+use crate::bundle::OwnAttestations;
 use crate::outcome::{Pass, Retry, SlotOutcome};
 
-/// The log and the keys.
+/// The log, the keys and the way to the peers.
 pub(crate) struct Signing {
-    pub(crate) log: SigningLog,
-    pub(crate) keystore: Arc<Keystore>,
-    pub(crate) claim_timeout: Duration,
-}
-
-/// Attestations to one checkpoint, all under one root.
-struct Attestations {
-    root: SigningRoot,
-    signatures: BTreeMap<Address, Signature>,
+    pub(crate) attester: Attester,
+    /// `None` where p2p is off.
+    pub(crate) gossip: Option<Gossip>,
 }
 
 impl Signing {
-    /// The key of a drop-in attester may be here for the signer port; its duties are built by official nodes (rule R26).
-    pub(crate) fn builds_for(&self, attester: &Address) -> bool {
-        self.keystore.holds(attester) && !self.log.is_drop_in(attester)
-    }
-
-    /// Claims and signs a block that goes out by itself.
+    /// Claims, signs and releases a block that goes out by itself.
     pub(crate) async fn propose_block(&self, proposer: Address, block: &BlockPayload) -> Result<(), Pass> {
         let slot = block.header.global_variables.slot;
         let grant = self.claim(slot, vec![request(proposer, DutyPayload::Block(block.clone()))]).await?.pop();
         failpoint::reach_in("claim-committed", slot, block.index).await;
-        self.sign(grant.ok_or(Retry::Unanswered)?).await?;
+        let signed = self.sign(grant).await?;
         failpoint::reach_in("block-signed", slot, block.index).await;
+        self.release(&signed, None);
         Ok(())
     }
 
-    /// From a closed checkpoint to the claim of its bundle.
-    pub(crate) async fn conclude(&self, proposer: Address, committee: &[Address], proposal: &Proposal) -> Result<(), Pass> {
-        let slot = proposal.checkpoint.header.slot;
-        let signature = self.propose_checkpoint(slot, proposer, proposal).await?;
-        let attestations = self.attest(slot, committee, proposal, (proposer, signature)).await?;
-        self.claim_bundle(slot, proposer, committee, proposal, &attestations).await
-    }
-
-    /// Claims the checkpoint in one entry with the block that travels in it, then signs both. Returns the checkpoint's signature.
-    async fn propose_checkpoint(&self, slot: Slot, proposer: Address, proposal: &Proposal) -> Result<Signature, Pass> {
-        let checkpoint = &proposal.checkpoint;
+    /// Claims the checkpoint in one entry with the block that travels in it, signs both and releases them. Returns the checkpoint's signature.
+    pub(crate) async fn propose_checkpoint(&self, proposer: Address, proposal: &Proposal) -> Result<Signature, Pass> {
+        let (checkpoint, slot) = (&proposal.checkpoint, proposal.checkpoint.header.slot);
         let block = Some(&checkpoint.last_block).filter(|block| block.is_last);
         let payloads = block.cloned().map(DutyPayload::Block).into_iter().chain([DutyPayload::Checkpoint(checkpoint.clone())]);
         let mut grants = self.claim(slot, payloads.map(|payload| request(proposer, payload)).collect()).await?.into_iter();
         let index = block.map_or(BlockIndex::new(checkpoint.block_count.into()), |block| block.index);
         failpoint::reach_in("claim-committed", slot, index).await;
+        let mut block_signature = None;
         if block.is_some() {
-            self.sign(grants.next().ok_or(Retry::Unanswered)?).await?;
+            block_signature = Some(self.sign(grants.next()).await?.signature);
             failpoint::reach_in("block-signed", slot, index).await;
         }
-        let signature = self.sign(grants.next().ok_or(Retry::Unanswered)?).await?;
+        let signed = self.sign(grants.next()).await?;
         failpoint::reach("checkpoint-claimed", slot).await;
-        Ok(signature)
+        self.release(&signed, block_signature);
+        Ok(signed.signature)
     }
 
-    /// Claims and signs the attestations of all our attesters in the committee: one entry, one payload.
-    async fn attest(
+    /// Claims, signs and releases the attestations of all our members of the committee to our own checkpoint.
+    pub(crate) async fn attest(
         &self,
-        slot: Slot,
         committee: &[Address],
         proposal: &Proposal,
         (proposer, proposer_signature): (Address, Signature),
-    ) -> Result<Attestations, Pass> {
-        let ours = committee.iter().copied().filter(|member| self.builds_for(member));
-        let duties: Vec<Duty> = ours.map(|attester| Duty { attester, slot, kind: DutyKind::Attestation }).collect();
-        let checkpoint = &proposal.checkpoint;
-        let payload = DutyPayload::Attestation(AttestationPayload {
-            header: checkpoint.header,
-            archive: checkpoint.archive,
-            fee_asset_price_modifier: checkpoint.fee_asset_price_modifier,
-            proposer_signature,
-        });
-        let root = payload.signing_root();
-        let grants = self.claim_attestations(slot, ClaimRequest { duties, payload }).await?;
-        let signed = self.keystore.sign_all(grants, self.deadline()).await;
-        for error in signed.iter().filter_map(|one| one.as_ref().err()) {
-            tracing::warn!(%slot, %error, "an attestation is not signed");
+    ) -> Result<OwnAttestations, Pass> {
+        let ProposeArgs { archive, fee_asset_price_modifier, header } = proposal.checkpoint.propose_args();
+        let payload = AttestationPayload { header, archive, fee_asset_price_modifier, proposer_signature };
+        let root = DutyPayload::Attestation(payload.clone()).signing_root();
+        match self.attester.attest(&self.attester.members_of(committee), payload, self.gossip.as_ref()).await {
+            Ok(batch) => OwnAttestations::gather(batch, root, proposer).map_err(unsigned),
+            Err(AttestError::Claim(error)) => Err(error.into()),
+            Err(AttestError::Conflict(conflict)) => Err(Retry::Adopt(conflict).into()),
+            Err(AttestError::Refused(refusal)) => Err(Pass::concluded(SlotOutcome::Refused(*refusal))),
         }
-        let signatures = bundle::gather(signed, proposer, required_signatures(committee.len())).map_err(unsigned)?;
-        Ok(Attestations { root, signatures })
     }
 
-    async fn claim_bundle(
-        &self,
-        slot: Slot,
-        proposer: Address,
-        committee: &[Address],
-        proposal: &Proposal,
-        attestations: &Attestations,
-    ) -> Result<(), Pass> {
-        let bundle = bundle::assemble(proposal, &attestations.root, committee, proposer, &attestations.signatures)
-            .map_err(Pass::concluded)?;
+    pub(crate) async fn claim_bundle(&self, proposer: Address, bundle: BundlePayload) -> Result<(), Pass> {
         // The publisher claims it again to sign it: the grant made here is not needed.
-        self.claim(slot, vec![request(proposer, DutyPayload::Bundle(bundle))]).await?;
-        Ok(())
+        self.claim(bundle.propose.header.slot, vec![request(proposer, DutyPayload::Bundle(bundle))]).await.map(drop)
     }
 
-    /// Claims attestations. What the log refuses to one attester (not bound yet, released, frozen, below its own floor) costs that one's
-    /// signature and no other's: whether enough are left is decided when the bundle is assembled.
-    async fn claim_attestations(&self, slot: Slot, request: ClaimRequest) -> Result<Vec<Grant>, Pass> {
-        let (mut granted, mut refused) = (Vec::new(), None);
-        for verdict in self.log.claim(vec![request], self.deadline()).await? {
-            match verdict {
-                Ok(grant) => granted.push(grant),
-                Err(conflict @ Refusal::Conflict { .. }) => return Err(Retry::Adopt(Box::new(conflict)).into()),
-                Err(refusal) => {
-                    tracing::warn!(%slot, %refusal, "an attestation is not granted");
-                    refused = refused.or(Some(refusal));
-                }
-            }
-        }
-        match refused.filter(|_| granted.is_empty()) {
-            Some(refusal) => Err(Pass::concluded(SlotOutcome::Refused(refusal))),
-            None => Ok(granted),
-        }
+    /// Tells whether the log binds a duty of `proposer`.
+    pub(crate) fn is_bound(&self, proposer: Address, slot: Slot, kind: DutyKind) -> bool {
+        self.attester.log.bound(&Duty { attester: proposer, slot, kind }).is_some()
     }
 
     /// Claims, and turns refusals into the next step: adopt a bound payload, or leave the slot.
     async fn claim(&self, slot: Slot, requests: Vec<ClaimRequest>) -> Result<Vec<Grant>, Pass> {
-        let verdicts = self.log.claim(requests, self.deadline()).await?;
+        let verdicts = self.attester.log.claim(requests, self.attester.deadline()).await?;
         verdicts
             .into_iter()
             .map(|verdict| match verdict {
@@ -149,18 +97,19 @@ impl Signing {
             .collect()
     }
 
-    async fn sign(&self, grant: Grant) -> Result<Signature, Pass> {
-        Ok(self.keystore.sign(grant, self.deadline()).await.map_err(unsigned)?.signature)
+    async fn sign(&self, grant: Option<Grant>) -> Result<Signed, Pass> {
+        self.attester.keystore.sign(grant.ok_or(Retry::Unanswered)?, self.attester.deadline()).await.map_err(unsigned)
     }
 
-    /// Of one claim or signature.
-    fn deadline(&self) -> Instant {
-        Instant::now() + self.claim_timeout
+    fn release(&self, signed: &Signed, block_signature: Option<Signature>) {
+        if let Some(gossip) = &self.gossip {
+            gossip.release(Release { duty: signed.duty, signature: signed.signature, block_signature });
+        }
     }
 }
 
 /// A remote signer that did not answer is asked again while the slot lasts; whatever else went wrong stays so.
-fn unsigned(error: SignError) -> Pass {
+pub(crate) fn unsigned(error: SignError) -> Pass {
     if error.may_pass() { Retry::Signer(error).into() } else { Pass::concluded(error) }
 }
 
