@@ -7,6 +7,7 @@ use ollin_archiver::ArchiverHandle;
 use ollin_clock::{HeadFeed, Horizon};
 use ollin_keystore::Keystore;
 use ollin_l1::{L1, Outline};
+use tokio::sync::watch;
 
 /// L1, what was read of it, and the keys that are bound to it.
 #[derive(Clone)]
@@ -25,4 +26,6 @@ pub struct Chain {
     pub keystore: Arc<Keystore>,
     /// A witness may read L1, and never signs.
     pub is_witness: bool,
+    /// The number of this replica's peers; `None` where p2p is off.
+    pub peers: Option<watch::Receiver<usize>>,
 }

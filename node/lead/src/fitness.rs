@@ -61,6 +61,9 @@ pub struct Report {
     pub hand_overs_ms: Vec<u64>,
     /// The versions of the rules that its program supports. Only the first release reads them here.
     pub rules: Supported,
+    /// The number of its peers, if p2p is on. It travels behind the rest, in version 2 of the reports.
+    #[serde(skip)]
+    pub peers: Option<u16>,
 }
 
 impl Report {
@@ -182,6 +185,9 @@ pub enum Reason {
         /// What is left.
         free_mib: u64,
     },
+    /// It hears the network only through the other replicas.
+    #[error("it has no p2p peer, and another replica has")]
+    NoPeers,
     /// Its clock differs from the others'.
     #[error("its clock is {offset_ms} ms off")]
     Clock {
@@ -203,6 +209,8 @@ pub struct Reference {
     pub sync_limit_ms: u32,
     /// Official nodes build all duties of the cluster: its leader needs the present, and nothing else of L1.
     pub only_signs: bool,
+    /// Whether any replica has a p2p peer.
+    pub has_peers: bool,
 }
 
 impl Reference {
@@ -218,6 +226,7 @@ impl Reference {
             _ => delays.get((delays.len() - 1) / 2).copied(),
         };
         Self {
+            has_peers: reports.clone().any(|report| report.peers > Some(0)),
             l1_head: reports.filter_map(|report| report.l1_head).max(),
             l1_head_delay_ms: middle,
             l1_slot_ms,
@@ -246,6 +255,7 @@ impl Assessment {
         found.extend(of_l1.map(|(class, reason)| (class.max(worst), reason)));
         found.extend(disk(report, reference));
         found.extend(clock(report, reference));
+        found.extend((report.peers == Some(0) && reference.has_peers).then_some((Class::Degraded, Reason::NoPeers)));
         found.sort_by_key(|(class, _)| *class);
         let class = found.first().map_or(Class::Fit, |(class, _)| *class);
         Self { class, reasons: found.into_iter().map(|(_, reason)| reason).collect() }

@@ -70,6 +70,7 @@ impl Readings {
             // Without an archiver there is nothing to catch up on.
             archiver_block: view.as_ref().map_or(l1_head, |view| view.synced_at.map(|head| head.number.get())),
             archiver_fault: view.is_some_and(|view| view.fault.is_some()),
+            peers: chain.peers.as_ref().map(|peers| count(*peers.borrow())),
             ..own
         }
     }

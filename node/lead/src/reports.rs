@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use futures::future::{join, join_all};
 use ollin_consensus::{Condition, Link, MemberKind, MemberView, SigningLog, runtime};
 use ollin_link::{Audience, Question, Service};
@@ -16,6 +17,8 @@ use crate::timers::millis;
 
 /// A [`Report`], answered by one.
 pub(crate) const REPORTS: Service = Service { number: 2, version: 1, audience: Audience::Members, queue: 32 };
+/// A report and the number of its replica's peers. Only a replica with p2p asks in this version, and it is answered in the same.
+const REPORTS_WITH_PEERS: Service = Service { version: 2, ..REPORTS };
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const WAIT: Duration = Duration::from_secs(1);
@@ -106,8 +109,11 @@ impl Reports {
     }
 
     async fn tell(&self, link: &Link, to: ReplicaId) {
-        match link.ask(to, &REPORTS.encode(&self.own()), WAIT).await {
-            Ok(answer) => self.hear(to, &answer),
+        let own = self.own();
+        let question = encode(&own, own.peers.is_some());
+        match link.ask(to, &question, WAIT).await {
+            // An answer in version 1 does not tell the peers, which the other replica's own questions do.
+            Ok(answer) => self.hear(to, &answer, self.peers_of(to)),
             Err(error) => tracing::debug!(%to, %error, "report without answer"),
         }
     }
@@ -116,14 +122,20 @@ impl Reports {
         while let Some(Question { from, bytes, reply }) = questions.recv().await {
             // A member that cannot be reached could not be handed leadership, however well it feels.
             if self.log.leadership().members().iter().any(|member| member.id == from && member.answers()) {
-                self.hear(from, &bytes);
+                self.hear(from, &bytes, None);
             }
-            drop(reply.send(REPORTS.encode(&self.own())));
+            drop(reply.send(encode(&self.own(), bytes.first() == Some(&REPORTS_WITH_PEERS.version))));
         }
     }
 
-    fn hear(&self, from: ReplicaId, bytes: &[u8]) {
-        let Some(mut report) = REPORTS.decode::<Report>(bytes) else {
+    fn peers_of(&self, replica: ReplicaId) -> Option<u16> {
+        self.known.lock().others.get(&replica).and_then(|(report, _)| report.peers)
+    }
+
+    /// Takes another replica's report. `untold_peers` stands for the number of its peers where the report's version has none.
+    fn hear(&self, from: ReplicaId, bytes: &[u8], untold_peers: Option<u16>) {
+        let read = REPORTS_WITH_PEERS.decode(bytes).or_else(|| Some((REPORTS.decode(bytes)?, untold_peers)));
+        let Some(mut report) = read.map(|(report, peers)| Report { peers, ..report }) else {
             return tracing::debug!(%from, "a report is not understood");
         };
         report.hand_overs_ms.truncate(Report::HAND_OVERS);
@@ -142,4 +154,8 @@ impl Reports {
         let group = |class| classes.iter().filter(|(_, own)| *own == class).map(|(id, _)| *id).collect();
         self.log.leadership().prefer([Class::Fit, Class::Degraded, Class::Draining].map(group).into());
     }
+}
+
+fn encode(report: &Report, with_peers: bool) -> Bytes {
+    if with_peers { REPORTS_WITH_PEERS.encode(&(report, report.peers)) } else { REPORTS.encode(report) }
 }

@@ -59,7 +59,7 @@ impl Engines<'_> {
         spawn(tasks, "slot's clock", ok(horizon.clone().run(shutdown.clone())));
         let keystore =
             Arc::new(keystore.bind(config.cluster.replica, outline.rollup().chain_id, outline.rollup().address, outlets));
-        Ok(Chain { outline, head, horizon, l1, archiver, keystore, is_witness: config.cluster.witness })
+        Ok(Chain { outline, head, horizon, l1, archiver, keystore, is_witness: config.cluster.witness, peers: None })
     }
 
     /// Starts all the rest.

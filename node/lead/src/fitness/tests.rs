@@ -23,7 +23,14 @@ fn well() -> Report {
 }
 
 fn reference() -> Reference {
-    Reference { l1_head: Some(100), l1_head_delay_ms: Some(300), l1_slot_ms: 12_000, sync_limit_ms: 100, only_signs: false }
+    Reference {
+        l1_head: Some(100),
+        l1_head_delay_ms: Some(300),
+        l1_slot_ms: 12_000,
+        sync_limit_ms: 100,
+        only_signs: false,
+        has_peers: false,
+    }
 }
 
 fn class_of(change: impl FnOnce(&mut Report)) -> (Class, Vec<Reason>) {
@@ -279,4 +286,14 @@ fn a_leader_that_only_signs_needs_the_present_and_no_answer_of_l1() {
     assert_eq!([class(&silent, false), class(&silent, true)], [Class::Unable, Class::Degraded]);
     assert_eq!(class(&Report { l1_head: None, ..silent.clone() }, true), Class::Unable);
     assert_eq!(class(&Report { can_grant: false, ..silent }, true), Class::Unable);
+}
+
+#[test]
+fn a_replica_without_peers_is_degraded_only_while_another_has_some() {
+    let lacks_peers = |own, other| {
+        let reports = [own, other].map(|peers| Report { peers, ..Report::default() });
+        Assessment::of(&reports[0], &Reference::of(reports.iter(), 12_000, 100)).reasons.contains(&Reason::NoPeers)
+    };
+    assert!(lacks_peers(Some(0), Some(1)));
+    assert!(!lacks_peers(Some(0), Some(0)) && !lacks_peers(Some(1), Some(9)) && !lacks_peers(None, Some(1)));
 }
