@@ -29,6 +29,7 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::PublishReport;
 use ollin_rpc::view::{FitnessWord, LeadershipSection, MissReason, MissedDuties, MissedDuty};
 use ollin_sequencer::SlotReport;
+use ollin_validator::Unattested;
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
@@ -57,10 +58,12 @@ pub fn nothing(replica: ReplicaId) -> MissedFeed {
     watch::channel(Arc::new(MissedDuties { replica, since: None, until: None, missed: Vec::new() })).1
 }
 
-/// Where the sequencer and the publisher tell what stood in their way.
+/// Where the sequencer, the validator and the publisher tell what stood in their way.
 pub struct Reports {
     /// For the sequencer.
     pub sequencer: mpsc::Sender<SlotReport>,
+    /// For the validator.
+    pub validator: mpsc::Sender<Unattested>,
     /// For the publisher.
     pub publisher: mpsc::Sender<PublishReport>,
 }
@@ -81,6 +84,7 @@ pub struct Recorder {
     book: Book,
     seen: Seen,
     sequencer: mpsc::Receiver<SlotReport>,
+    validator: mpsc::Receiver<Unattested>,
     publisher: mpsc::Receiver<PublishReport>,
     feed: watch::Sender<Arc<MissedDuties>>,
     /// Slots of ours that have landed, as long as a reorg may take them back.
@@ -100,6 +104,7 @@ impl Recorder {
         let book = Book::open(data_directory)?;
         let next = book.until().and_then(Slot::next);
         let (to_sequencer, sequencer) = mpsc::channel(REPORTS);
+        let (to_validator, validator) = mpsc::channel(REPORTS);
         let (to_publisher, publisher) = mpsc::channel(REPORTS);
         let (feed, view) = watch::channel(Arc::new(book.view(sources.log.replica())));
         let recorder = Self {
@@ -107,13 +112,14 @@ impl Recorder {
             book,
             seen: Seen::default(),
             sequencer,
+            validator,
             publisher,
             feed,
             landed: BTreeMap::new(),
             compared: None,
             next,
         };
-        Ok((recorder, Reports { sequencer: to_sequencer, publisher: to_publisher }, view))
+        Ok((recorder, Reports { sequencer: to_sequencer, validator: to_validator, publisher: to_publisher }, view))
     }
 
     /// Records until `shutdown`.
@@ -127,6 +133,7 @@ impl Recorder {
             tokio::select! {
                 () = shutdown.cancelled() => return Ok(()),
                 Some(report) = self.sequencer.recv() => self.seen.sequencer(report),
+                Some(report) = self.validator.recv() => self.seen.validator(report),
                 Some(report) = self.publisher.recv() => self.seen.publisher(report),
                 _ = tick.tick() => {
                     let archiver = self.sources.chain.archiver.as_ref().map(|archiver| archiver.view().borrow().clone());
@@ -274,7 +281,7 @@ impl Recorder {
     }
 
     fn facts(&self, slot: Slot, proposer: Option<Address>, committee: Vec<Address>) -> SlotFacts {
-        let Sources { log, chain: Chain { keystore, archiver, .. }, .. } = &self.sources;
+        let Sources { log, chain: Chain { keystore, archiver, peers, .. }, .. } = &self.sources;
         let view = log.view();
         let in_slot = archiver.as_ref().and_then(|archiver| archiver.checkpoint_in(slot).ok()).unwrap_or(InSlot::Nothing);
         SlotFacts {
@@ -290,6 +297,7 @@ impl Recorder {
             is_pruned: in_slot == InSlot::Pruned,
             is_forgotten: view.watermark >= Some(slot),
             signers: signers(in_slot),
+            has_p2p: peers.is_some(),
             seen: self.seen.of(slot),
         }
     }

@@ -32,6 +32,8 @@ pub(super) struct SlotFacts {
     pub(super) is_pruned: bool,
     /// The log has forgotten what was bound in the slot.
     pub(super) is_forgotten: bool,
+    /// Whether this replica takes part in the p2p network.
+    pub(super) has_p2p: bool,
     pub(super) seen: SlotSeen,
 }
 
@@ -106,8 +108,12 @@ impl SlotFacts {
         if ours_proposed {
             return self.circumstances();
         }
-        let detail = "the proposal is another proposer's, and those reach us by p2p only".to_owned();
-        (MissReason::NoP2p, detail)
+        if !self.has_p2p {
+            let detail = "the proposal is another proposer's, and those reach us by p2p only: set P2P_ENABLED=true".to_owned();
+            return (MissReason::NoP2p, detail);
+        }
+        let late = || (MissReason::Late, "this replica led, and the slot ended before its attestation was claimed".to_owned());
+        self.seen.unattested.clone().or_else(|| self.surroundings()).unwrap_or_else(late)
     }
 
     /// What the log would not grant comes first, then what the engines said, then what was seen around them.
@@ -144,38 +150,43 @@ impl SlotFacts {
         Some((MissReason::Floor, format!("nothing new is signed up to the floor {floor}")))
     }
 
-    fn circumstances(&self) -> (MissReason, String) {
+    /// Returns what this process saw of the cluster and of L1 that explains a miss.
+    fn surroundings(&self) -> Option<(MissReason, String)> {
         let seen = &self.seen;
-        if let Some(hindrance) = &seen.hindrance {
-            return hindrance.clone();
-        }
         if seen.looks == 0 {
-            return (MissReason::NotRunning, "this replica was started after the slot".to_owned());
+            return Some((MissReason::NotRunning, "this replica was started after the slot".to_owned()));
         }
         let mostly = |looks: u32| looks.saturating_mul(2) > seen.looks;
         if mostly(seen.sealed) {
             let detail = seen.halted.clone().unwrap_or_else(|| "the cluster was not open".to_owned());
-            return (MissReason::Sealed, detail);
+            return Some((MissReason::Sealed, detail));
         }
         let others_led = seen.leaders.iter().any(|leader| *leader != self.replica);
         if mostly(seen.unfit) && !others_led {
-            return (MissReason::Unfit, format!("this replica could not lead, and no other one did: {}", seen.unfit_for));
+            return Some((MissReason::Unfit, format!("this replica could not lead, and no other one did: {}", seen.unfit_for)));
         }
         if mostly(seen.leaderless) {
-            return (MissReason::NoQuorum, format!("no leader in {} of {} looks", seen.leaderless, seen.looks));
+            return Some((MissReason::NoQuorum, format!("no leader in {} of {} looks", seen.leaderless, seen.looks)));
         }
         if seen.leaders.len() > 1 {
             let leaders: Vec<String> = seen.leaders.iter().map(ToString::to_string).collect();
-            return (MissReason::Failover, format!("replicas {} led, one after the other", leaders.join(", ")));
+            return Some((MissReason::Failover, format!("replicas {} led, one after the other", leaders.join(", "))));
         }
         if let Some(leader) = seen.leaders.first().filter(|leader| **leader != self.replica) {
-            return (MissReason::LedElsewhere, format!("replica {leader} led: ask it"));
+            return Some((MissReason::LedElsewhere, format!("replica {leader} led: ask it")));
         }
         if let Some(reason) = &seen.halted {
-            return (MissReason::Halted, reason.clone());
+            return Some((MissReason::Halted, reason.clone()));
         }
         if mostly(seen.l1_silent) {
-            return (MissReason::L1Down, format!("L1 did not answer in {} of {} looks", seen.l1_silent, seen.looks));
+            return Some((MissReason::L1Down, format!("L1 did not answer in {} of {} looks", seen.l1_silent, seen.looks)));
+        }
+        None
+    }
+
+    fn circumstances(&self) -> (MissReason, String) {
+        if let Some(known) = self.seen.hindrance.clone().or_else(|| self.surroundings()) {
+            return known;
         }
         let claimed = self.bound.iter().any(|duty| duty.kind == DutyKind::AttestationsAndSigners);
         match claimed {
@@ -213,6 +224,7 @@ pub(super) mod tests {
             signers: None,
             is_pruned: false,
             is_forgotten: false,
+            has_p2p: false,
             seen: SlotSeen { looks: 100, leaders: vec![ME], ..SlotSeen::default() },
         }
     }
@@ -245,6 +257,9 @@ pub(super) mod tests {
         let theirs = SlotFacts { proposer: Some(THEIRS), signers: Some(vec![THEIRS]), ..facts() };
         let missed = judge(&theirs);
         assert_eq!(reasons(&theirs), [(DutyWord::Attestation, MissReason::NoP2p)]);
+        let mut with_p2p = SlotFacts { has_p2p: true, ..theirs.clone() };
+        with_p2p.seen.unattested = Some((MissReason::NotHeard, String::new()));
+        assert_eq!(reasons(&with_p2p), [(DutyWord::Attestation, MissReason::NotHeard)]);
         assert_eq!(missed[0].attesters, [OURS, ALSO_OURS]);
     }
 

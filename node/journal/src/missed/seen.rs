@@ -7,6 +7,7 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::{PublishHindrance, PublishReport};
 use ollin_rpc::view::MissReason;
 use ollin_sequencer::{Hindrance, SlotReport};
+use ollin_validator::{Obstacle, Unattested};
 
 /// Slots that are remembered one by one until they are judged; what was seen of those before is added up.
 const SLOTS: usize = 128;
@@ -42,6 +43,8 @@ pub(super) struct SlotSeen {
     pub(super) halted: Option<String>,
     /// What sequencer or publisher said last.
     pub(super) hindrance: Option<(MissReason, String)>,
+    /// Why the validator did not attest another proposer's checkpoint.
+    pub(super) unattested: Option<(MissReason, String)>,
 }
 
 /// The latest slots.
@@ -54,7 +57,7 @@ pub(super) struct Seen {
 
 impl SlotSeen {
     fn add(&mut self, later: Self) {
-        let Self { looks, leaderless, unfit, unfit_for, l1_silent, sealed, leaders, halted, hindrance } = later;
+        let Self { looks, leaderless, unfit, unfit_for, l1_silent, sealed, leaders, halted, hindrance, unattested } = later;
         self.looks = self.looks.saturating_add(looks);
         self.leaderless = self.leaderless.saturating_add(leaderless);
         self.unfit = self.unfit.saturating_add(unfit);
@@ -70,6 +73,7 @@ impl SlotSeen {
         }
         self.halted = halted;
         self.hindrance = hindrance.or(self.hindrance.take());
+        self.unattested = unattested.or(self.unattested.take());
     }
 }
 
@@ -108,6 +112,22 @@ impl Seen {
             Hindrance::Refused(refusal) => of_refusal(&refusal),
         };
         self.state(report.slot, reason, report.detail);
+    }
+
+    pub(super) fn validator(&mut self, Unattested { slot, obstacle }: Unattested) {
+        let reason = match &obstacle {
+            Obstacle::CommitteeUnread => MissReason::L1Down,
+            Obstacle::HatchOpen => MissReason::NotProposable,
+            Obstacle::CheckpointNotHeard { .. } | Obstacle::BlockNotHeard(_) => MissReason::NotHeard,
+            Obstacle::TransactionsMissing(_) => MissReason::TransactionsMissing,
+            Obstacle::ParentUnknown(_) => MissReason::L1Behind,
+            Obstacle::NotExecuted { .. } => MissReason::Late,
+            Obstacle::Invalid(_) => MissReason::InvalidProposal,
+            Obstacle::NoQuorum(_) => MissReason::NoQuorum,
+            Obstacle::Refused(refusal) => of_refusal(refusal),
+            Obstacle::SignerFailed(_) => MissReason::SignerFailed,
+        };
+        self.slot(slot).unattested = Some((reason, obstacle.to_string()));
     }
 
     pub(super) fn publisher(&mut self, report: PublishReport) {

@@ -172,12 +172,18 @@ pub enum MissReason {
     NotMined,
     /// It had landed, and L1 took it back.
     LostToReorg,
-    /// The duty needs the p2p network, in which this node does not take part yet.
+    /// The duty needs the p2p network, and `P2P_ENABLED` is off.
     NoP2p,
     /// No official node asked for it.
     NotAsked,
     /// An official node asked for it, and never showed a signature.
     NotSigned,
+    /// Another proposer's checkpoint, or one of its blocks, reached no replica.
+    NotHeard,
+    /// No peer delivered all transactions of another proposer's block.
+    TransactionsMissing,
+    /// Another proposer's block or checkpoint breaks a rule or a limit, or its execution gives another result.
+    InvalidProposal,
 }
 
 /// What an import took over.
