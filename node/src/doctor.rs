@@ -48,6 +48,6 @@ fn settings(config: NodeConfig) -> Settings {
         cluster_listen: config.cluster.listen,
         public: config.rpc.public,
         admin: config.rpc.admin,
-        external_ip: config.p2p.ip,
+        external_ip: config.external_ip,
     }
 }

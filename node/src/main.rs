@@ -6,6 +6,7 @@ mod admin;
 mod cli;
 mod companion;
 mod doctor;
+mod p2p;
 mod start;
 mod status;
 mod telemetry;
@@ -61,10 +62,11 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
                 return Ok(ExitCode::SUCCESS);
             }
             telemetry::init(&config.log)?;
-            let http = tokio::runtime::Builder::new_multi_thread().worker_threads(2).thread_name("http").enable_all().build()?;
-            let ended = runtime()?.block_on(start::run(config, http.handle().clone()));
+            let (http, p2p) = (side_runtime("http")?, config.p2p.as_ref().map(|_| side_runtime("p2p")).transpose()?);
+            let ended =
+                runtime()?.block_on(start::run(config, http.handle().clone(), p2p.as_ref().map(|p2p| p2p.handle().clone())));
             // A request under way is nobody's any more.
-            http.shutdown_background();
+            p2p.into_iter().chain([http]).for_each(tokio::runtime::Runtime::shutdown_background);
             if ended? == start::Ended::StartAnew {
                 return Err(start_anew().into());
             }
@@ -109,6 +111,11 @@ fn start_anew() -> std::io::Error {
         .exec(),
         Err(error) => error,
     }
+}
+
+/// Makes a runtime for work that strangers cause, so that it never keeps Raft's heartbeats waiting.
+fn side_runtime(name: &str) -> std::io::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_multi_thread().worker_threads(2).thread_name(name).enable_all().build()
 }
 
 fn runtime() -> std::io::Result<tokio::runtime::Runtime> {

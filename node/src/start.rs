@@ -4,6 +4,7 @@ mod engines;
 mod http;
 mod log;
 mod official;
+mod p2p;
 mod rollup;
 mod task;
 
@@ -24,10 +25,12 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin;
+use crate::p2p::Peering;
 use crate::status::{self, StatusFeed};
 use engines::Engines;
 use http::Http;
 use official::Serving;
+use p2p::P2p;
 use rollup::{Reached, Search};
 pub(crate) use task::{Ended, Signals};
 use task::{Tasks, ok, spawn};
@@ -46,6 +49,7 @@ struct Equipment {
     keystore: UnboundKeystore,
     ports: Option<Ports>,
     http: Http,
+    p2p: Option<P2p>,
 }
 
 /// The first look at L1, as of the opening of the log.
@@ -63,11 +67,11 @@ struct Running {
     to_start_anew: watch::Receiver<bool>,
 }
 
-/// Runs a replica until a signal or until one of its parts fails. `http`: where its HTTP ports are served.
+/// Runs a replica until a signal or until one of its parts fails. `http` and `p2p` are the runtimes of its HTTP ports and of its peers.
 ///
 /// # Errors
 /// What kept it from starting, or the part that failed.
-pub(crate) async fn run(config: NodeConfig, http: Handle) -> anyhow::Result<Ended> {
+pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -> anyhow::Result<Ended> {
     warn_of(&config);
     // First of all: whatever the start waits for, an order to stop is not lost, also where this is process 1 of a container.
     let mut signals = Signals::listen()?;
@@ -80,6 +84,7 @@ pub(crate) async fn run(config: NodeConfig, http: Handle) -> anyhow::Result<Ende
         keystore: config.keystore_path.as_deref().map_or_else(|| Ok(Keystore::without_keys()), Keystore::load)?,
         http: Http::bind(&config, http).await?,
         ports: config.ports.clone().map(Ports::open).transpose().context("the ports for official nodes")?,
+        p2p: config.p2p.as_ref().zip(p2p).map(|(config, runtime)| P2p::prepare(config, runtime)).transpose()?,
     };
     let look = if store.exists() {
         Look::Due
@@ -141,15 +146,16 @@ impl Replica {
     }
 
     fn start(&mut self, equipment: Equipment, reached: Option<&Reached>, reports: Reports) -> anyhow::Result<Running> {
-        let Equipment { outlets, keystore, ports, http } = equipment;
+        let Equipment { outlets, keystore, ports, http, p2p } = equipment;
         let keystore_warnings = keystore.lasting_warnings();
-        let chain = reached.map(|reached| self.engines().follow(reached, keystore, outlets)).transpose()?;
+        let chain = reached.map(|reached| self.engines().follow(reached, keystore, outlets, p2p.as_ref())).transpose()?;
         let leading = self.lead(chain.clone(), reports);
         let (missed, building) = match &chain {
-            Some(chain) => self.engines().work(chain, &leading)?,
+            Some(chain) => self.engines().work(chain, &leading, p2p.as_ref())?,
             None => (missed::nothing(self.log.replica()), None),
         };
-        let (transactions, readiness) = building.unzip();
+        let gossip = building.as_ref().and_then(|building| building.gossip.clone());
+        let (transactions, readiness) = building.map(|building| (building.transactions, building.readiness)).unzip();
         let activity = ports.as_ref().map(Ports::activity);
         let serving = ports
             .zip(chain.as_ref())
@@ -168,7 +174,8 @@ impl Replica {
             misses_l1: config.l1.is_some() && chain.is_none(),
             keystore_warnings,
             cluster_file: config.cluster.directory.join("cluster.json"),
-            p2p: config.p2p.clone(),
+            peering: gossip.clone().map(Peering),
+            wants_p2p: p2p.is_some(),
             leadership: leading.view(),
         });
         spawn(tasks, "status", ok(status.feed.run(shutdown.clone())));
@@ -177,9 +184,9 @@ impl Replica {
         // The engines of a full replica would end too; a witness has none, and one vote less must not go unnoticed.
         spawn(tasks, "signing log", ok(log::until_it_ends(log.role(), shutdown.clone())));
         let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1)));
-        let views = http.views(node.zip(transactions), config, status.views);
+        let views = http.views(node.zip(transactions), gossip.clone().map(Peering), config, status.views);
         let commands = http.serve(views, config, tasks, shutdown);
-        let sources = admin::Sources { log: log.clone(), chain, missed, ports: config.ports.clone() };
+        let sources = admin::Sources { log: log.clone(), chain, missed, ports: config.ports.clone(), gossip };
         spawn(tasks, "admin", ok(admin::serve(sources, leading.clone(), commands, shutdown.clone())));
         tracing::info!(replica = %config.cluster.replica, public = %config.rpc.public, admin = %config.rpc.admin, "replica started");
         Ok(Running { leading, serving, to_start_anew })

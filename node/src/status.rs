@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_archiver::{ArchiverHandle, ArchiverView, InSlot};
-use ollin_config::P2pConfig;
 use ollin_consensus::{ClusterFile, ClusterView, Evidence, MemberKind, Memory, Phase, Role, SigningLog, Supported};
 use ollin_drop_in::Activity;
 use ollin_guard::Duty;
@@ -27,6 +26,7 @@ use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
+use crate::p2p::Peering;
 use crate::transactions::Transactions;
 
 /// How often the status is gathered.
@@ -55,7 +55,10 @@ pub(crate) struct Sources {
     /// Codes only: the messages name files, and warnings are public.
     pub(crate) keystore_warnings: Vec<&'static str>,
     pub(crate) cluster_file: PathBuf,
-    pub(crate) p2p: P2pConfig,
+    /// Of a replica that takes part in the p2p network.
+    pub(crate) peering: Option<Peering>,
+    /// Whether its settings say that it should.
+    pub(crate) wants_p2p: bool,
     pub(crate) leadership: watch::Receiver<LeadershipSection>,
 }
 
@@ -153,6 +156,7 @@ impl StatusFeed {
         self.leadership.note(now_ms(), led, view.leader, view.term.get());
         let mut status = self.status(&view, role, archiver);
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
+        status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));
         if let Some(section) =
             status.official_nodes.as_ref().filter(|_| view.phase == Phase::Open && self.sources.activity.is_some())
         {
@@ -278,10 +282,13 @@ impl StatusFeed {
     }
 
     fn p2p_section(&self) -> P2pSection {
-        let P2pConfig { ip, port } = &self.sources.p2p;
-        let set = ip.is_some() || port.is_some();
-        let checked = if set { "settings checked, not yet in use: " } else { "" };
-        P2pSection { in_use: false, reason: Some(format!("{checked}{}", P2pConfig::REASON)) }
+        let reason = match &self.sources {
+            Sources { peering: Some(peering), .. } => return peering.section(),
+            Sources { wants_p2p: true, .. } => "it starts once L1 has answered",
+            Sources { transactions: None, misses_l1: false, .. } => "this replica builds no blocks, and needs no peers",
+            Sources { .. } => "P2P_ENABLED is off: this replica follows and publishes through L1 only",
+        };
+        P2pSection { reason: Some(reason.to_owned()), ..P2pSection::default() }
     }
 
     fn l1_section(&self) -> L1Section {

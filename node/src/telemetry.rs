@@ -8,17 +8,17 @@ use tracing_subscriber::EnvFilter;
 /// not answer, which the status shows.
 const OF_RAFT: &str = "openraft=warn,openraft::core::heartbeat=error,openraft::replication=error,\
     openraft::engine::handler::replication_handler=error";
+/// Libraries with their default directives. The p2p libraries warn of each bad packet, so any stranger could fill the log.
+const QUIET_UNLESS_NAMED: [(&str, &str); 4] =
+    [("openraft", OF_RAFT), ("discv5", "discv5=off"), ("libp2p", "libp2p=off"), ("yamux", "yamux=off")];
 
 /// Starts logging to standard output as configured.
 ///
 /// # Errors
 /// If the filter cannot be parsed or logging was started already.
 pub(crate) fn init(config: &LogConfig) -> anyhow::Result<()> {
-    let directives = if config.directives.contains("openraft") {
-        config.directives.clone()
-    } else {
-        format!("{},{OF_RAFT}", config.directives)
-    };
+    let unnamed = QUIET_UNLESS_NAMED.into_iter().filter(|(library, _)| !config.directives.contains(library));
+    let directives = unnamed.fold(config.directives.clone(), |directives, (_, quiet)| format!("{directives},{quiet}"));
     let filter = EnvFilter::try_new(&directives).with_context(|| format!("log filter {directives}"))?;
     let builder = tracing_subscriber::fmt().with_env_filter(filter);
     let started = if config.json { builder.json().try_init() } else { builder.with_ansi(false).try_init() };

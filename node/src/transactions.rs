@@ -19,7 +19,7 @@ pub(crate) const PROOFS_CHECKED: bool = false;
 #[derive(Clone)]
 pub(crate) struct Transactions {
     archiver: ArchiverHandle,
-    mempool: Mempool,
+    pub(crate) mempool: Mempool,
     pub(crate) executor: Executor,
     pub(crate) api: ChainApi,
 }
@@ -81,6 +81,6 @@ impl Transactions {
     }
 }
 
-fn gauge(name: &'static str, value: impl TryInto<u32>) {
+pub(crate) fn gauge(name: &'static str, value: impl TryInto<u32>) {
     metrics::gauge!(name).set(value.try_into().unwrap_or(u32::MAX));
 }

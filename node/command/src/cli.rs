@@ -66,7 +66,7 @@ pub enum ClusterCommand {
     ProceedWithout(ProceedArgs),
     /// Make a new cluster of the last replica of one whose quorum is lost for good; the slots that have begun are closed
     Recover(RecoverArgs),
-    /// Raise the version of the rules, when the programs of all members support the next one
+    /// Raise the version of the rules by one, when the programs of all members support the next one
     Upgrade(UpgradeArgs),
     #[command(flatten)]
     Members(MembersCommand),

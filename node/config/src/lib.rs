@@ -10,6 +10,7 @@ mod layer;
 mod log_filter;
 mod network;
 mod origin;
+mod p2p;
 mod parse;
 mod ports;
 mod print;
@@ -27,8 +28,9 @@ pub use companion::{CompanionRequest, CompanionSettings};
 use fault::Expected;
 pub use fault::{ConfigError, Fault};
 pub use network::is_public_chain;
+pub use p2p::P2pConfig;
 pub use request::{Environment, Modules, StartRequest};
-pub use section::{ClusterConfig, L1Config, LogConfig, P2pConfig, PublishingConfig, RpcConfig, SequencerConfig};
+pub use section::{ClusterConfig, L1Config, LogConfig, PublishingConfig, RpcConfig, SequencerConfig};
 pub use setting::SettingFlags;
 pub use slip::environment;
 
@@ -60,8 +62,10 @@ pub struct NodeConfig {
     pub publishing: PublishingConfig,
     /// This replica's place in its cluster.
     pub cluster: ClusterConfig,
-    /// Peer-to-peer settings: checked, not yet in use.
-    pub p2p: P2pConfig,
+    /// The address at which others reach this host, whether or not p2p is on.
+    pub external_ip: Option<std::net::IpAddr>,
+    /// The p2p network; `None` if this replica takes no part in it.
+    pub p2p: Option<P2pConfig>,
     /// Where outlet records go, if anywhere.
     pub outlet_record: Option<PathBuf>,
     /// The folder of armed failpoints; only in a build that has them.
@@ -125,13 +129,15 @@ impl NodeConfig {
                 "neither --sequencer nor OLLIN_DATABASE_PORT is given: this replica keeps the log, and serves no duty".to_owned(),
             );
         }
-        let p2p = P2pConfig::read(&mut reader, &mut notes);
+        let external_ip = reader.optional("p2p.ip", parse::external_ip);
+        let p2p =
+            P2pConfig::read(&mut reader, &mut notes, (data_directory.as_deref(), external_ip), modules.sequencer && !is_witness);
         let outlet_record = reader.optional("outlet_record", parse::path);
         let failpoints = reader.optional("failpoints", parse::failpoints);
         let planted = reader.optional("planted", parse::planted);
         let rules = reader.optional("next_rules", parse::next_rules).unwrap_or_default();
 
-        let complete = (data_directory, keystore_path, log, rpc, l1, sequencer, pool, publishing, cluster, p2p);
+        let complete = (data_directory, keystore_path, log, rpc, l1, sequencer, pool, publishing, cluster);
         let (
             Some(data_directory),
             Some(keystore_path),
@@ -142,7 +148,6 @@ impl NodeConfig {
             Some(pool),
             Some(publishing),
             Some(cluster),
-            Some(p2p),
         ) = complete
         else {
             return Err(ConfigError { faults });
@@ -163,6 +168,7 @@ impl NodeConfig {
             pool,
             publishing,
             cluster,
+            external_ip,
             p2p,
             outlet_record,
             failpoints,

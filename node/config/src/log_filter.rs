@@ -5,15 +5,17 @@
 use crate::fault::Expected;
 
 /// Libraries that say too much at `debug` and `trace`: they stay at `info` unless named.
-const LIBRARIES: [&str; 7] = ["h2", "hyper", "hyper_util", "openraft", "reqwest", "rustls", "tower"];
+const LIBRARIES: [&str; 11] =
+    ["discv5", "h2", "hyper", "hyper_util", "libp2p", "multistream_select", "openraft", "reqwest", "rustls", "tower", "yamux"];
 
 /// Official module names and the parts of this program that stand for them.
-const MODULES: [(&str, &[&str]); 15] = [
+const MODULES: [(&str, &[&str]); 16] = [
     ("archiver", &["ollin_archiver"]),
     ("sequencer", &["ollin_sequencer", "ollin_builder"]),
     ("sequencer-client", &["ollin_sequencer", "ollin_builder", "ollin_publisher"]),
     ("publisher", &["ollin_publisher"]),
-    ("validator", &["ollin_sequencer"]),
+    ("validator", &["ollin_sequencer", "ollin_validator", "ollin_builder"]),
+    ("p2p", &["ollin_p2p", "ollin_gossip"]),
     ("ethereum", &["ollin_l1"]),
     ("l1", &["ollin_l1"]),
     ("json-rpc", &["ollin_rpc"]),

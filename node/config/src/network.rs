@@ -18,13 +18,13 @@ pub fn is_public_chain(chain_id: u64) -> bool {
     PUBLIC_CHAIN_IDS.contains(&chain_id)
 }
 
-/// Holds the network against the chain id. Nobody may stake on a sequencer that checks no proofs and has no peers; a replica that only signs
-/// leaves both to official nodes, and runs on every network.
+/// Holds the network against the chain id. Nobody may stake on a sequencer that checks no proofs; a replica that only signs leaves
+/// that to official nodes, and runs on every network.
 pub(crate) fn check(reader: &mut Reader<'_>, modules: Modules, chain_id: Option<u64>) {
     let expected = reader.required("network", |name| chain_of(name, modules)).flatten();
     let Some(chain_id) = chain_id else { return };
     if modules.sequencer && is_public_chain(chain_id) {
-        let remedy = "this version has no p2p yet, and builds for development networks only. Without --sequencer it signs for official nodes";
+        let remedy = "this version checks no proofs yet, and builds for development networks only. Without --sequencer it signs for official nodes";
         reader.refuse("l1.chain_id", Expected::rule("no public chain").remedy(remedy));
     } else if let Some(expected) = expected.filter(|expected| *expected != chain_id) {
         reader.refuse("l1.chain_id", Expected::rule("the chain of NETWORK").remedy(format!("set L1_CHAIN_ID={expected}")));
@@ -41,7 +41,7 @@ fn chain_of(name: &str, modules: Modules) -> Result<Option<u64>, Expected> {
     match name {
         "local" => Ok(None),
         _ if !OFFICIAL.contains(&name) => Err(rule.remedy(format!("Unknown network: {name}"))),
-        _ if modules.sequencer => Err(rule.remedy(format!("cannot yet check proofs or reach peers on {name}"))),
+        _ if modules.sequencer => Err(rule.remedy(format!("cannot yet check proofs on {name}"))),
         "mainnet" => Ok(Some(MAINNET_CHAIN_ID)),
         _ => Ok(Some(SEPOLIA_CHAIN_ID)),
     }

@@ -47,6 +47,11 @@ impl<'a> Reader<'a> {
         self.layers.get(key).is_some()
     }
 
+    /// Tells whether the operator has given a setting another value than its default.
+    pub(crate) fn is_changed(&self, setting: &Setting) -> bool {
+        self.layers.get(setting.key).is_some_and(|value| Some(value.text.as_str()) != setting.default)
+    }
+
     /// Reports a value that is well formed but breaks a rule between settings.
     pub(crate) fn refuse(&mut self, key: &str, expected: Expected) {
         let Some(value) = self.layers.get(key) else {

@@ -1,6 +1,6 @@
 //! The sections of [`crate::NodeConfig`], each with the rules between its own settings.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -377,29 +377,4 @@ fn timers(reader: &mut Reader<'_>, mut timers: Timers) -> Timers {
         reader.refuse("cluster.election_timeout_ms", Expected::rule(rule));
     }
     timers
-}
-
-/// Peer-to-peer settings: checked, not yet in use.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct P2pConfig {
-    /// External address.
-    pub ip: Option<IpAddr>,
-    /// Port.
-    pub port: Option<u16>,
-}
-
-impl P2pConfig {
-    /// Why p2p is not in use, for status and log.
-    pub const REASON: &'static str = "this version follows and publishes through L1 only";
-
-    pub(crate) fn read(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<Self> {
-        let ip = reader.optional("p2p.ip", parse::external_ip);
-        let port = reader.optional("p2p.port", parse::port);
-        let set = [("P2P_IP", ip.map(|ip| ip.to_string())), ("P2P_PORT", port.map(|port| port.to_string()))];
-        let set: Vec<_> = set.into_iter().filter_map(|(name, value)| value.map(|value| format!("{name} {value}"))).collect();
-        if !set.is_empty() {
-            notes.push(format!("{}: checked, not yet in use ({})", set.join(", "), Self::REASON));
-        }
-        Some(Self { ip, port })
-    }
 }

@@ -247,8 +247,55 @@ pub(crate) static SETTINGS: Table = &[
     text("ports.secret_file", "OLLIN_PORTS_SECRET_FILE", "File with a line NAME SECRET for each official node"),
     text("ports.certificate", "OLLIN_PORTS_CERTIFICATE", "PEM file with the certificate of those two ports"),
     text("ports.key", "OLLIN_PORTS_KEY", "PEM file with its key"),
-    text("p2p.ip", "P2P_IP", "External address; checked, not yet in use").flag("p2p.p2pIp"),
-    text("p2p.port", "P2P_PORT", "Peer-to-peer port; checked, not yet in use").number().flag("p2p.p2pPort"),
+    text("p2p.enabled", "P2P_ENABLED", "Take part in the p2p network").switch().flag("p2p-enabled").default("false"),
+    text("p2p.ip", "P2P_IP", "IPv4 address at which peers reach this replica").flag("p2p.p2pIp"),
+    text("p2p.query_for_ip", "P2P_QUERY_FOR_IP", "Without P2P_IP, learn that address from other nodes")
+        .switch()
+        .flag("p2p.queryForIp")
+        .default("false"),
+    text("p2p.port", "P2P_PORT", "TCP and UDP port for peers").number().flag("p2p.p2pPort").default("40400"),
+    text("p2p.broadcast_port", "P2P_BROADCAST_PORT", "Port at which peers reach it, if that is another")
+        .number()
+        .flag("p2p.p2pBroadcastPort"),
+    text("p2p.listen_address", "P2P_LISTEN_ADDR", "Address on which that port listens")
+        .flag("p2p.listenAddress")
+        .default("0.0.0.0"),
+    text("p2p.private_key", "PEER_ID_PRIVATE_KEY", "Peer key; each replica needs its own").hidden(),
+    text(
+        "p2p.private_key_path",
+        "PEER_ID_PRIVATE_KEY_PATH",
+        "File of the peer key; unset: p2p-private-key in the data directory",
+    )
+    .flag("p2p.peerIdPrivateKeyPath"),
+    text("p2p.bootstrap_nodes", "BOOTSTRAP_NODES", "Records of the nodes that discovery asks first")
+        .list()
+        .flag("p2p.bootstrapNodes"),
+    text("p2p.bootstrap_nodes_as_full_peers", "P2P_BOOTSTRAP_NODES_AS_FULL_PEERS", "Dial those nodes as peers too")
+        .switch()
+        .default("false"),
+    text("p2p.bootstrap_node_version_check", "P2P_BOOTSTRAP_NODE_ENR_VERSION_CHECK", "Leave out those of another network")
+        .switch()
+        .default("false"),
+    text("p2p.discovery_disabled", "P2P_DISCOVERY_DISABLED", "Do not search for peers").switch().default("false"),
+    text("p2p.peer_check_interval_ms", "P2P_PEER_CHECK_INTERVAL_MS", "Pause between two searches").number().default("30000"),
+    text("p2p.max_peers", "P2P_MAX_PEERS", "Most peers").number().flag("p2p.maxPeerCount").default("100"),
+    text("p2p.trusted_peers", "P2P_TRUSTED_PEERS", "Records of peers that are always dialled and kept")
+        .list()
+        .flag("p2p.trustedPeers"),
+    text("p2p.private_peers", "P2P_PRIVATE_PEERS", "Records of peers that are treated like trusted ones")
+        .list()
+        .flag("p2p.privatePeers"),
+    text("p2p.preferred_peers", "P2P_PREFERRED_PEERS", "Such peers that get every message directly, and list this replica too")
+        .list()
+        .flag("p2p.preferredPeers"),
+    text("p2p.allow_only_validators", "P2P_ALLOW_ONLY_VALIDATORS", "Not supported: true is refused").switch(),
+    text("p2p.gossipsub_d", "P2P_GOSSIPSUB_D", "Peers in a topic's mesh").number().default("8"),
+    text("p2p.gossipsub_dlo", "P2P_GOSSIPSUB_DLO", "Fewest peers in that mesh").number().default("4"),
+    text("p2p.gossipsub_dhi", "P2P_GOSSIPSUB_DHI", "Most peers in that mesh").number().default("12"),
+    text("p2p.gossipsub_dlazy", "P2P_GOSSIPSUB_DLAZY", "Further peers that are told of new messages").number().default("8"),
+    text("p2p.gossipsub_interval_ms", "P2P_GOSSIPSUB_INTERVAL_MS", "Pause between two rounds of mesh maintenance")
+        .number()
+        .default("700"),
 ];
 
 /// Settings given as flags, by key.

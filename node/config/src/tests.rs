@@ -117,14 +117,14 @@ fn the_guides_environment_works_as_it_is() {
     assert_eq!(config.cluster.hand_over_patience, Duration::from_secs(10));
     assert!(config.sequencer.build_checkpoint_if_empty);
     assert_eq!(config.sequencer.l1_publishing_time, Duration::from_secs(1), "1 s on the development chain");
-    assert_eq!(config.p2p, P2pConfig { ip: Some("203.0.113.7".parse().unwrap()), port: Some(40400) });
+    assert_eq!(config.p2p, None);
     let p2p_notes: Vec<_> = config.notes.iter().filter(|note| note.contains("P2P")).collect();
     assert_eq!(p2p_notes.len(), 1, "said once: {p2p_notes:?}");
-    assert!(p2p_notes[0].contains("checked, not yet in use"));
+    assert!(p2p_notes[0].contains("Set P2P_ENABLED=true"));
 }
 
 #[test]
-fn a_public_l1_is_refused_in_a_version_without_p2p() {
+fn a_public_l1_is_refused_in_a_version_without_proofs() {
     let fault = only_fault(&[("L1_CHAIN_ID", "11155111")]);
     assert!(fault.contains("L1_CHAIN_ID") && fault.contains("no public chain"), "{fault}");
 }
@@ -214,7 +214,7 @@ fn all_faults_are_reported_at_once_with_key_value_and_rule() {
 fn other_networks_are_refused_by_name() {
     for name in ["testnet", "mainnet", "devnet", "alpha-testnet", "staging-public"] {
         let fault = only_fault(&[("NETWORK", name)]);
-        assert!(fault.ends_with(&format!("cannot yet check proofs or reach peers on {name}")), "{fault}");
+        assert!(fault.ends_with(&format!("cannot yet check proofs on {name}")), "{fault}");
     }
     assert!(only_fault(&[("NETWORK", "moon")]).ends_with("Unknown network: moon"));
 }
@@ -300,6 +300,7 @@ fn what_would_be_ignored_is_said_and_what_contradicts_is_refused() {
         ("VALIDATOR_PRIVATE_KEYS", "0xkey"),
         ("OLLIN_HEARTBEAT_INTERVALL_MS", "40"),
         ("BOOTSTRAP_NODES", "enr:x"),
+        ("P2P_MAX_PEERS", "7"),
         ("PATH", "/bin"),
         ("VALIDATOR_DISABLED", "false"),
     ]);
@@ -308,7 +309,7 @@ fn what_would_be_ignored_is_said_and_what_contradicts_is_refused() {
         "SEQ_MAX_L2_BLOCK_GAS is set, not yet in use",
         "VALIDATOR_PRIVATE_KEYS is set and ignored",
         "OLLIN_HEARTBEAT_INTERVALL_MS is set, but there is no such setting",
-        "BOOTSTRAP_NODES is set, not yet in use",
+        "BOOTSTRAP_NODES, P2P_MAX_PEERS: not in use, because p2p is off",
     ] {
         assert!(notes.contains(part), "{part} not in {notes}");
     }
@@ -342,7 +343,8 @@ fn log_levels_become_filters_that_the_subscriber_takes() {
         ("silent", "off"),
         (
             "verbose;trace:archiver",
-            "debug,h2=info,hyper=info,hyper_util=info,openraft=info,reqwest=info,rustls=info,tower=info,ollin_archiver=trace",
+            "debug,discv5=info,h2=info,hyper=info,hyper_util=info,libp2p=info,multistream_select=info,openraft=info,reqwest=info,\
+             rustls=info,tower=info,yamux=info,ollin_archiver=trace",
         ),
         ("info;debug:sequencer,archiver", "info,ollin_sequencer=debug,ollin_builder=debug,ollin_archiver=debug"),
         ("warn;debug:sequencer:publisher;error:raft", "warn,ollin_sequencer=debug,ollin_builder=debug,openraft=error"),
@@ -353,8 +355,8 @@ fn log_levels_become_filters_that_the_subscriber_takes() {
         assert_eq!(config.log.directives, directives, "{level}");
         EnvFilter::try_new(&config.log.directives).unwrap();
     }
-    let config = NodeConfig::load(&request(), &with(&[("LOG_LEVEL", "info;debug:p2p")])).unwrap();
-    assert!(config.notes.iter().any(|note| note.contains("LOG_LEVEL names p2p")));
+    let config = NodeConfig::load(&request(), &with(&[("LOG_LEVEL", "info;debug:prover")])).unwrap();
+    assert!(config.notes.iter().any(|note| note.contains("LOG_LEVEL names prover")));
     for wrong in ["loud", "info;debug", "info;loud:archiver", "info;debug:a=b", ";"] {
         assert!(only_fault(&[("LOG_LEVEL", wrong)]).starts_with("log.level (LOG_LEVEL) is "), "{wrong}");
     }
@@ -456,5 +458,43 @@ fn a_blocks_allocation_keeps_its_decimals() {
     assert_eq!([percent(&[]), percent(&[(NAME, "1.55")]), percent(&[(NAME, "2")])], [120, 155, 200]);
     for wrong in ["0", "0.9", "1.001", "1,2"] {
         assert!(only_fault(&[(NAME, wrong)]).contains("expected a factor from 1 to 100"), "{wrong}");
+    }
+}
+
+#[test]
+fn the_official_p2p_settings_are_read_and_bad_ones_are_refused_with_a_remedy() {
+    let key = ollin_p2p::PeerKey::generate();
+    let version = ollin_protocol::gossip::ProtocolVersion::new(31_337, Default::default(), 1);
+    let [record, unreachable] =
+        ["127.0.0.1:9", "0.0.0.0:9"].map(|address| key.record(&version, address.parse().unwrap(), 1).to_string());
+    let (on, secret) = (("P2P_ENABLED", "true"), key.expose());
+    let settings = [
+        on,
+        ("P2P_BROADCAST_PORT", "5"),
+        ("BOOTSTRAP_NODES", &record),
+        ("P2P_PRIVATE_PEERS", &record),
+        ("PEER_ID_PRIVATE_KEY", &secret),
+    ];
+    let config = NodeConfig::load(&request(), &with(&settings)).unwrap();
+    assert!(!config.print().contains(&secret[8..]));
+    let P2pConfig { network, key: given, .. } = config.p2p.unwrap();
+    assert_eq!((network.listen.to_string().as_str(), network.external_port, network.listed.len()), ("0.0.0.0:40400", 5, 1));
+    assert_eq!(
+        (network.discovery.unwrap().bootnodes.len(), network.mesh, given),
+        (1, ollin_p2p::MeshConfig::default(), Some(key))
+    );
+
+    let second_is_bad = format!("{record},enr:x");
+    for (setting, words) in [
+        (("P2P_IP", "2001:db8::1"), "official nodes dial nothing else"),
+        (("P2P_TRUSTED_PEERS", &second_is_bad), "entry 2: it is no valid node record"),
+        (("BOOTSTRAP_NODES", &unreachable), "a UDP port"),
+        (("P2P_ALLOW_ONLY_VALIDATORS", "true"), "does not ask its peers to authenticate"),
+        (("P2P_GOSSIPSUB_D", "13"), "P2P_GOSSIPSUB_DHI (12)"),
+        (("P2P_MAX_PEERS", "0"), "P2P_MAX_PEERS"),
+        (("PEER_ID_PRIVATE_KEY", &secret[..70]), "64 hexadecimal digits"),
+    ] {
+        let fault = only_fault(&[on, setting]);
+        assert!(fault.contains(words) && !fault.contains(&secret[8..70]), "{fault}");
     }
 }

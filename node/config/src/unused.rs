@@ -24,15 +24,12 @@ const PREFIXES: [&str; 15] = [
 ];
 
 /// Further variables of the official node. Source: npm @aztec/foundation 4.1.2, `src/config/env_var.ts`.
-const NAMES: [&str; 17] = [
-    "BOOTSTRAP_NODES",
+const NAMES: [&str; 14] = [
     "COINBASE",
     "ENABLE_VERSION_CHECK",
     "ETHEREUM_DEBUG_HOSTS",
     "FEE_RECIPIENT",
     "GOVERNANCE_PROPOSER_PAYLOAD_ADDRESS",
-    "PEER_ID_PRIVATE_KEY",
-    "PEER_ID_PRIVATE_KEY_PATH",
     "RPC_SIMULATE_PUBLIC_MAX_GAS_LIMIT",
     "SYNC_MODE",
     "SYNC_SNAPSHOTS_URL",

@@ -1,10 +1,11 @@
 //! Before attesters are bound: are their keys at work elsewhere (safety rule R9)?
 //!
-//! Heard is what came to L1: attestations in checkpoints that were proposed in the latest slots. The p2p network, where they are heard
-//! first, is not taken part in yet. Silence proves nothing, for a key may not have been in any of those committees; a sound is proof.
+//! Heard is what came to L1: attestations in checkpoints that were proposed in the latest slots. A replica with p2p also knows
+//! the attestations that gossip has brought since its start. Silence proves nothing, for a key may not have been in any of those committees; a sound is proof.
 
 use std::collections::BTreeMap;
 
+use alloy_primitives::Address;
 use ollin_archiver::{AtWork, keys_at_work};
 use ollin_guard::{Binding, Duty, DutyKind, Usage};
 use ollin_l1::{L1, Shown};
@@ -43,6 +44,19 @@ pub struct Hearing<'a> {
     pub accept: &'a [String],
     /// The operator's `--listen`.
     pub slots: Option<u64>,
+    /// The slot and the root of the latest attestation that gossip has brought of each key.
+    pub gossiped: BTreeMap<Address, (Slot, SigningRoot)>,
+}
+
+impl Before {
+    /// Tells whether an attestation cannot be one of whoever handed the key over.
+    fn is_foreign(&self, attester: Address, slot: Slot, root: &SigningRoot) -> bool {
+        match self {
+            Self::Unknown => true,
+            Self::Imported(duties) => !is_handed_over(duties, Duty { attester, slot, kind: DutyKind::Attestation }, root),
+            Self::StopLine(line) => slot > *line,
+        }
+    }
 }
 
 impl Hearing<'_> {
@@ -54,6 +68,9 @@ impl Hearing<'_> {
     pub async fn hold(&self, l1: Option<&L1>, begun: Slot) -> Result<(), CommandRefused> {
         self.require_word()?;
         let slots = listened_slots(self.binding.chain_id, self.slots);
+        if slots > 0 && !self.accepts(AT_WORK) {
+            self.judge_gossip(begun.saturating_sub(slots))?;
+        }
         let Some(l1) = l1.filter(|_| slots > 0 && !self.accepts(AT_WORK)) else {
             tracing::warn!(slots, readable = l1.is_some(), accepted = ?self.accept, "attesters are bound without listening for their keys on L1");
             return Ok(());
@@ -62,6 +79,22 @@ impl Hearing<'_> {
         let heard =
             heard.map_err(|error| CommandRefused::new("l1", format!("L1 cannot be read for the keys at work: {error}")))?;
         judge(heard, &self.before, slots)
+    }
+
+    /// Refuses a key that was heard attesting since `from`. L1 shows only two thirds of a slot's attestations, and gossip all.
+    fn judge_gossip(&self, from: Slot) -> Result<(), CommandRefused> {
+        let mut heard =
+            self.gossiped.iter().filter(|(attester, (slot, _))| *slot >= from && self.binding.attesters.contains_key(*attester));
+        let Some((attester, (slot, _))) = heard.find(|(attester, (slot, root))| self.before.is_foreign(**attester, *slot, root))
+        else {
+            return Ok(());
+        };
+        let message = format!(
+            "the key of attester {attester} is at work elsewhere: its attestation in slot {slot} was heard by gossip. Two signers of one key \
+             cost its stake. Stop that one for good, and take over its duties (`ollin duties import`). If you know that it is stopped, \
+             give the command again with `--accept {AT_WORK}`"
+        );
+        Err(CommandRefused::new(AT_WORK, message))
     }
 
     /// The keys of official nodes are usually at work, and silence on L1 does not show the contrary.
@@ -91,12 +124,7 @@ impl Hearing<'_> {
 }
 
 fn judge(heard: Shown<AtWork>, before: &Before, slots: u64) -> Result<(), CommandRefused> {
-    let is_foreign = |one: &AtWork| match before {
-        Before::Unknown => true,
-        Before::Imported(duties) => !is_handed_over(duties, one),
-        Before::StopLine(line) => one.slot > *line,
-    };
-    match heard.events.into_iter().find(is_foreign) {
+    match heard.events.into_iter().find(|one| before.is_foreign(one.attester, one.slot, &one.root)) {
         None if heard.is_partial => Err(CommandRefused::new(
             "l1",
             format!(
@@ -111,10 +139,9 @@ fn judge(heard: Shown<AtWork>, before: &Before, slots: u64) -> Result<(), Comman
 
 /// Whether an attestation is of the cluster that handed its attester over: the very one that the import binds, or one before the last duty that
 /// it has for the attester, for not every duty of that time was kept.
-fn is_handed_over(imported: &BTreeMap<Duty, SigningRoot>, one: &AtWork) -> bool {
-    let duty = Duty { slot: one.slot, kind: DutyKind::Attestation, attester: one.attester };
-    let last = || imported.keys().filter(|known| known.attester == one.attester).map(|known| known.slot).max();
-    imported.get(&duty).map_or_else(|| Some(one.slot) <= last(), |root| *root == one.root)
+fn is_handed_over(imported: &BTreeMap<Duty, SigningRoot>, duty: Duty, root: &SigningRoot) -> bool {
+    let last = || imported.keys().filter(|known| known.attester == duty.attester).map(|known| known.slot).max();
+    imported.get(&duty).map_or_else(|| Some(duty.slot) <= last(), |imported| imported == root)
 }
 
 /// How far back is listened. On the development chain only if it is asked for; elsewhere never less than the standard.
@@ -146,11 +173,8 @@ mod tests {
         let [root, another] = [3, 4].map(|byte| SigningRoot::new(B256::repeat_byte(byte)));
         let duty = Duty { slot: Slot::new(20), kind: DutyKind::Attestation, attester: ours };
         let is_known = |attester, slot, root| {
-            let (l1_block, transaction) = (L1BlockNumber::new(1), B256::ZERO);
-            is_handed_over(
-                &BTreeMap::from([(duty, SigningRoot::new(B256::repeat_byte(3)))]),
-                &AtWork { attester, slot: Slot::new(slot), root, l1_block, transaction },
-            )
+            let imported = BTreeMap::from([(duty, SigningRoot::new(B256::repeat_byte(3)))]);
+            is_handed_over(&imported, Duty { attester, slot: Slot::new(slot), ..duty }, &root)
         };
         assert!(is_known(ours, 20, root) && is_known(ours, 10, another), "it did not keep every duty");
         assert!(!is_known(ours, 20, another), "somebody else signed the same duty");
@@ -196,8 +220,21 @@ mod tests {
             (DEVELOPMENT_CHAIN, Usage::DropIn, Before::Unknown, AT_WORK, None),
         ] {
             let binding = &Binding { chain_id, rollup: Address::ZERO, attesters: [(Address::ZERO, usage)].into() };
-            let hearing = Hearing { binding, before, accept: &[word.to_owned()], slots: None };
+            let hearing = Hearing { binding, before, accept: &[word.to_owned()], slots: None, gossiped: BTreeMap::new() };
             assert_eq!(hearing.require_word().err().map(|refused| refused.code).as_deref(), refusal, "{hearing:?}");
         }
+    }
+
+    #[test]
+    fn a_key_that_was_heard_by_gossip_is_at_work_unless_it_was_handed_over_after_that() {
+        let attester = Address::repeat_byte(1);
+        let binding =
+            &Binding { chain_id: DEVELOPMENT_CHAIN, rollup: Address::ZERO, attesters: [(attester, Usage::Native)].into() };
+        let is_refused = |before, from| {
+            let gossiped = [(attester, (Slot::new(9), SigningRoot::new(Default::default())))].into();
+            Hearing { binding, before, accept: &[], slots: None, gossiped }.judge_gossip(Slot::new(from)).is_err()
+        };
+        assert!(is_refused(Before::Unknown, 9) && is_refused(Before::StopLine(Slot::new(8)), 0));
+        assert!(!is_refused(Before::Unknown, 10) && !is_refused(Before::StopLine(Slot::new(9)), 0));
     }
 }

@@ -19,6 +19,7 @@ use ollin_execution::{AllowList, Runtime};
 use ollin_l1::L1;
 use ollin_mempool::Mempool;
 
+pub(crate) use self::checkpoint::header as checkpoint_header;
 use crate::call::{CallError, Outcome, Params, optional, result};
 use crate::committee::Committees;
 use crate::view::L2Tips;

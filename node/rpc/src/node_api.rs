@@ -1,9 +1,11 @@
-//! The `node_*` methods: those about the node itself, and the way to those over the chain.
+//! The `node_*` and `p2p_*` methods: those about the node itself, and the way to those over the chain.
 
 use crate::call::{CallError, Outcome, Params, optional, result};
 use crate::chain_api::{ChainApi, ChainMethod};
 use crate::envelope::Api;
+use crate::p2p_api::{self, P2pView};
 use crate::port::{NodeDescription, Views};
+use crate::view::NodeInfo;
 
 /// Methods of the public port.
 ///
@@ -23,6 +25,8 @@ pub(crate) enum NodeMethod {
     L1ContractAddresses,
     ProtocolContractAddresses,
     EncodedEnr,
+    Peers,
+    Attestations,
     Chain(ChainMethod),
 }
 
@@ -33,8 +37,12 @@ impl Api for NodeApi<'_> {
     type Method = NodeMethod;
 
     fn find(&self, namespace: &str, name: &str) -> Option<NodeMethod> {
-        if namespace != "node" || self.0.node.is_none() {
-            return None;
+        self.0.node.as_ref()?;
+        match (namespace, name) {
+            ("p2p", "getPeers") => return Some(NodeMethod::Peers),
+            ("p2p", "getCheckpointAttestationsForSlot") => return Some(NodeMethod::Attestations),
+            ("p2p", "getEncodedEnr" | "getPendingTxs" | "getPendingTxCount") | ("node", _) => {}
+            _ => return None,
         }
         Some(match name {
             "getL2Tips" => NodeMethod::L2Tips,
@@ -59,13 +67,14 @@ impl Api for NodeApi<'_> {
         let Some(NodeDescription { info: description, .. }) = &self.0.node else { return Ok(None) };
         // The status is gathered in intervals. A wallet that has a receipt must find its block among the tips at once.
         let tips = || self.0.chain.as_ref().map_or_else(|| *self.0.l2_tips.borrow(), ChainApi::tips);
+        let network = self.0.p2p.as_deref();
         match method {
             NodeMethod::L2Tips => result(tips()),
             NodeMethod::BlockNumber => result(tips().proposed.number),
             NodeMethod::ProvenBlockNumber => result(tips().proven.block.number),
             NodeMethod::CheckpointedBlockNumber => result(tips().checkpointed.block.number),
             NodeMethod::CheckpointNumber => result(tips().checkpointed.checkpoint.number),
-            NodeMethod::NodeInfo => result(&**description),
+            NodeMethod::NodeInfo => result(NodeInfo { enr: network.map(P2pView::enr), ..NodeInfo::clone(description) }),
             NodeMethod::Ready => result(*self.0.ready.borrow()),
             NodeMethod::Version => result(description.rollup_version),
             NodeMethod::ChainId => result(description.l1_chain_id),
@@ -73,7 +82,9 @@ impl Api for NodeApi<'_> {
             NodeMethod::L1ContractAddresses => result(&description.l1_contract_addresses),
             NodeMethod::ProtocolContractAddresses => result(&description.protocol_contract_addresses),
             // Without p2p there is no record, and a void result has no `result` key.
-            NodeMethod::EncodedEnr => optional(description.enr.as_deref()),
+            NodeMethod::EncodedEnr => optional(network.map(P2pView::enr)),
+            NodeMethod::Peers => p2p_api::get_peers(network),
+            NodeMethod::Attestations => p2p_api::get_attestations(network, &params),
             NodeMethod::Chain(method) => self.0.chain.as_ref().ok_or(CallError::Unavailable)?.call(method, params).await,
         }
     }

@@ -9,6 +9,7 @@ use crate::admin::AdminCommand;
 use crate::admin_key::AdminKey;
 use crate::chain_api::ChainApi;
 use crate::limit::Limits;
+use crate::p2p_api::P2pView;
 use crate::view::{AdminConfig, ClusterStatus, L2Tips, NodeInfo, VersionHeaders};
 
 /// What the public port shows.
@@ -22,6 +23,8 @@ pub struct Views {
     pub node: Option<NodeDescription>,
     /// Blocks, state and pool; there where `node` is.
     pub chain: Option<ChainApi>,
+    /// The p2p network, if this replica takes part in it.
+    pub p2p: Option<Arc<dyn P2pView>>,
     /// Whether the node is ready, for `node_isReady`.
     pub ready: watch::Receiver<bool>,
     /// Renders the metrics in Prometheus' text format.

@@ -63,7 +63,9 @@ impl Sources {
         let begun = self.begun_slot(Usage::DropIn).await?;
         after.map_or(Ok(()), |stop_line| self.require_recent(stop_line, begun, accept))?;
         let before = after.map_or(Before::Unknown, Before::StopLine);
-        Hearing { binding, before, accept, slots: None }.hold(self.chain()?.l1.as_ref(), begun).await?;
+        Hearing { binding, before, accept, slots: None, gossiped: self.gossiped() }
+            .hold(self.chain()?.l1.as_ref(), begun)
+            .await?;
         let (drop_in, floor) = (self.log.drop_in(), begun.max(after.unwrap_or_default()));
         let not_added = |error| if let CreateError::Command(error) = &error { of_command(error) } else { of_creation(&error) };
         drop_in.declare(family).await.map_err(not_added)?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{Binding, ClusterView, CreateError, Phase, Usage, in_full};
+use ollin_consensus::{Binding, ClusterView, CreateError, Phase, RulesVersion, Usage, in_full};
 use ollin_drop_in::database_name;
 use ollin_evidence::listen::{Before, Hearing, UNHEARD};
 use ollin_guard::interchange::{Doubt, Interchange};
@@ -67,10 +67,11 @@ impl Sources {
         } else {
             Before::Unknown
         };
-        Hearing { binding: &binding, before, accept: &order.accept, slots: order.listen_slots }
+        Hearing { binding: &binding, before, accept: &order.accept, slots: order.listen_slots, gossiped: self.gossiped() }
             .hold(chain.l1.as_ref(), floor)
             .await?;
         let attesters: Vec<_> = binding.attesters.keys().copied().collect();
+        self.raise_rules_for_gossip().await;
         self.declare(family).await?;
         self.log.create_cluster(binding, floor).await.map_err(|error| of_creation(&error))?;
         let view = self.log.view();
@@ -82,6 +83,20 @@ impl Sources {
         let database_url = ports.and_then(|ports| node_settings::database_url(ports, &view));
         let companion = ports.and_then(|ports| node_settings::companion(ports, &view));
         Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url, companion })
+    }
+
+    /// Raises the rules of a new cluster with p2p to the version that takes evidence from gossip. If that fails, the status says so.
+    async fn raise_rules_for_gossip(&self) {
+        let mut version = self.log.rules();
+        while self.gossip.is_some() && version < RulesVersion::GOSSIP {
+            match self.log.upgrade().await {
+                Ok(upgraded) if !upgraded.already => version = upgraded.version,
+                Ok(_) => return,
+                Err(error) => {
+                    return tracing::warn!(%error, "the rules are not raised for p2p: run `ollin cluster upgrade` later");
+                }
+            }
+        }
     }
 
     /// What an import, or a creation that was cut short, has bound; else the attesters of the order and of the keystore.
@@ -143,7 +158,7 @@ impl Sources {
             self.require_recent(file.stop_line(), begun, accept)?;
         }
         let before = Before::Imported(file.duties().clone());
-        Hearing { binding, before, accept, slots: None }.hold(self.chain()?.l1.as_ref(), begun).await
+        Hearing { binding, before, accept, slots: None, gossiped: self.gossiped() }.hold(self.chain()?.l1.as_ref(), begun).await
     }
 
     /// Official nodes sign nothing between import and creation, which needs L1, the clock and a quorum; and afterwards a port.

@@ -1,13 +1,16 @@
 //! What the admin port's commands work on.
 
+use std::collections::BTreeMap;
+
 use alloy_primitives::Address;
 use ollin_config::is_public_chain;
 use ollin_consensus::{Binding, Phase, SigningLog, Usage};
 use ollin_drop_in::PortsConfig;
 use ollin_evidence::listen::UNHEARD;
+use ollin_gossip::Gossip;
 use ollin_journal::missed::MissedFeed;
 use ollin_lead::Chain;
-use ollin_protocol::units::Slot;
+use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_rpc::CommandRefused;
 
 use super::refusal::refused;
@@ -19,12 +22,19 @@ pub(crate) struct Sources {
     pub(crate) chain: Option<Chain>,
     pub(crate) missed: MissedFeed,
     pub(crate) ports: Option<PortsConfig>,
+    /// `None` where p2p is off.
+    pub(crate) gossip: Option<Gossip>,
 }
 
 impl Sources {
     pub(super) fn chain(&self) -> Result<&Chain, CommandRefused> {
         let message = "this replica is a witness and holds no keys, or L1 has not answered yet: ask another one";
         self.chain.as_ref().filter(|chain| !chain.is_witness).ok_or_else(|| refused("witness", message.to_owned()))
+    }
+
+    /// Returns the latest attestation that gossip has brought of each key in the keystore.
+    pub(super) fn gossiped(&self) -> BTreeMap<Address, (Slot, SigningRoot)> {
+        self.gossip.as_ref().map(Gossip::heard_keys).unwrap_or_default()
     }
 
     /// These attesters, for the rollup that this replica reads.

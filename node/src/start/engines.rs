@@ -9,14 +9,17 @@ use ollin_clock::{HeadFeed, HeadPoll, Horizon, Retention};
 use ollin_config::NodeConfig;
 use ollin_consensus::SigningLog;
 use ollin_evidence::EvidenceScan;
+use ollin_gossip::Gossip;
 use ollin_journal::missed::{self, MissedFeed};
 use ollin_keystore::{OutletRecord, UnboundKeystore};
 use ollin_l1::L1;
 use ollin_lead::{Chain, LeadHandle, signers};
 use ollin_publisher::{Publisher, PublisherConfig};
 use ollin_sequencer::{Readiness, Rehearsal, Sequencer, SequencerConfig};
+use ollin_validator::{Attester, Validator};
 use tokio_util::sync::CancellationToken;
 
+use super::p2p::P2p;
 use super::rollup::Reached;
 use super::task::{Tasks, ok, spawn};
 use crate::transactions::Transactions;
@@ -33,7 +36,12 @@ pub(super) struct Engines<'a> {
 }
 
 /// What the status reads of a replica that builds.
-type Building = (Transactions, Readiness);
+pub(super) struct Building {
+    pub(super) transactions: Transactions,
+    pub(super) readiness: Readiness,
+    /// `None` where p2p is off.
+    pub(super) gossip: Option<Gossip>,
+}
 
 impl Engines<'_> {
     /// Starts following L1: all of the rollup to build, its head to sign.
@@ -42,6 +50,7 @@ impl Engines<'_> {
         reached: &Reached,
         keystore: UnboundKeystore,
         outlets: Option<OutletRecord>,
+        p2p: Option<&P2p>,
     ) -> anyhow::Result<Chain> {
         let Self { config, log, ref mut tasks, shutdown } = *self;
         let (outline, l1) = (reached.outline.clone(), reached.l1.clone());
@@ -59,11 +68,25 @@ impl Engines<'_> {
         spawn(tasks, "slot's clock", ok(horizon.clone().run(shutdown.clone())));
         let keystore =
             Arc::new(keystore.bind(config.cluster.replica, outline.rollup().chain_id, outline.rollup().address, outlets));
-        Ok(Chain { outline, head, horizon, l1, archiver, keystore, is_witness: config.cluster.witness, peers: None })
+        Ok(Chain {
+            outline,
+            head,
+            horizon,
+            l1,
+            archiver,
+            keystore,
+            is_witness: config.cluster.witness,
+            peers: p2p.map(P2p::peers),
+        })
     }
 
     /// Starts all the rest.
-    pub(super) fn work(&mut self, chain: &Chain, leading: &LeadHandle) -> anyhow::Result<(MissedFeed, Option<Building>)> {
+    pub(super) fn work(
+        &mut self,
+        chain: &Chain,
+        leading: &LeadHandle,
+        p2p: Option<&P2p>,
+    ) -> anyhow::Result<(MissedFeed, Option<Building>)> {
         let Self { config, log, ref mut tasks, shutdown } = *self;
         let sources = missed::Sources { log: log.clone(), chain: chain.clone(), leadership: leading.view() };
         let (recorder, reports, missed) = missed::Recorder::open(sources, &config.data_directory)?;
@@ -78,14 +101,28 @@ impl Engines<'_> {
         };
         let scan = EvidenceScan::new(log.clone(), l1.clone(), chain.head.clone());
         spawn(tasks, "scan of L1 for foreign signatures", ok(scan.run(shutdown.clone())));
-        Ok((missed, chain.archiver.as_ref().map(|archiver| self.build(chain, l1, archiver, reports)).transpose()?))
+        Ok((missed, chain.archiver.as_ref().map(|archiver| self.build(chain, (l1, archiver), reports, p2p)).transpose()?))
     }
 
-    fn build(&mut self, chain: &Chain, l1: &L1, archiver: &ArchiverHandle, reports: missed::Reports) -> anyhow::Result<Building> {
-        let Self { config, log, ref mut tasks, shutdown } = *self;
-        let (transactions, exchange) = Transactions::open(l1, archiver, log, config)?;
-        spawn(tasks, "exchange of transactions", ok(exchange.run(shutdown.clone())));
+    fn build(
+        &mut self,
+        chain: &Chain,
+        (l1, archiver): (&L1, &ArchiverHandle),
+        reports: missed::Reports,
+        p2p: Option<&P2p>,
+    ) -> anyhow::Result<Building> {
+        let (transactions, exchange) = Transactions::open(l1, archiver, self.log, self.config)?;
         let (executor, keystore) = (transactions.executor.clone(), || Arc::clone(&chain.keystore));
+        let gossip =
+            p2p.map(|p2p| self.join_network(p2p, (l1, archiver), keystore(), transactions.mempool.clone())).transpose()?;
+        let Self { config, log, ref mut tasks, shutdown } = *self;
+        spawn(tasks, "exchange of transactions", ok(exchange.run(shutdown.clone())));
+        if let Some(gossip) = gossip.clone() {
+            let attester = Attester { log: log.clone(), keystore: keystore(), timeout: CLAIM_TIMEOUT };
+            let validator =
+                Validator::new(attester, gossip, executor.clone(), l1.clone(), chain.horizon.clone(), reports.validator);
+            spawn(tasks, "validator", ok(validator.run(shutdown.clone())));
+        }
         let policy = BlockPolicy {
             min_transactions: usize::try_from(config.sequencer.min_txs_per_block).unwrap_or(usize::MAX),
             builds_if_empty: config.sequencer.build_checkpoint_if_empty,
@@ -93,11 +130,13 @@ impl Engines<'_> {
             max_per_checkpoint: config.sequencer.max_txs_per_checkpoint,
             allocation_percent: config.sequencer.block_allocation_percent,
         };
+        let policy = if gossip.is_some() { policy.among_peers() } else { policy }.within(config.pool.limits);
         let engine =
             SequencerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, policy, claim_timeout: CLAIM_TIMEOUT };
         let (readiness, drafts) = Readiness::open(log.clone());
         let sequencer =
-            Sequencer::new(log.clone(), keystore(), l1.clone(), executor.clone(), readiness.clone(), engine, reports.sequencer);
+            Sequencer::new(log.clone(), keystore(), l1.clone(), executor.clone(), readiness.clone(), engine, reports.sequencer)
+                .with_gossip(gossip.clone());
         spawn(tasks, "sequencer", ok(sequencer.run(chain.horizon.clone(), shutdown.clone())));
         spawn(tasks, "rehearsal", ok(Rehearsal::new(drafts, log.clone(), l1.clone(), executor).run(shutdown.clone())));
         let engine = PublisherConfig {
@@ -108,6 +147,6 @@ impl Engines<'_> {
         };
         let publisher = Publisher::new(log.clone(), keystore(), l1.clone(), archiver.clone(), engine, reports.publisher);
         spawn(tasks, "publisher", ok(publisher.run(shutdown.clone())));
-        Ok((transactions, readiness))
+        Ok(Building { transactions, readiness, gossip })
     }
 }

@@ -9,13 +9,14 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use ollin_config::NodeConfig;
 use ollin_l1::{L1, Surroundings};
 use ollin_rpc::view::{AdminConfig, L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
-use ollin_rpc::{AdminCommand, AdminKey, AdminViews, NodeDescription, Views, serve_admin, serve_public};
+use ollin_rpc::{AdminCommand, AdminKey, AdminViews, NodeDescription, P2pView, Views, serve_admin, serve_public};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::task::{Tasks, ok, spawn};
+use crate::p2p::Peering;
 use crate::status::Feeds;
 use crate::transactions::{PROOFS_CHECKED, Transactions};
 
@@ -51,7 +52,13 @@ impl Http {
     }
 
     /// What both ports show.
-    pub(super) fn views(&self, node: Option<(NodeDescription, Transactions)>, config: &NodeConfig, feeds: Feeds) -> Views {
+    pub(super) fn views(
+        &self,
+        node: Option<(NodeDescription, Transactions)>,
+        peering: Option<Peering>,
+        config: &NodeConfig,
+        feeds: Feeds,
+    ) -> Views {
         let (metrics, process) = (self.metrics.clone(), metrics_process::Collector::default());
         process.describe();
         let (node, chain) = node.map(|(node, transactions)| (node, transactions.api)).unzip();
@@ -60,6 +67,7 @@ impl Http {
             cluster: feeds.cluster,
             node,
             chain,
+            p2p: peering.map(|peering| Arc::new(peering) as Arc<dyn P2pView>),
             ready: feeds.ready,
             metrics: Arc::new(move || {
                 process.collect();

@@ -121,7 +121,7 @@ fn attestation(entry: CommitteeEntry) -> Value {
     json!({ "address": format!("{address:#x}"), "signature": format!("0x{signature}") })
 }
 
-fn header(header: &CheckpointHeader) -> Value {
+pub(crate) fn header(header: &CheckpointHeader) -> Value {
     json!({
         "lastArchiveRoot": header.last_archive_root,
         "blockHeadersHash": header.block_headers_hash,

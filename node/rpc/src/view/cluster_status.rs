@@ -4,6 +4,7 @@ use alloy_primitives::{Address, B256};
 use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
 use serde::{Deserialize, Serialize};
 
+use super::P2pSection;
 use super::decimal;
 use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
@@ -309,14 +310,4 @@ pub struct FrozenAttester {
     pub root: B256,
     /// Where it was seen.
     pub seen: String,
-}
-
-/// State of p2p.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct P2pSection {
-    /// Whether this replica takes part.
-    pub in_use: bool,
-    /// Why not.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
 }

@@ -8,12 +8,13 @@ mod l2_tips;
 mod leadership;
 mod node_description;
 mod official_nodes;
+mod p2p;
 mod transactions;
 
 pub use admin_config::AdminConfig;
 pub use cluster_status::{
-    ClusterStatus, DutyState, DutyWord, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, Member, P2pSection,
-    ProtectionWord, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleWord, RulesSection, Warning,
+    ClusterStatus, DutyState, DutyWord, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, Member, ProtectionWord,
+    PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleWord, RulesSection, Warning,
 };
 pub use duties::{
     AttesterMoved, AttesterStanding, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason, MissedDuties, MissedDuty,
@@ -22,4 +23,5 @@ pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
 pub use leadership::{FitnessWord, LeadershipSection, ReplicaFitness, TimersSection};
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal};
+pub use p2p::{AttestationTally, P2pSection};
 pub use transactions::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};

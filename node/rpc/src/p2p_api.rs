@@ -1,0 +1,42 @@
+//! The `p2p_*` methods that are about the network itself. Those about the pool are the same as under `node_*`.
+//!
+//! Source: npm @aztec/stdlib 4.1.2, `src/interfaces/p2p.ts`.
+
+use ollin_protocol::field::Fr;
+use ollin_protocol::gossip::Attestation;
+use ollin_protocol::units::Slot;
+use serde_json::{Value, json};
+
+use crate::call::{Outcome, Params, Whole, result};
+use crate::chain_api::checkpoint_header;
+
+/// The p2p network as the public port shows it. The node implements it, so that this crate does not depend on libp2p.
+pub trait P2pView: Send + Sync {
+    /// Returns this replica's node record.
+    fn enr(&self) -> String;
+    /// Returns the id and the score of each peer.
+    fn peers(&self) -> Vec<(String, f64)>;
+    /// Returns the attestations that are known of a slot.
+    fn attestations(&self, slot: Slot) -> Vec<Attestation>;
+}
+
+pub(crate) fn get_peers(network: Option<&dyn P2pView>) -> Outcome {
+    let peers = network.into_iter().flat_map(P2pView::peers);
+    result(peers.map(|(id, score)| json!({ "id": id, "score": score, "status": "connected" })).collect::<Value>())
+}
+
+/// Returns the attestations of a slot, or only those under the archive root that the second parameter names.
+pub(crate) fn get_attestations(network: Option<&dyn P2pView>, params: &Params) -> Outcome {
+    let (Whole(slot), archive): (_, Option<Fr>) = (params.get(0)?, params.get(1)?);
+    let all = network.into_iter().flat_map(|network| network.attestations(Slot::new(slot)));
+    let wanted = all.filter(|attestation| archive.is_none_or(|archive| archive == attestation.terms.archive));
+    let as_json = |Attestation { terms, signature, proposer_signature }| {
+        let modifier = terms.fee_asset_price_modifier.to_string();
+        json!({
+            "payload": { "header": checkpoint_header(&terms.header), "archive": terms.archive, "feeAssetPriceModifier": modifier },
+            "signature": signature.to_string(),
+            "proposerSignature": proposer_signature.to_string(),
+        })
+    };
+    result(wanted.map(as_json).collect::<Value>())
+}
