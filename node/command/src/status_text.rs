@@ -3,8 +3,8 @@
 use std::fmt::Write;
 
 use ollin_rpc::view::{
-    ClusterStatus, DutyState, DutyWord, L2Tips, LeaderChange, LeadershipSection, Member, OfficialNodesSection, ProtectionWord,
-    ReleasedSlot, RoleWord, TransactionsSection,
+    AttestationTally, ClusterStatus, DutyState, DutyWord, L2Tips, LeaderChange, LeadershipSection, Member, OfficialNodesSection,
+    P2pSection, ProtectionWord, ReleasedSlot, RoleWord, TransactionsSection,
 };
 use ollin_stake::words::date;
 
@@ -90,12 +90,7 @@ pub(crate) fn render(status: &ClusterStatus, health: &Health, ink: Ink) -> Strin
     let released: Vec<_> = status.released[first..].iter().map(released_row).collect();
     text.table("released", &["slot", "landed in L1 block", "led by", "protection", "duties"], &released);
 
-    if !status.p2p.in_use {
-        text.line(
-            "p2p",
-            &format!("not in use{}", status.p2p.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default()),
-        );
-    }
+    p2p(&mut text, &status.p2p);
     text.line("version", or_dash(&status.version));
     text.0
 }
@@ -149,6 +144,24 @@ fn transactions(text: &mut Text, section: &TransactionsSection) {
         "proofs",
         if section.proofs_checked { "checked" } else { "not checked, as by official nodes on the local network" },
     );
+}
+
+fn p2p(text: &mut Text, section: &P2pSection) {
+    if !section.in_use {
+        let reason = section.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+        text.line("p2p", &format!("not in use{reason}"));
+        return;
+    }
+    text.line("p2p peers", &section.peers.map_or("-".to_owned(), |peers| peers.to_string()));
+    let mesh: Vec<_> = section.mesh.iter().map(|(topic, peers)| format!("{topic} {peers}")).collect();
+    text.line("p2p mesh", or_dash(&mesh.join(", ")));
+    text.line("p2p address", section.address.as_deref().unwrap_or("none: this replica only dials out"));
+    text.line("p2p peer id", section.peer_id.as_deref().unwrap_or("-"));
+    text.line("attestations", &section.attestations.map_or("none known".to_owned(), attestations));
+}
+
+fn attestations(AttestationTally { slot, collected, needed, committee }: AttestationTally) -> String {
+    format!("slot {slot}: {collected} collected, {needed} needed, committee of {committee}")
 }
 
 fn failover(change: &LeaderChange) -> String {
@@ -399,6 +412,47 @@ mod tests {
         hostile.warnings.push(Warning { code: "x\u{1b}[2J".into(), message: "a\nb".into() });
         let text = render(&hostile, &Health::of(&hostile), Ink::Plain);
         assert!(!text.contains('\u{1b}') && text.contains("a\u{fffd}b"));
+    }
+
+    /// Returns the lines that the section adds between the released slots and the version.
+    fn p2p_lines(p2p: P2pSection) -> Vec<String> {
+        let text = render(&ClusterStatus { p2p, ..status() }, &Health::Healthy, Ink::Plain);
+        let lines = text.lines().skip_while(|line| !line.starts_with("p2p"));
+        lines.take_while(|line| !line.starts_with("version")).map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn a_replica_with_p2p_shows_its_peers_and_the_attestations_beside_those_needed() {
+        let section = P2pSection {
+            in_use: true,
+            reason: None,
+            peer_id: Some("16Uiu2HAk".to_owned()),
+            address: Some("203.0.113.7:40400".to_owned()),
+            peers: Some(5),
+            mesh: [("block_proposal".to_owned(), 4), ("tx".to_owned(), 3)].into(),
+            attestations: Some(AttestationTally { slot: Slot::new(12), collected: 2, needed: 3, committee: 4 }),
+        };
+        let expected = [
+            "p2p peers       5",
+            "p2p mesh        block_proposal 4, tx 3",
+            "p2p address     203.0.113.7:40400",
+            "p2p peer id     16Uiu2HAk",
+            "attestations    slot 12: 2 collected, 3 needed, committee of 4",
+        ];
+        assert_eq!(p2p_lines(section), expected);
+    }
+
+    #[test]
+    fn a_replica_without_an_address_says_that_it_only_dials_out() {
+        let lines = p2p_lines(P2pSection { in_use: true, peers: Some(0), ..P2pSection::default() });
+        assert_eq!(lines[2], "p2p address     none: this replica only dials out");
+        assert_eq!(lines[4], "attestations    none known");
+    }
+
+    #[test]
+    fn a_replica_without_p2p_gives_the_reason_in_one_line() {
+        let section = P2pSection { reason: Some("P2P_ENABLED is off".to_owned()), ..P2pSection::default() };
+        assert_eq!(p2p_lines(section), ["p2p             not in use: P2P_ENABLED is off"]);
     }
 
     #[test]

@@ -25,7 +25,7 @@ const READ: &str = "
         landed: landed.map(box => Number.parseInt(box.firstChild.textContent, 10)),
         led: landed.filter(box => /by \\d/.test(box.textContent)).length,
         health: text('health'), failover: text('failover'), changes: text('changes'), warnings: text('warnings'),
-        facts: text('facts'), transactions: text('transactions'), cluster: text('cluster'),
+        facts: text('facts'), transactions: text('transactions'), cluster: text('cluster'), p2p: text('p2p'),
     };";
 /// Every resource that the page has loaded since it was opened.
 const RESOURCES: &str = "return performance.getEntriesByType('resource').map(entry => entry.name);";
@@ -87,6 +87,8 @@ async fn renders(world: &World, browser: &Browser, leader: u64, outcome: &mut Ou
         "it shows pool, state, the last block and proofs",
         ["pending", ", 0x", "mana", "not checked"].iter().all(|words| transactions.contains(words)),
     );
+    let p2p = shown["p2p"].as_str().unwrap_or_default();
+    outcome.check("it says why p2p is not in use", p2p.starts_with("not in use: P2P_ENABLED is off"));
     let facts = shown["facts"].as_str().unwrap_or_default();
     let names = ["term", "log applied", "floor", "L1 head", "checkpointed", "proven"];
     outcome.check(format!("it shows {names:?}"), names.iter().all(|name| facts.contains(name)));
