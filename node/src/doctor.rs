@@ -1,10 +1,18 @@
 //! `ollin doctor`: the settings of `ollin start`, as the doctor takes them.
 
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::{ErrorKind, Read};
+use std::net::SocketAddrV4;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use ollin_config::{Modules, NodeConfig, SettingFlags, StartRequest};
-use ollin_doctor::{DiskNeeds, Rollup, Settings};
+use ollin_config::{Modules, NodeConfig, P2pConfig, SettingFlags, StartRequest};
+use ollin_doctor::{DiskNeeds, ListedPeer, P2p, Rollup, Settings};
+use ollin_p2p::{NodeRecord, PeerKey};
+use secrecy::zeroize::Zeroizing;
+
+/// Maximum number of bytes that are read of the peer key's file, as at a start.
+const MAX_KEY_FILE_BYTES: u64 = 1024;
 
 /// `ollin doctor`.
 #[derive(Debug, clap::Args)]
@@ -49,5 +57,31 @@ fn settings(config: NodeConfig) -> Settings {
         public: config.rpc.public,
         admin: config.rpc.admin,
         external_ip: config.external_ip,
+        p2p: config.p2p.as_ref().map(p2p),
+    }
+}
+
+fn p2p(P2pConfig { network, key, key_path }: &P2pConfig) -> P2p {
+    let peer = |record: &NodeRecord| ListedPeer { id: record.peer_id().to_string(), address: record.tcp_address() };
+    P2p {
+        tcp: network.accepts_connections().then_some(network.listen),
+        udp: network.discovery.is_some().then_some(network.listen),
+        external: network.external_ip.map(|ip| SocketAddrV4::new(ip, network.external_port)),
+        bootnodes: network.discovery.as_ref().map_or(0, |discovery| discovery.bootnodes.len()),
+        listed: network.listed.iter().chain(&network.preferred).map(peer).collect(),
+        key_fault: if key.is_some() { None } else { key_fault(key_path) },
+    }
+}
+
+/// Returns the reason why the peer key's file cannot be used. A missing file is no fault, because the replica makes it at its start.
+fn key_fault(path: &Path) -> Option<String> {
+    let mut content = Zeroizing::new(Vec::new());
+    match File::open(path).and_then(|file| file.take(MAX_KEY_FILE_BYTES).read_to_end(&mut content)) {
+        Ok(_) => {
+            let error = String::from_utf8_lossy(&content).parse::<PeerKey>().err()?;
+            Some(format!("{} holds no peer key: {error}", path.display()))
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => None,
+        Err(error) => Some(format!("the peer key's file {} cannot be read: {error}", path.display())),
     }
 }

@@ -122,6 +122,15 @@ ailments! {
         Note InboundUntold: "run the doctor again when two replicas run, and on the other hosts",
         Note OutsideUntold: "if wallets are to reach it, check P2P_IP and the port's forwarding, and try `ollin status --url` from outside",
     }
+    "p2p" {
+        Fail PeerKeyUnusable: "restore the file and let the replica's user read it, or remove it: the replica then makes a new key, and gets a new peer id",
+        Fail P2pPortTaken: "stop what listens there, or set another P2P_PORT; if it is this replica, it is starting or hangs: see its log",
+        Warn P2pNotServed: "restart the replica with these settings; if it waits for L1, cure the lines on L1",
+        Note P2pPortUntold: "check P2P_IP and P2P_BROADCAST_PORT, open and forward the port for TCP and UDP, and try it from another host",
+        Warn NobodyToDial: "set BOOTSTRAP_NODES and leave discovery on, or list a node's record in P2P_TRUSTED_PEERS",
+        Warn ListedPeerUnreachable: "start that node and open its p2p port to this host, or list its current record: node_getEncodedEnr returns it",
+        Warn NoPeers: "check that BOOTSTRAP_NODES or P2P_TRUSTED_PEERS name running nodes of this network, and that the firewall lets TCP and UDP out",
+    }
     "replica" {
         Warn NotRunning: "start it; if it ends by itself, the last lines of its log say why",
         Fail NotCreated: "`ollin cluster create`, once, when all replicas run",

@@ -16,6 +16,7 @@ mod clock;
 mod disk;
 mod endpoint;
 mod keystore;
+mod p2p;
 mod port;
 mod replica;
 mod report;
@@ -28,7 +29,7 @@ use std::process::ExitCode;
 
 pub use ailment::{Ailment, Verdict};
 pub use report::{Line, Report};
-pub use settings::{DiskNeeds, Rollup, Settings};
+pub use settings::{DiskNeeds, ListedPeer, P2p, Rollup, Settings};
 
 /// How the report is printed.
 #[derive(Debug, clap::Args)]
@@ -86,8 +87,11 @@ pub async fn examine(settings: &Settings) -> Report {
     if let Some(cluster) = certificate::examine(settings, &mut lines) {
         lines.extend(port::examine(settings, &cluster, status.as_ref()).await);
     }
+    if let Some(p2p) = &settings.p2p {
+        lines.extend(p2p::examine(p2p, status.as_ref().map(replica::Status::p2p)).await);
+    }
     lines.extend(match &status {
-        Some(status) => replica::examine(status, tips),
+        Some(status) => replica::examine(settings, status, tips),
         None => vec![Ailment::NotRunning.found(format!("it does not answer at {}", port::local(settings.public)))],
     });
     Report { lines }

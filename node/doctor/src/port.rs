@@ -132,6 +132,6 @@ fn connections_to(port: u16) -> io::Result<usize> {
     Ok(table.lines().filter(is_inbound).count())
 }
 
-async fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
+pub(crate) async fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
     timeout(PATIENCE, TcpStream::connect(address)).await?
 }

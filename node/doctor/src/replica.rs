@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::ailment::Ailment;
 use crate::report::Line;
+use crate::settings::Settings;
 
 const PATIENCE: Duration = Duration::from_secs(5);
 const STATUS_BYTES_MAX: usize = 4 << 20;
@@ -23,6 +24,11 @@ impl Status {
     /// Before the cluster is created no member is known.
     pub(crate) fn may_have_member(&self, id: ReplicaId) -> bool {
         self.list("/members").is_empty() || self.list("/members").iter().any(|member| member["id"] == id.get())
+    }
+
+    /// Returns the section on the p2p network.
+    pub(crate) fn p2p(&self) -> &Value {
+        &self.0["p2p"]
     }
 
     fn list(&self, pointer: &str) -> &[Value] {
@@ -42,9 +48,11 @@ pub(crate) async fn ask(address: SocketAddr, id: ReplicaId) -> Option<Status> {
 }
 
 /// `tips`: those of L1, read before the status was.
-pub(crate) fn examine(status: &Status, tips: Option<RollupStatus>) -> Vec<Line> {
+pub(crate) fn examine(settings: &Settings, status: &Status, tips: Option<RollupStatus>) -> Vec<Line> {
     let mut lines = vec![part(status)];
-    lines.extend(status.list("/warnings").iter().filter_map(warning));
+    // The check of the p2p network reports a lack of peers itself.
+    let warnings = status.list("/warnings").iter().filter(|warning| settings.p2p.is_none() || warning["code"] != "no_peers");
+    lines.extend(warnings.filter_map(warning));
     lines.extend(status.list("/members").iter().filter_map(|member| silence(status, member)));
     lines.extend(tips.and_then(|tips| sync(&status.0, &tips)));
     lines.push(versions(status));

@@ -1,6 +1,6 @@
 //! What the doctor is told of a replica.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -39,6 +39,34 @@ pub struct Settings {
     pub admin: SocketAddr,
     /// `P2P_IP`.
     pub external_ip: Option<IpAddr>,
+    /// The p2p settings; `None` if the replica takes no part in that network.
+    pub p2p: Option<P2p>,
+}
+
+/// The addresses and peers of a replica in the p2p network.
+#[derive(Clone, Debug)]
+pub struct P2p {
+    /// The address of its TCP port; `None` if it only dials out.
+    pub tcp: Option<SocketAddrV4>,
+    /// The address of its UDP port; `None` if discovery is off.
+    pub udp: Option<SocketAddrV4>,
+    /// The address that it announces: `P2P_IP` with the broadcast port.
+    pub external: Option<SocketAddrV4>,
+    /// Number of bootnodes that discovery starts from.
+    pub bootnodes: usize,
+    /// The trusted, private and preferred peers.
+    pub listed: Vec<ListedPeer>,
+    /// The reason why an existing peer key file cannot be used. It never quotes the file.
+    pub key_fault: Option<String>,
+}
+
+/// A peer that the settings name.
+#[derive(Clone, Debug)]
+pub struct ListedPeer {
+    /// The peer id.
+    pub id: String,
+    /// The TCP address, if the peer's record names one.
+    pub address: Option<SocketAddrV4>,
 }
 
 /// The rollup that a replica serves.

@@ -41,6 +41,7 @@ pub(super) async fn settings_and_disk(patient @ Patient { host, cluster, .. }: &
             public: nowhere,
             admin: nowhere,
             external_ip: None,
+            p2p: None,
         };
         let report = ollin_doctor::examine(&settings).await;
         assert_eq!(

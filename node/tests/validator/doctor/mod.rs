@@ -2,6 +2,7 @@
 
 mod chain;
 mod files;
+mod p2p;
 mod patient;
 mod replicas;
 
@@ -16,6 +17,7 @@ async fn every_ailment_is_provoked_and_has_its_cure() {
     files::settings_and_disk(&patient).await;
     files::keystore(&patient).await;
     files::certificates(&patient).await;
+    p2p::key_ports_and_peers(&patient).await;
     tokio::join!(chain::endpoints(&patient), chain::clock(&patient), chain::rollup(&patient));
     replicas::at_work(&patient, running).await;
     tokio::join!(chain::blobs(&patient), chain::stake(&patient));

@@ -1,0 +1,193 @@
+//! The replica's part in the p2p network: its peer key, its ports and its peers.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+use futures::{StreamExt, stream};
+use serde_json::Value;
+
+use crate::ailment::Ailment;
+use crate::port::{connect, local};
+use crate::report::Line;
+use crate::settings::{ListedPeer, P2p};
+
+const SUBJECT: &str = "p2p";
+/// Maximum number of listed peers that are dialled at once. Each takes a file descriptor.
+const MAX_DIALS: usize = 64;
+
+/// The state of the replica, as far as the p2p checks depend on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Participation {
+    /// The replica does not run, or runs without p2p.
+    Absent,
+    /// The replica takes part in the network.
+    Joined { peers: u64 },
+}
+
+/// Checks the key, the ports and the peers. `section` is the p2p section of the replica's status, if the replica runs.
+pub(crate) async fn examine(settings: &P2p, section: Option<&Value>) -> Vec<Line> {
+    let mut lines = Vec::from_iter(settings.key_fault.as_ref().map(|fault| Ailment::PeerKeyUnusable.found(fault)));
+    let participation = match section {
+        Some(section) if section["in_use"] == true => Participation::Joined { peers: section["peers"].as_u64().unwrap_or(0) },
+        Some(section) => {
+            let reason = section["reason"].as_str().unwrap_or("it gives no reason");
+            lines.push(Ailment::P2pNotServed.found(format!("the replica runs without p2p: {reason}")));
+            Participation::Absent
+        }
+        None => Participation::Absent,
+    };
+    lines.extend(ports(settings, participation).await);
+    lines.extend(stream::iter(&settings.listed).map(listed_peer).buffered(MAX_DIALS).collect::<Vec<_>>().await);
+    lines.extend(peers(settings, participation));
+    lines
+}
+
+/// Checks the ports without binding them. Binding would take a port from a replica that starts at this moment.
+async fn ports(settings: &P2p, participation: Participation) -> Vec<Line> {
+    let mut lines = vec![match settings.tcp {
+        Some(address) => port(&format!("TCP {address}"), Ok(connect(local(address.into())).await.is_ok()), participation),
+        None => Line::ok(SUBJECT, "no TCP port is needed: without P2P_IP or P2P_QUERY_FOR_IP this replica only dials out"),
+    }];
+    lines.extend(settings.udp.map(|address| port(&format!("UDP {address}"), is_udp_bound(address), participation)));
+    if let Some(address) = settings.external.filter(|_| participation != Participation::Absent) {
+        lines.push(match connect(address).await {
+            Ok(_) => Line::ok(SUBJECT, format!("the announced address {address} accepts TCP connections from this host")),
+            Err(error) => Ailment::P2pPortUntold.found(format!(
+                "the announced address {address} does not lead back here: {error}; many routers allow no such loop"
+            )),
+        });
+    }
+    lines
+}
+
+fn port(name: &str, is_bound: io::Result<bool>, participation: Participation) -> Line {
+    match (is_bound, participation) {
+        (Ok(false), Participation::Absent) => Line::ok(SUBJECT, format!("{name} is free")),
+        (Ok(true), Participation::Absent) => {
+            Ailment::P2pPortTaken.found(format!("{name} is in use, and this replica does not report that it serves p2p"))
+        }
+        (Ok(true), Participation::Joined { .. }) => Line::ok(SUBJECT, format!("{name} is served")),
+        (Ok(false), Participation::Joined { .. }) => {
+            Ailment::P2pNotServed.found(format!("the replica runs with p2p, and nothing listens at {name}"))
+        }
+        (Err(error), _) => Ailment::P2pPortUntold.found(format!("whether {name} is in use cannot be told: {error}")),
+    }
+}
+
+/// Tells from the kernel's tables whether a UDP socket overlaps `address`. UDP has no handshake that would show a listener.
+fn is_udp_bound(address: SocketAddrV4) -> io::Result<bool> {
+    // A kernel without IPv6 has no second table.
+    let table = std::fs::read_to_string("/proc/net/udp")? + &std::fs::read_to_string("/proc/net/udp6").unwrap_or_default();
+    let overlaps = |bound: SocketAddrV4| {
+        bound.port() == address.port()
+            && (bound.ip() == address.ip() || bound.ip().is_unspecified() || address.ip().is_unspecified())
+    };
+    Ok(table.lines().filter_map(bound_address).any(overlaps))
+}
+
+/// Parses the local address in a row of a socket table. Of IPv6 addresses only `::` counts, because it also covers IPv4 by default.
+fn bound_address(row: &str) -> Option<SocketAddrV4> {
+    let (ip, port) = row.split_whitespace().nth(1)?.split_once(':')?;
+    let ip = match ip.len() {
+        // The kernel prints the four bytes as one number in the host's byte order.
+        8 => u32::from_str_radix(ip, 16).ok()?.to_ne_bytes().into(),
+        _ => ip.bytes().all(|digit| digit == b'0').then_some(Ipv4Addr::UNSPECIFIED)?,
+    };
+    Some(SocketAddrV4::new(ip, u16::from_str_radix(port, 16).ok()?))
+}
+
+async fn listed_peer(ListedPeer { id, address }: &ListedPeer) -> Line {
+    let Some(address) = address else {
+        return Ailment::ListedPeerUnreachable.found(format!("the record of the listed peer {id} names no TCP address"));
+    };
+    match connect(address).await {
+        Ok(_) => Line::ok(SUBJECT, format!("the listed peer {id} at {address} accepts TCP connections")),
+        Err(error) => {
+            Ailment::ListedPeerUnreachable.found(format!("the listed peer {id} at {address} cannot be reached: {error}"))
+        }
+    }
+}
+
+fn peers(settings: &P2p, participation: Participation) -> Vec<Line> {
+    // A replica that knows nobody is well as long as others dial it.
+    if let Participation::Joined { peers: peers @ 1.. } = participation {
+        return vec![Line::ok(SUBJECT, format!("this replica has {peers} peer(s)"))];
+    }
+    let knows_nobody = settings.bootnodes == 0 && settings.listed.iter().all(|peer| peer.address.is_none());
+    let lines = [
+        knows_nobody.then(|| Ailment::NobodyToDial.found("this replica knows no bootnode and no peer to dial")),
+        (participation != Participation::Absent)
+            .then(|| Ailment::NoPeers.found("this replica has no peer, and hears the network only through the other replicas")),
+    ];
+    lines.into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, UdpSocket};
+
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns the settings of a replica that knows one bootnode and opens no port.
+    fn settings() -> P2p {
+        P2p { tcp: None, udp: None, external: None, bootnodes: 1, listed: Vec::new(), key_fault: None }
+    }
+
+    /// Returns a port on a loopback address that no other test uses, so that nobody takes the port while it is free.
+    fn address(host: u8) -> SocketAddrV4 {
+        let [.., high, low] = std::process::id().to_be_bytes();
+        SocketAddrV4::new(Ipv4Addr::new(127, high, low, host), 21_400)
+    }
+
+    async fn ailments(settings: &P2p, section: Option<&Value>) -> Vec<Ailment> {
+        examine(settings, section).await.iter().filter_map(|line| line.code).collect()
+    }
+
+    #[tokio::test]
+    async fn the_ports_must_be_free_before_the_start_and_served_after_it() {
+        let (address, joined) = (address(201), json!({"in_use": true, "peers": 2}));
+        let settings = P2p { tcp: Some(address), udp: Some(address), external: Some(address), ..settings() };
+        assert_eq!(ailments(&settings, None).await, []);
+        assert_eq!(
+            ailments(&settings, Some(&joined)).await,
+            [Ailment::P2pNotServed, Ailment::P2pNotServed, Ailment::P2pPortUntold]
+        );
+
+        let _sockets = (TcpListener::bind(address).unwrap(), UdpSocket::bind(address).unwrap());
+        assert_eq!(ailments(&settings, None).await, [Ailment::P2pPortTaken; 2]);
+        assert_eq!(ailments(&settings, Some(&joined)).await, []);
+    }
+
+    #[test]
+    fn a_udp_socket_takes_its_port_only_on_its_own_address() {
+        let _socket = UdpSocket::bind(address(202)).unwrap();
+        assert!(is_udp_bound(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, address(202).port())).unwrap());
+        assert!(!is_udp_bound(address(203)).unwrap());
+        assert_eq!(bound_address(&format!("7: {:032X}:9DD0", 0)), "0.0.0.0:40400".parse().ok());
+        assert_eq!(bound_address(&format!("7: {:032X}:9DD0", 1)), None);
+    }
+
+    #[tokio::test]
+    async fn each_listed_peer_that_cannot_be_dialled_is_reported() {
+        let _listener = TcpListener::bind(address(204)).unwrap();
+        let listed = [Some(address(204)), Some(address(205)), None].map(|address| ListedPeer { id: "peer".to_owned(), address });
+        let settings = P2p { bootnodes: 0, listed: listed.into(), ..settings() };
+        assert_eq!(ailments(&settings, None).await, [Ailment::ListedPeerUnreachable; 2]);
+    }
+
+    #[tokio::test]
+    async fn knowing_nobody_is_a_warning_unless_the_replica_has_peers() {
+        let (settings, with) = (P2p { bootnodes: 0, ..settings() }, |peers: u64| json!({"in_use": true, "peers": peers}));
+        assert_eq!(ailments(&settings, None).await, [Ailment::NobodyToDial]);
+        assert_eq!(ailments(&settings, Some(&with(0))).await, [Ailment::NobodyToDial, Ailment::NoPeers]);
+        assert_eq!(ailments(&settings, Some(&with(1))).await, []);
+    }
+
+    #[tokio::test]
+    async fn a_replica_that_runs_without_p2p_is_reported_once() {
+        let settings = P2p { tcp: Some(address(206)), ..settings() };
+        assert_eq!(ailments(&settings, Some(&json!({"in_use": false}))).await, [Ailment::P2pNotServed]);
+    }
+}

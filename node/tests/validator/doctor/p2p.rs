@@ -1,0 +1,42 @@
+//! The p2p settings of a replica that is stopped, that runs without p2p, and that has no peer.
+
+use std::net::{SocketAddrV4, TcpListener, UdpSocket};
+
+use alloy_primitives::Address;
+use ollin_doctor::Ailment;
+use ollin_p2p::PeerKey;
+use ollin_protocol::gossip::ProtocolVersion;
+use serde_json::json;
+
+use super::patient::Patient;
+use crate::cluster::UNUSED;
+use crate::relay;
+
+const P2P_PORT: u16 = 21_400;
+
+/// Provokes each p2p ailment. Replica 1 must be running without p2p.
+pub(super) async fn key_ports_and_peers(patient @ Patient { host, cluster, .. }: &Patient) {
+    let address = |id| SocketAddrV4::new(cluster.ip(id).parse().unwrap(), P2P_PORT);
+    let host = host.with("ETHEREUM_HOSTS", cluster.url(1, UNUSED)).with("P2P_ENABLED", true);
+    let host = host.with("P2P_LISTEN_ADDR", cluster.ip(1)).with("P2P_PORT", P2P_PORT);
+    let found = patient.finds(&host, &[Ailment::P2pNotServed, Ailment::NobodyToDial]).await;
+    found.says("P2P_ENABLED is off").says(&format!("UDP {} is free", address(1))).hides("peer_key_unusable");
+    assert!(!host.path("data-1/p2p-private-key").exists(), "the doctor makes no peer key");
+
+    let _sockets = (TcpListener::bind(address(1)).unwrap(), UdpSocket::bind(address(1)).unwrap());
+    let key = PeerKey::generate();
+    let (record, damaged) = (key.record(&ProtocolVersion::new(1, Address::ZERO, 1), address(9), 1), &key.expose()[..40]);
+    host.write("damaged.key", damaged);
+    let stopped =
+        host.with("AZTEC_PORT", UNUSED).with("PEER_ID_PRIVATE_KEY_PATH", "damaged.key").with("P2P_TRUSTED_PEERS", record);
+    let found = patient.finds(&stopped, &[Ailment::PeerKeyUnusable, Ailment::P2pPortTaken, Ailment::ListedPeerUnreachable]).await;
+    found.says(&format!("UDP {} is in use", address(1))).says(&key.peer_id().to_string()).hides(damaged).hides("nobody_to_dial");
+
+    // The sockets above and this status stand in for a replica that has joined the network.
+    let warning = json!({"code": "no_peers", "message": "the replica's own words"});
+    let status = json!({"replica": {"id": 1}, "p2p": {"in_use": true, "peers": 0}, "warnings": [warning]});
+    let port = relay::documents(json!({"/cluster/status": status})).await;
+    let alone = host.with("OLLIN_LISTEN_ADDRESS", "127.0.0.1").with("AZTEC_PORT", port).with("P2P_BROADCAST_PORT", UNUSED);
+    let found = patient.finds(&alone, &[Ailment::NoPeers, Ailment::P2pPortUntold]).await;
+    found.says(&format!("TCP {} is served", address(1))).hides("the replica's own words");
+}
