@@ -7,13 +7,24 @@ use alloy_primitives::{Address, B256, FixedBytes};
 use ollin_guard::Duty;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 
-/// One line of an outlet record.
+/// A `keystore` or `l1` line of an outlet record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Emission {
     /// Who wrote it, when, and where it is recorded.
     pub origin: Origin,
     /// What left.
     pub emitted: Emitted,
+}
+
+/// A `gossip` line of an outlet record: a replica was about to publish or forward a signature of ours.
+///
+/// Leaders and followers write one for each duty and process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GossipLine {
+    /// The replica, the time, and the position of the line.
+    pub origin: Origin,
+    /// The signature, with its duty and root.
+    pub signature: Signature,
 }
 
 /// Who emitted something, when, and the line that says so.

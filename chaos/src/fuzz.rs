@@ -13,12 +13,13 @@ fn evidence_is_read_whole_or_refused() {
         "attester":"0xa1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1","kind":"block_proposal","index":0,"slot":7,
         "root":"0x0101010101010101010101010101010101010101010101010101010101010101","signature":"0xSIG"}"#;
     let lines = [transaction, &signature.replace("SIG", &"11".repeat(65))].map(|line| line.replace('\n', "") + "\n");
-    let seeds = [lines.concat(), lines[0].clone(), lines[1].clone(), "[]".to_owned()].map(String::into_bytes);
+    let seeds = [lines.concat(), lines[0].clone(), lines[1].clone(), lines[1].replace("keystore", "gossip"), "[]".to_owned()]
+        .map(String::into_bytes);
     Fuzz::new("evidence").seeds(seeds).words(&["\"outlet\":\"keystore\"", "\"index\":null", "\n", "\"slot\":"]).run(|bytes| {
         let mut history = History::default();
         if history.add_record("file", bytes).is_ok() {
             let lines = bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| *line != b"\n").count();
-            assert_eq!(history.emissions.len() + history.torn_lines, lines, "a line is lost");
+            assert_eq!(history.emissions.len() + history.gossip.len() + history.torn_lines, lines, "a line is lost");
         }
         if let Ok(facts) = serde_json::from_slice::<Vec<ChainFact>>(bytes) {
             let text = serde_json::to_vec(&facts).unwrap();

@@ -4,14 +4,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use crate::emission::{Emission, Origin};
-use crate::line::{Line, LineFault};
+use crate::emission::{Emission, GossipLine, Origin};
+use crate::line::{Event, Line, LineFault};
 
 /// The emissions of all replicas over all their restarts: files by name, lines in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// What left.
+    /// The signatures that left a keystore, and the transactions that were sent to L1.
     pub emissions: Vec<Emission>,
+    /// The signatures that were gossiped. They are kept apart because gossip only passes on what a keystore has released.
+    pub gossip: Vec<GossipLine>,
     /// Last lines that a killed process did not finish; nothing left for them.
     pub torn_lines: usize,
 }
@@ -71,7 +73,7 @@ impl History {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             history.add_record(&name, &bytes)?;
         }
-        if history.emissions.is_empty() {
+        if history.emissions.is_empty() && history.gossip.is_empty() {
             return Err(ReadError::Empty { path: directory.to_path_buf() });
         }
         Ok(history)
@@ -92,9 +94,12 @@ impl History {
                 None => (bytes, false),
             };
             match Line::parse(content) {
-                Ok(Line { time_ms, replica, emitted }) => {
+                Ok(Line { time_ms, replica, event }) => {
                     let origin = Origin { file: Arc::clone(&file), line, time_ms, replica };
-                    self.emissions.push(Emission { origin, emitted });
+                    match event {
+                        Event::Emitted(emitted) => self.emissions.push(Emission { origin, emitted }),
+                        Event::Gossiped(signature) => self.gossip.push(GossipLine { origin, signature }),
+                    }
                 }
                 Err(_) if content.is_empty() => {}
                 Err(_) if !finished || lines.peek().is_some_and(|(_, next)| *next == b"\n") => self.torn_lines += 1,

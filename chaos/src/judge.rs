@@ -6,7 +6,7 @@ use std::fmt;
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-use crate::invariant::{claimed_checkpoints, no_news_after_wake, one_attempt, one_root, write_ahead};
+use crate::invariant::{claimed_checkpoints, gossip_released, no_news_after_wake, one_attempt, one_root, write_ahead};
 use crate::{ChainFact, History, Violation};
 
 /// Whether signing the same root twice gives the same signature (RFC 6979) or may not (some remote signers).
@@ -44,10 +44,12 @@ pub struct Judgement {
 pub struct Counts {
     /// Replicas that emitted something.
     pub replicas: usize,
-    /// Signatures.
+    /// Signatures that left a keystore.
     pub signatures: usize,
     /// Duties that they are for.
     pub duties: usize,
+    /// Gossip lines.
+    pub gossiped: usize,
     /// Sent transactions.
     pub transactions: usize,
     /// Attempts that they carry out.
@@ -58,10 +60,11 @@ pub struct Counts {
     pub torn_lines: usize,
 }
 
-/// Runs every oracle.
+/// Runs every oracle that needs no slot schedule. `history` must hold the records of all replicas.
 pub fn judge(history: &History, facts: &[ChainFact], wakes: &[Wake], signer: SignerKind) -> Judgement {
     let mut violations = one_root(history, signer);
     violations.extend(write_ahead(history));
+    violations.extend(gossip_released(history));
     violations.extend(one_attempt(history));
     violations.extend(claimed_checkpoints(history, facts));
     violations.extend(wakes.iter().flat_map(|wake| no_news_after_wake(history, *wake)));
@@ -74,6 +77,7 @@ impl Counts {
             replicas: history.emissions.iter().map(|emission| emission.origin.replica).collect::<BTreeSet<_>>().len(),
             signatures: history.signatures().count(),
             duties: history.signatures().map(|(_, signature)| signature.key).collect::<BTreeSet<_>>().len(),
+            gossiped: history.gossip.len(),
             transactions: history.transactions().count(),
             attempts: history.transactions().map(|(_, transaction)| transaction.attempt).collect::<BTreeSet<_>>().len(),
             checkpoints: facts.len(),
@@ -84,8 +88,12 @@ impl Counts {
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { replicas, signatures, duties, transactions, attempts, checkpoints, torn_lines } = self;
+        let Self { replicas, signatures, duties, gossiped, transactions, attempts, checkpoints, torn_lines } = self;
         write!(f, "{replicas} replicas, {signatures} signatures for {duties} duties, {transactions} transactions for ")?;
-        write!(f, "{attempts} attempts, {checkpoints} checkpoints on L1, {torn_lines} torn lines")
+        write!(f, "{attempts} attempts, {checkpoints} checkpoints on L1, {torn_lines} torn lines")?;
+        if *gossiped > 0 {
+            write!(f, ", {gossiped} gossip lines")?;
+        }
+        Ok(())
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! The evidence: outlet records, which every outlet writes before bytes leave (`line.rs` has the format), and facts read from L1
 //! by whoever ran the scenario ([`ChainFact`]). [`History`] holds the first, parsed and strict; the functions of [`invariant`]
-//! are pure and each keeps one invariant; [`judge`] runs them all.
+//! are pure and each keeps one invariant; [`judge`] runs those that need no more evidence than that. A caller who
+//! knows the slot schedule adds [`invariant::gossip_in_window`].
 //!
 //! [`model`] is apart from that: the signing log in the abstract, with every state visited.
 //! [`simulation`] runs a whole cluster from a seed, and has oracles of its own over more evidence.
@@ -25,7 +26,7 @@ pub mod simulation;
 mod violation;
 
 pub use chain::ChainFact;
-pub use emission::{Attempt, DutyKey, Emission, Emitted, Origin, Signature, Transaction};
+pub use emission::{Attempt, DutyKey, Emission, Emitted, GossipLine, Origin, Signature, Transaction};
 pub use history::{History, ReadError};
 pub use judge::{Counts, Judgement, SignerKind, Wake, judge};
 pub use line::LineFault;

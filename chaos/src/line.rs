@@ -28,13 +28,22 @@ pub enum LineFault {
 pub(crate) struct Line {
     pub(crate) time_ms: u64,
     pub(crate) replica: ReplicaId,
-    pub(crate) emitted: Emitted,
+    pub(crate) event: Event,
+}
+
+/// What a line records.
+pub(crate) enum Event {
+    /// A signature left the keystore, or a transaction was sent to L1.
+    Emitted(Emitted),
+    /// A signature was published or forwarded on the p2p network.
+    Gossiped(Signature),
 }
 
 #[derive(Deserialize)]
 #[serde(tag = "outlet", rename_all = "lowercase")]
 enum WireLine {
     Keystore(WireSignature),
+    Gossip(WireSignature),
     L1(WireTransaction),
 }
 
@@ -85,19 +94,20 @@ enum WireKind {
 impl Line {
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, LineFault> {
         match serde_json::from_slice(bytes)? {
-            WireLine::Keystore(wire) => wire.parse(),
+            WireLine::Keystore(wire) => wire.parse(|signature| Event::Emitted(Emitted::Signature(signature))),
+            WireLine::Gossip(wire) => wire.parse(Event::Gossiped),
             WireLine::L1(wire) => Ok(wire.parse()),
         }
     }
 }
 
 impl WireSignature {
-    fn parse(self) -> Result<Line, LineFault> {
+    fn parse(self, event_of: fn(Signature) -> Event) -> Result<Line, LineFault> {
         let kind = self.kind.with_index(self.index)?;
         let duty = Duty { attester: self.attester, slot: Slot::new(self.slot), kind };
         let key = DutyKey { chain_id: self.chain_id, rollup: self.rollup, duty };
-        let emitted = Emitted::Signature(Signature { key, root: SigningRoot::new(self.root), bytes: self.signature });
-        Ok(Line { time_ms: self.time_ms, replica: ReplicaId::new(self.replica), emitted })
+        let event = event_of(Signature { key, root: SigningRoot::new(self.root), bytes: self.signature });
+        Ok(Line { time_ms: self.time_ms, replica: ReplicaId::new(self.replica), event })
     }
 }
 
@@ -111,7 +121,7 @@ impl WireTransaction {
             hash: self.transaction,
             root: self.root.map(SigningRoot::new),
         });
-        Line { time_ms: self.time_ms, replica: ReplicaId::new(self.replica), emitted }
+        Line { time_ms: self.time_ms, replica: ReplicaId::new(self.replica), event: Event::Emitted(emitted) }
     }
 }
 
@@ -155,18 +165,22 @@ mod tests {
     }
 
     #[test]
-    fn both_outlets_are_read() {
+    fn every_outlet_is_read() {
         let line = parse(&signature()).unwrap();
-        let Emitted::Signature(signature) = line.emitted else { panic!("no signature") };
-        assert_eq!((line.time_ms, line.replica, signature.key.duty.slot), (5, ReplicaId::new(2), Slot::new(7)));
-        assert_eq!(signature.key.duty.kind, DutyKind::BlockProposal { index: BlockIndex::new(0) });
-        let Emitted::Transaction(transaction) = parse(TRANSACTION).unwrap().emitted else { panic!("no transaction") };
+        let Event::Emitted(Emitted::Signature(released)) = line.event else { panic!("no signature") };
+        assert_eq!((line.time_ms, line.replica, released.key.duty.slot), (5, ReplicaId::new(2), Slot::new(7)));
+        assert_eq!(released.key.duty.kind, DutyKind::BlockProposal { index: BlockIndex::new(0) });
+        let gossip = parse(&signature().replace("keystore", "gossip")).unwrap();
+        assert!(matches!(gossip.event, Event::Gossiped(gossiped) if gossiped == released));
+        let Event::Emitted(Emitted::Transaction(transaction)) = parse(TRANSACTION).unwrap().event else {
+            panic!("no transaction")
+        };
         assert_eq!((transaction.attempt.nonce, transaction.attempt.number, transaction.root), (3, 1, None));
     }
 
     #[test]
     fn unknown_fields_outlets_and_kinds_are_refused() {
-        for (from, to) in [(r#""slot":7"#, r#""slot":7,"extra":1"#), ("keystore", "gossip"), ("block_proposal", "proposal")] {
+        for (from, to) in [(r#""slot":7"#, r#""slot":7,"extra":1"#), ("keystore", "email"), ("block_proposal", "proposal")] {
             assert!(matches!(parse(&signature().replace(from, to)), Err(LineFault::Json(_))), "{to}");
         }
         assert!(parse(&TRANSACTION.replace(r#""slot":7"#, r#""slot":7,"extra":1"#)).is_err());

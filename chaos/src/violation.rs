@@ -139,6 +139,28 @@ pub enum Violation {
         /// The other's.
         second: B256,
     },
+    /// R4: a signature was gossiped that no keystore had released.
+    #[error("R4: {origin} gossiped a signature of root {root} for {key}, which no keystore had released")]
+    UnreleasedGossip {
+        /// The duty.
+        key: DutyKey,
+        /// The gossiped root.
+        root: SigningRoot,
+        /// The gossip line.
+        origin: Origin,
+    },
+    /// R4: a signature was gossiped too early or too late for its slot.
+    #[error("R4: {origin} gossiped {key} outside the slot's window, which lasts from {from_ms} ms to {until_ms} ms")]
+    GossipOutsideWindow {
+        /// The duty.
+        key: DutyKey,
+        /// The first millisecond of the window, since 1970.
+        from_ms: u64,
+        /// The first millisecond after the window, since 1970.
+        until_ms: u64,
+        /// The gossip line.
+        origin: Origin,
+    },
     /// R28: two official nodes of 5/6 signed blocks or the checkpoint of one slot.
     #[error("R28: {second} signed the {duty}, and {first} builds that slot")]
     TwoBuilders {

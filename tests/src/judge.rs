@@ -1,7 +1,10 @@
 //! The oracles' verdict on everything that ever left the replicas of a world.
 
 use anyhow::Result;
+use ollin_chaos::invariant::gossip_in_window;
 use ollin_chaos::{ChainFact, SignerKind};
+use ollin_dev_l1::Description;
+use ollin_protocol::schedule::Schedule;
 
 use crate::report::Outcome;
 use crate::world::World;
@@ -14,7 +17,9 @@ pub async fn judge(world: &World, outcome: &mut Outcome) -> Result<()> {
     // What lies at or below the cluster's first floor is somebody else's.
     let first = world.created()["floor"].as_u64().map_or(0, |floor| floor + 1);
     let facts: Vec<ChainFact> = world.chain().landed().await?.split_off(&first).into_values().map(|one| one.fact).collect();
-    let judgement = ollin_chaos::judge(&world.outlets()?, &facts, world.wakes(), SignerKind::Deterministic);
+    let history = world.outlets()?;
+    let mut judgement = ollin_chaos::judge(&history, &facts, world.wakes(), SignerKind::Deterministic);
+    judgement.violations.extend(gossip_in_window(&history, &schedule_of(world.facts())));
     for violation in &judgement.violations {
         outcome.check(violation.to_string(), false);
     }
@@ -22,4 +27,9 @@ pub async fn judge(world: &World, outcome: &mut Outcome) -> Result<()> {
     let evidence = judgement.counts.signatures > 0 && judgement.counts.checkpoints > 0;
     outcome.check(format!("oracles: no violation in {}", judgement.counts), judgement.violations.is_empty() && evidence);
     Ok(())
+}
+
+const fn schedule_of(l1: &Description) -> Schedule {
+    let Description { genesis_time, slot_duration, epoch_duration, ethereum_slot_duration, .. } = *l1;
+    Schedule { genesis_time, slot_duration, epoch_duration, ethereum_slot_duration }
 }

@@ -2,6 +2,7 @@
 
 mod binary;
 mod chain;
+mod gossip;
 mod record;
 mod run;
 mod transaction;

@@ -1,0 +1,24 @@
+//! R4: a signature is gossiped only while peers accept the messages of its slot.
+
+use ollin_protocol::schedule::Schedule;
+
+use crate::{GossipLine, History, Violation};
+
+/// Least time between the build start and our first message of a slot.
+///
+/// The value is deliberately not read from `Schedule::window`: the oracle must notice a mistake there.
+const SEND_DELAY_MS: u64 = 500;
+
+/// Requires every gossip line to be written at least half a second after its slot's build start, and before the slot's end.
+///
+/// A line bears the machine's time, so the verdict holds only for replicas whose clocks were not shifted.
+pub fn gossip_in_window(history: &History, schedule: &Schedule) -> Vec<Violation> {
+    let judge_line = |GossipLine { origin, signature }: &GossipLine| {
+        let key = signature.key;
+        let from_ms = schedule.build_start(key.duty.slot).saturating_mul(1000).saturating_add(SEND_DELAY_MS);
+        let until_ms = schedule.slot_end(key.duty.slot).saturating_mul(1000);
+        let is_inside = (from_ms..until_ms).contains(&origin.time_ms);
+        (!is_inside).then(|| Violation::GossipOutsideWindow { key, from_ms, until_ms, origin: origin.clone() })
+    };
+    history.gossip.iter().filter_map(judge_line).collect()
+}
