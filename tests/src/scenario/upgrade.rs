@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::members::{COMMAND, NOTICE};
+use super::members::{COMMAND, NOTICE, status};
 use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::{World, last_json};
@@ -21,9 +21,7 @@ const WITHIN_SLOTS: u32 = 4;
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let mut outcome = Outcome::new("upgrade", &["programs", "exit", "answer"]);
     let leader = world.settled(super::SETTLED).await?;
-    let today = ask(world, &mut outcome, leader, "as created").await?;
-    outcome.check("raised to the newest version of this release", today.exit == 0);
-    let before: u16 = today.said.parse()?;
+    let before = raise_to_newest(world, &mut outcome, leader).await?;
     let nothing = ask(world, &mut outcome, leader, "none exchanged").await?;
     outcome
         .check("no member knows a newer version, and the answer says so", nothing.exit == 0 && nothing.word == Value::Bool(true));
@@ -48,6 +46,20 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     alike(world, &mut outcome, before + 1, landed.slot()).await?;
     old_program(world, &mut outcome).await?;
     Ok(outcome)
+}
+
+/// Raises the rules to the newest version of this release, and returns that version. Each order raises them by one.
+async fn raise_to_newest(world: &World, outcome: &mut Outcome, via: u64) -> Result<u16> {
+    let rules = status(world, via).await?.rules;
+    let (_, newest) = rules.supported;
+    let mut version = rules.version;
+    for _ in rules.version..newest {
+        let Answer { exit, said, .. } = ask(world, outcome, via, "as created").await?;
+        ensure!(exit == 0, "the rules are not raised above version {version}: {said}");
+        version = said.parse()?;
+    }
+    outcome.check(format!("raised to version {version}, and the newest of this release is {newest}"), version == newest);
+    Ok(newest)
 }
 
 /// Stops a replica and starts the next program in its place.
