@@ -30,7 +30,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     if let Some(last) = testnet.arguments.last_mut() {
         *last = "testnet".into();
     }
-    refused("network testnet", testnet, &["cannot yet check proofs or reach peers on testnet"], &mut outcome).await?;
+    refused("network testnet", testnet, &["cannot yet check proofs on testnet"], &mut outcome).await?;
     let member = world.replicas().last().context("no replicas")?;
     let data = member.directory().join("data").display().to_string();
     refused(
