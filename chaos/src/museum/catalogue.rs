@@ -5,8 +5,8 @@ use ollin_planted::Fault;
 use super::exhibit::Catcher::{Seeds as Simulated, Test};
 use super::exhibit::Planting::{Patch, Switch};
 use super::exhibit::Suite::{
-    Builder, Chaos, Clock, Consensus, DropIn, Evidence, Guard, GuardTests, Keystore, KeystoreTests, Model, Node, Publisher,
-    Sequencer,
+    Builder, Chaos, Clock, Consensus, DropIn, Evidence, Gossip, Guard, GuardTests, Keystore, KeystoreTests, Model, Node,
+    Publisher, Sequencer, Validator,
 };
 use super::exhibit::{Exhibit, Seeds};
 
@@ -497,6 +497,18 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::LateAnswerReused), rule: "S1", place: "node/drop-in/src/companion/replica.rs", catchers: &[
         Test(DropIn, "companion::tests::a_late_answer_never_reaches_the_next_request", "the answer to another request"),
+    ] },
+    Exhibit { fault: Switch(Fault::UnboundRootGossiped), rule: "R4", place: "consensus/src/log/accounted.rs", catchers: &[
+        Test(Consensus, "log::tests::accounted::a_follower_gossips_only_the_signature_that_its_own_state_binds", "a root that is not bound is never gossiped"),
+    ] },
+    Exhibit { fault: Switch(Fault::GossipTooEarly), rule: "R4", place: "node/gossip/src/outlet.rs", catchers: &[
+        Test(Gossip, "outlet::tests::a_message_leaves_from_half_a_second_after_the_build_start_until_the_end_of_its_slot", "a peer whose clock is behind would reject it"),
+    ] },
+    Exhibit { fault: Switch(Fault::AttestedUnexecuted), rule: "R16", place: "node/validator/src/check.rs", catchers: &[
+        Test(Validator, "check::tests::only_the_checkpoint_that_was_executed_is_attested", "nobody has executed that checkpoint"),
+    ] },
+    Exhibit { fault: Switch(Fault::EquivocationByArchive), rule: "S1", place: "node/gossip/src/board.rs", catchers: &[
+        Test(Gossip, "board::tests::a_second_root_is_an_equivocation_even_under_the_same_archive_root", "another header is another message"),
     ] },
 ];
 

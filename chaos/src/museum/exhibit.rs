@@ -48,6 +48,8 @@ pub(crate) enum Suite {
     Evidence,
     Clock,
     DropIn,
+    Gossip,
+    Validator,
     Node,
 }
 
@@ -135,6 +137,8 @@ impl Suite {
             Self::DropIn => ("lib", "ollin_drop_in"),
             Self::Evidence => ("lib", "ollin_evidence"),
             Self::Publisher => ("lib", "ollin_publisher"),
+            Self::Gossip => ("lib", "ollin_gossip"),
+            Self::Validator => ("lib", "ollin_validator"),
             Self::Node => ("bin", "ollin"),
         }
     }
