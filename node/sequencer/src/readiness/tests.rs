@@ -182,7 +182,7 @@ mod fuzz {
     use super::*;
 
     #[test]
-    fn drafts_that_are_accepted_are_read_as_they_are_written() {
+    fn hostile_drafts_are_refused_or_read_as_they_are_written() {
         let (draft, ready) = drafted(9);
         let seeds = [draft.encode(), open_draft().encode(), DRAFTS.encode(&Ok::<_, NotReady>(ready))];
         ollin_fuzz::Fuzz::new("draft").seeds(seeds.map(Vec::from)).run(|bytes| {
