@@ -20,6 +20,8 @@ pub struct BlockPolicy {
     pub max_per_block: Option<usize>,
     /// The most of a checkpoint.
     pub max_per_checkpoint: Option<usize>,
+    /// The most of a block that our own validator would attest. Unlike `max_per_block`, it never replaces a block's share.
+    pub max_attested_per_block: Option<usize>,
     /// What a block may take, in percent of an even share of its checkpoint.
     pub allocation_percent: u64,
 }
@@ -53,7 +55,7 @@ impl BlockPolicy {
     pub fn within(self, limits: ValidatorLimits) -> Self {
         let lower = |one: Option<usize>, other: Option<usize>| one.into_iter().chain(other).min();
         Self {
-            max_per_block: lower(self.max_per_block, limits.txs_per_block),
+            max_attested_per_block: limits.txs_per_block,
             max_per_checkpoint: lower(self.max_per_checkpoint, limits.txs_per_checkpoint),
             ..self
         }
@@ -66,7 +68,14 @@ impl BlockPolicy {
             usize::try_from(part).unwrap_or(usize::MAX)
         };
         let left = self.max_per_checkpoint.map(|whole| whole.saturating_sub(earlier.transactions()));
-        let most = self.max_per_block.or(self.max_per_checkpoint.map(part)).into_iter().chain(left).min().unwrap_or(usize::MAX);
+        let most = self
+            .max_per_block
+            .or(self.max_per_checkpoint.map(part))
+            .into_iter()
+            .chain(left)
+            .chain(self.max_attested_per_block)
+            .min()
+            .unwrap_or(usize::MAX);
         let least = if !earlier.is_empty() {
             // Only the first block of a checkpoint may be empty.
             self.min_transactions.min(most).max(1)
@@ -90,6 +99,7 @@ mod tests {
         builds_if_empty: true,
         max_per_block: None,
         max_per_checkpoint: Some(72),
+        max_attested_per_block: None,
         allocation_percent: 120,
     };
 
@@ -114,7 +124,9 @@ mod tests {
         let unbounded = BlockPolicy { max_per_checkpoint: None, ..MAINNET };
         assert_eq!([unbounded.among_peers(), MAINNET.among_peers()].map(|policy| bounds(policy, 0, 0, 1).1), [32, 72]);
         let limits = ValidatorLimits { txs_per_block: Some(5), txs_per_checkpoint: Some(7), ..ValidatorLimits::default() };
-        assert_eq!([0, 3].map(|blocks| bounds(MAINNET.within(limits), blocks, 3, 4).1), [5, 4]);
+        assert_eq!([0, 3].map(|blocks| bounds(MAINNET.within(limits), blocks, 0, 1).1), [5, 4]);
+        let generous = ValidatorLimits { txs_per_block: Some(50), ..ValidatorLimits::default() };
+        assert_eq!(bounds(MAINNET.within(generous), 0, 0, 4), bounds(MAINNET, 0, 0, 4), "a limit never enlarges a block");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What this replica has read of L1, as the checkpoint of a slot needs it.
+//! Derives the inputs of a checkpoint from what this replica has read of L1.
 
 use alloy_primitives::Address;
 use ollin_archiver::{ArchiverHandle, ArchiverView};
@@ -65,6 +65,7 @@ impl L1View {
     /// [`Unavailable`].
     pub fn inputs_of_stranger(&self, slot: Slot, fee_per_l2_gas: u128) -> Result<L1Inputs, Unavailable> {
         let view = self.archiver.view().borrow().clone();
+        check_follows(view.tip.slot, slot)?;
         self.inputs_on(&view, slot, fee_per_l2_gas)
     }
 
@@ -86,5 +87,24 @@ impl L1View {
             previous_out_hashes: view.tip.previous_out_hashes(schedule.epoch_of(slot)),
             invalidation: view.invalidation().cloned(),
         })
+    }
+}
+
+/// Checks that a checkpoint of `slot` may follow the tip. A proposer could otherwise have us attest a second one on top of its first.
+fn check_follows(tip_slot: Option<Slot>, slot: Slot) -> Result<(), Unavailable> {
+    if tip_slot >= Some(slot) {
+        return Err(Unavailable::NotProposable(format!("L1 has a checkpoint of slot {slot} or a later one")));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_needs_a_later_slot_than_its_parent() {
+        let may_follow = |tip: Option<u64>| check_follows(tip.map(Slot::new), Slot::new(7)).is_ok();
+        assert_eq!([None, Some(6), Some(7), Some(8)].map(may_follow), [true, true, false, false]);
     }
 }

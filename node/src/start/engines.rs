@@ -128,6 +128,7 @@ impl Engines<'_> {
             builds_if_empty: config.sequencer.build_checkpoint_if_empty,
             max_per_block: config.sequencer.max_txs_per_block,
             max_per_checkpoint: config.sequencer.max_txs_per_checkpoint,
+            max_attested_per_block: None,
             allocation_percent: config.sequencer.block_allocation_percent,
         };
         let policy = if gossip.is_some() { policy.among_peers() } else { policy }.within(config.pool.limits);

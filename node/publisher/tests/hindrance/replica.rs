@@ -113,6 +113,7 @@ impl Replica {
             builds_if_empty: manner.build_if_empty,
             max_per_block: None,
             max_per_checkpoint: None,
+            max_attested_per_block: None,
             allocation_percent: 100,
         };
         let timetable = Timetable { initialize_deadline, ..timetable };
