@@ -41,9 +41,31 @@ pub enum Point {
     MembersChanged,
     /// A whole snapshot is received, and nothing of it is stored.
     SnapshotReceived,
+    /// A wallet's transaction is in every replica's pool, and is about to be gossiped.
+    BeforeAnnouncing,
+    /// A message of ours is on the board, and is about to be gossiped.
+    BeforeGossip,
+    /// A block of ours is gossiped.
+    BlockSent,
+    /// Our checkpoint is proposed and attested by our own attesters.
+    Collecting,
+    /// An attestation is claimed and not signed.
+    AttestationClaimed,
+    /// An attestation is signed and not gossiped.
+    AttestationSigned,
 }
 
 impl Point {
+    /// The points that only matter among peers.
+    pub const OF_GOSSIP: [Self; 6] = [
+        Self::BeforeAnnouncing,
+        Self::BeforeGossip,
+        Self::BlockSent,
+        Self::Collecting,
+        Self::AttestationClaimed,
+        Self::AttestationSigned,
+    ];
+
     /// Those of a change of the members, in its order.
     pub const OF_MEMBERS: [Self; 4] = [Self::OrderTaken, Self::IdReserved, Self::JointApplied, Self::MembersChanged];
 
@@ -79,6 +101,12 @@ impl Point {
             Self::JointApplied => "joint-applied",
             Self::MembersChanged => "members-changed",
             Self::SnapshotReceived => "snapshot-received",
+            Self::BeforeAnnouncing => "before-announcing",
+            Self::BeforeGossip => "before-gossip",
+            Self::BlockSent => "block-sent",
+            Self::Collecting => "collecting",
+            Self::AttestationClaimed => "attestation-claimed",
+            Self::AttestationSigned => "attestation-signed",
         }
     }
 
@@ -216,7 +244,12 @@ impl Failpoints {
 }
 
 fn points() -> impl Iterator<Item = Point> {
-    Point::ALL.into_iter().chain([Point::LogSync, Point::SnapshotReceived]).chain(Point::OF_MEMBERS).chain(Point::OF_BLOCK)
+    Point::ALL
+        .into_iter()
+        .chain([Point::LogSync, Point::SnapshotReceived])
+        .chain(Point::OF_MEMBERS)
+        .chain(Point::OF_BLOCK)
+        .chain(Point::OF_GOSSIP)
 }
 
 #[cfg(test)]

@@ -16,7 +16,9 @@ use crate::world::World;
 pub async fn judge(world: &World, outcome: &mut Outcome) -> Result<()> {
     // What lies at or below the cluster's first floor is somebody else's.
     let first = world.created()["floor"].as_u64().map_or(0, |floor| floor + 1);
-    let facts: Vec<ChainFact> = world.chain().landed().await?.split_off(&first).into_values().map(|one| one.fact).collect();
+    let landed = world.chain().landed().await?.split_off(&first).into_values();
+    let facts: Vec<ChainFact> =
+        landed.filter(|one| !world.other_publishers.contains(&one.publisher)).map(|one| one.fact).collect();
     let history = world.outlets()?;
     let mut judgement = ollin_chaos::judge(&history, &facts, world.wakes(), SignerKind::Deterministic);
     judgement.violations.extend(gossip_in_window(&history, &schedule_of(world.facts())));

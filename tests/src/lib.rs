@@ -25,6 +25,7 @@ pub mod judge;
 pub mod l1_proxy;
 pub mod network;
 pub mod official;
+pub mod peering;
 pub mod port;
 pub mod postgres;
 pub mod proxy;

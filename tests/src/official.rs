@@ -15,6 +15,9 @@ use crate::wait::until;
 
 /// How long the official node may take from its start to its first answer (11-20 s on two idle cores).
 const READY: Duration = Duration::from_secs(180);
+/// The settings of a node whose peers are on the loopback address. Replicas take the same.
+pub(crate) const ON_LOOPBACK: [(&str, &str); 4] =
+    [("P2P_ENABLED", "true"), ("P2P_PEER_CHECK_INTERVAL_MS", "1000"), ("P2P_IP", "127.0.0.1"), ("P2P_LISTEN_ADDR", "127.0.0.1")];
 
 /// A running official node.
 #[derive(Debug)]
@@ -99,13 +102,27 @@ impl Official {
         let mut settings =
             vec![("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true"), ("SEQ_MIN_TX_PER_BLOCK", "0"), ("P2P_MIN_TX_POOL_AGE_MS", "0")];
         if !matches!(peers, Peers::None) {
-            settings.extend([("P2P_ENABLED", "true"), ("P2P_PEER_CHECK_INTERVAL_MS", "1000")]);
-            settings.extend([("P2P_IP", "127.0.0.1"), ("P2P_LISTEN_ADDR", "127.0.0.1")]);
+            settings.extend(ON_LOOPBACK);
         }
         if let Peers::Through(record) = peers {
             settings.push(("BOOTSTRAP_NODES", record));
         }
         recipe.environment.extend(settings.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).chain(signing));
+        Self::start(recipe).await
+    }
+
+    /// Starts a node on the p2p network with further `settings`. It is a validator if they give it keys.
+    ///
+    /// # Errors
+    /// As [`Self::follower`].
+    pub async fn peer(facts: &Description, directory: &Path, settings: BTreeMap<String, String>) -> Result<Self> {
+        if settings.contains_key("VALIDATOR_PRIVATE_KEYS") {
+            return Self::validator(facts, directory, settings, Peers::First).await;
+        }
+        let mut recipe = recipe(facts, directory)?;
+        recipe
+            .environment
+            .extend(ON_LOOPBACK.map(|(name, value)| (name.to_owned(), value.to_owned())).into_iter().chain(settings));
         Self::start(recipe).await
     }
 
@@ -154,6 +171,11 @@ impl Official {
     /// Where its output goes.
     pub fn log(&self) -> &Path {
         self.child.log()
+    }
+
+    /// Returns the id of the node's process.
+    pub fn pid(&self) -> u32 {
+        self.child.pid()
     }
 
     async fn wait_ready(&mut self) -> Result<()> {

@@ -25,7 +25,24 @@ impl std::error::Error for NotInTime {}
 ///
 /// # Errors
 /// [`NotInTime`], naming `what`, once `patience` has passed.
-pub async fn until<T, F, Fut>(what: impl Into<String>, patience: Duration, mut look: F) -> Result<T, NotInTime>
+pub async fn until<T, F, Fut>(what: impl Into<String>, patience: Duration, look: F) -> Result<T, NotInTime>
+where
+    F: FnMut() -> Fut,
+    Fut: Future<Output = Option<T>>,
+{
+    until_every(POLL, what, patience, look).await
+}
+
+/// Like [`until`], with `pause` between two looks. It is for looks that cost the program under test much time.
+///
+/// # Errors
+/// As [`until`].
+pub async fn until_every<T, F, Fut>(
+    pause: Duration,
+    what: impl Into<String>,
+    patience: Duration,
+    mut look: F,
+) -> Result<T, NotInTime>
 where
     F: FnMut() -> Fut,
     Fut: Future<Output = Option<T>>,
@@ -38,7 +55,7 @@ where
         if start.elapsed() >= patience {
             return Err(NotInTime { what: what.into(), waited: start.elapsed() });
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(pause).await;
     }
 }
 

@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use alloy::primitives::B256;
@@ -58,6 +59,8 @@ pub struct World {
     directory: PathBuf,
     ready_ms: u64,
     wakes: Vec<Wake>,
+    /// The accounts from which other validators publish their checkpoints.
+    pub(crate) other_publishers: Vec<alloy::primitives::Address>,
     created: serde_json::Value,
 }
 
@@ -108,6 +111,14 @@ impl World {
         Ok(world)
     }
 
+    /// Starts a development L1 with funded accounts and lays out three replicas, which the caller configures and starts.
+    ///
+    /// # Errors
+    /// As [`World::start`].
+    pub async fn unstarted(profile: Profile, directory: &Path) -> Result<Self> {
+        Self::laid_out(None, Options { funded: Funded::TestAccounts, ..Options::new(profile) }, directory).await
+    }
+
     async fn start_on(network: Option<Network>, options: Options, directory: &Path) -> Result<Self> {
         let mut world = Self::laid_out(network, options, directory).await?;
         for replica in &mut world.replicas {
@@ -126,7 +137,19 @@ impl World {
         let replicas = lay_out(facts, directory, network.as_mut()).await?;
         let directory = directory.to_owned();
         let (former, wakes, created) = (Vec::new(), Vec::new(), serde_json::Value::Null);
-        Ok(Self { replicas, former, network, l1, clock, chain, directory, ready_ms, wakes, created })
+        Ok(Self {
+            replicas,
+            former,
+            network,
+            l1,
+            clock,
+            chain,
+            directory,
+            ready_ms,
+            wakes,
+            other_publishers: Vec::new(),
+            created,
+        })
     }
 
     /// The development L1: what may be done to it.
@@ -437,10 +460,13 @@ impl World {
     pub async fn landed_or_over(&self, slot: u64) -> Result<Option<Landed>> {
         let end = self.clock.slot_end(slot);
         let patience = Duration::from_secs(end.saturating_sub(now_ms() / 1000)) + Duration::from_secs(10);
+        let searched_head = AtomicU64::new(0);
         let look = || async {
-            let now = self.chain.head_timestamp().await.ok()?;
+            // The search reads every checkpoint, so it is made once for each L1 block.
+            let now = self.chain.head_timestamp().await.ok().filter(|now| *now != searched_head.load(Ordering::Relaxed))?;
             // Read after the head: a checkpoint in the slot's last block is then seen.
             let landed = self.chain.landed().await.ok()?.remove(&slot);
+            searched_head.store(now, Ordering::Relaxed);
             (landed.is_some() || now >= end).then_some(landed)
         };
         Ok(until(format!("slot {slot} landed or over"), patience, look).await?)

@@ -43,8 +43,9 @@ async fn main() -> Result<ExitCode> {
     let seed = arguments.seed.unwrap_or_else(rand::random);
     println!("seed {seed}");
     let in_order = Name::value_variants().iter().copied();
-    let drawn: Option<Vec<Name>> =
-        arguments.sample.map(|sample| sample.of(in_order.clone().filter(|name| !name.is_always_played())).collect());
+    let drawn: Option<Vec<Name>> = arguments
+        .sample
+        .map(|sample| sample.of(in_order.clone().filter(|name| !name.is_always_played() && !name.is_never_sampled())).collect());
     let wanted = |name: &Name| match &drawn {
         Some(drawn) => name.is_always_played() || drawn.contains(name),
         None => arguments.names.is_empty() || arguments.names.contains(name),

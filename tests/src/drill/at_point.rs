@@ -64,6 +64,14 @@ pub(super) async fn bring_to(stage: &mut Stage<'_>, point: Point) -> Result<(u64
             bail!("an order about the members leads to {point}, and no slot does")
         }
         Point::SnapshotReceived => bail!("a replica that has lost its log comes to {point}, and no slot does"),
+        Point::BeforeAnnouncing
+        | Point::BeforeGossip
+        | Point::BlockSent
+        | Point::Collecting
+        | Point::AttestationClaimed
+        | Point::AttestationSigned => {
+            bail!("{point} is meant for a cluster with peers, which the scenario `peer` has and no drill")
+        }
     };
     if brought.is_err() {
         release_l1(stage, point).await?;

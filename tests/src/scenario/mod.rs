@@ -29,6 +29,7 @@ mod official_signer;
 mod page;
 mod parent_lost;
 mod pause;
+mod peer;
 mod pool;
 mod port_faults;
 mod ports;
@@ -204,13 +205,15 @@ pub enum Name {
     Adoption,
     /// A node behind its companion while replicas fail; wrong settings and bad input at the companion.
     Companion,
+    /// Our replicas and an official validator in one committee.
+    Peer,
 }
 
 impl Name {
     /// The development L1 that it needs. Neighbours with the same share one world.
     fn l1(self) -> (Profile, Prover) {
         match self {
-            Self::Committee | Self::Duties | Self::OfficialNodes => (Profile::Committee, Prover::Off),
+            Self::Committee | Self::Duties | Self::OfficialNodes | Self::Peer => (Profile::Committee, Prover::Off),
             Self::Adoption => (Profile::Demo, Prover::Off),
             Self::Prune => (Profile::Prune, Prover::Off),
             Self::Tips => (Profile::Demo, Prover::On),
@@ -264,11 +267,11 @@ impl Name {
 
     /// Whether our cluster signs before it begins.
     fn needs_cluster(self) -> bool {
-        self != Self::OfficialHistory
+        !matches!(self, Self::OfficialHistory | Self::Peer)
     }
 
     fn shares_world_with(self, next: Self) -> bool {
-        let is_alone = |name: Self| matches!(name, Self::Rolling | Self::Blocks) || name.on_site().is_some();
+        let is_alone = |name: Self| matches!(name, Self::Rolling | Self::Blocks | Self::Peer) || name.on_site().is_some();
         self.l1() == next.l1() && self.needs_cluster() == next.needs_cluster() && !is_alone(self) && !is_alone(next)
     }
 
@@ -276,6 +279,8 @@ impl Name {
         let (profile, prover) = self.l1();
         if self == Self::Rolling {
             World::start_with(&rolling::first_release()?, profile, place).await
+        } else if self == Self::Peer {
+            World::unstarted(profile, place).await
         } else if self.needs_cluster() {
             World::start(profile, prover, place).await
         } else {
@@ -285,12 +290,17 @@ impl Name {
 
     /// What Ollin exists for is shown for every commit: a failover signs nothing twice and keeps the slot, and an official node agrees.
     pub const fn is_always_played(self) -> bool {
-        matches!(self, Self::Failover | Self::Blocks | Self::Follower)
+        matches!(self, Self::Failover | Self::Follower | Self::Peer)
+    }
+
+    /// Tells whether it is left out of every sample, and played only by name or in the full form.
+    pub const fn is_never_sampled(self) -> bool {
+        matches!(self, Self::Blocks)
     }
 
     /// Whether whole official nodes must keep their timetable in it, which they cannot beside a compiler.
     pub const fn needs_idle_machine(self) -> bool {
-        matches!(self, Self::OfficialNodes | Self::OfficialMove)
+        matches!(self, Self::OfficialNodes | Self::OfficialMove | Self::Peer)
     }
 
     /// How it is played, if it makes its own clusters of replicas that only sign.
@@ -358,6 +368,7 @@ impl Name {
             Self::Prune => prune::play(world).await,
             Self::Rolling => rolling::play(world).await,
             Self::Blocks => blocks::play(world, request).await,
+            Self::Peer => peer::play(world, request).await,
             Self::Tips => tips::play(world).await,
             Self::Ports
             | Self::OfficialSigner

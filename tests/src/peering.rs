@@ -1,0 +1,214 @@
+//! A committee of our replicas and official validators on one p2p network.
+//!
+//! Our replicas hold the first two of the four keys. A checkpoint needs three attestations, so each one on L1 proves that one side has
+//! executed and attested the other's blocks.
+
+mod listener;
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::time::Duration;
+
+use alloy::primitives::{Address, B256, Bytes};
+use alloy::sol_types::SolCall;
+use anyhow::{Context, Result};
+use futures::future::try_join_all;
+pub use listener::Listener;
+use ollin_dev_l1::Description;
+use ollin_p2p::{NodeRecord, PeerKey};
+use ollin_protocol::gossip::ProtocolVersion;
+use ollin_rpc::view::P2pSection;
+use serde_json::{Value, json};
+
+use crate::official::{ON_LOOPBACK, Official};
+use crate::port;
+use crate::proxy::Proxy;
+use crate::rpc::Rpc;
+use crate::wait::until;
+use crate::world::World;
+
+/// Number of the committee's keys that our replicas hold.
+pub const OUR_KEYS: usize = 2;
+/// Time in which a replica dials a listed peer again, with a margin for a busy machine.
+pub const CONNECTED: Duration = Duration::from_secs(40);
+/// The timetable of both sides, which gives slots of 12 s three sub-slots.
+pub const SUB_SLOTS: [(&str, &str); 2] = [("SEQ_BLOCK_DURATION_MS", "2000"), ("SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "3")];
+
+alloy::sol! {
+    #[allow(missing_docs)]
+    function getProposerAt(uint256 timestamp) external returns (address);
+}
+
+/// Whose a slot or a key is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Side {
+    /// Our cluster's.
+    Ollin,
+    /// An official validator's.
+    Official,
+}
+
+/// The peer key and the port of an official node, known before it starts so that others can list it.
+#[derive(Clone, Debug)]
+pub struct Identity {
+    key: PeerKey,
+    port: u16,
+}
+
+/// The official validators, and each replica's way to them.
+#[derive(Debug)]
+pub struct Peering {
+    /// The validators, each with its identity.
+    pub validators: Vec<(Official, Identity)>,
+    /// For each replica, its proxies in front of the validators. They begin cut.
+    links: BTreeMap<u64, Vec<Proxy>>,
+}
+
+impl Identity {
+    /// Draws a key and a free port.
+    ///
+    /// # Errors
+    /// When no port is free.
+    pub fn new() -> Result<Self> {
+        Ok(Self { key: PeerKey::generate(), port: port::free(1)?[0] })
+    }
+
+    /// Returns the node's record.
+    pub fn record(&self, facts: &Description) -> NodeRecord {
+        self.record_at(facts, self.port)
+    }
+
+    /// Returns the settings under which an official node has this identity.
+    pub fn settings(&self) -> BTreeMap<String, String> {
+        [("PEER_ID_PRIVATE_KEY".to_owned(), self.key.expose().to_string()), ("P2P_PORT".to_owned(), self.port.to_string())].into()
+    }
+
+    fn record_at(&self, facts: &Description, port: u16) -> NodeRecord {
+        self.key.record(&version(facts), SocketAddrV4::new(Ipv4Addr::LOCALHOST, port), 1)
+    }
+}
+
+impl Peering {
+    /// Starts the replicas of an unstarted world and creates their cluster, while official validators start with the other keys.
+    ///
+    /// `processes` is 1 or 2. `settings` are those of both sides, and the replicas also list the nodes of `later`. The two sides are not
+    /// connected before [`Self::connect`].
+    ///
+    /// # Errors
+    /// When a program does not come up.
+    pub async fn start(world: &mut World, processes: usize, settings: &[(&str, &str)], later: &[Identity]) -> Result<Self> {
+        let (facts, directory) = (world.facts().clone(), world.directory().to_owned());
+        let identities = (0..processes).map(|_| Identity::new()).collect::<Result<Vec<_>>>()?;
+        let (keystore, mut links) = (world.keystore_of(OUR_KEYS)?, BTreeMap::new());
+        for id in world.replicas().iter().map(crate::replica::Replica::id).collect::<Vec<_>>() {
+            let proxies =
+                try_join_all(identities.iter().map(|identity| Proxy::start(format!("127.0.0.1:{}", identity.port)))).await?;
+            proxies.iter().for_each(Proxy::cut);
+            let through_proxies =
+                identities.iter().zip(&proxies).map(|(identity, proxy)| identity.record_at(&facts, proxy.address().port()));
+            let listed =
+                through_proxies.chain(later.iter().map(|identity| identity.record(&facts))).map(|record| record.to_string());
+            let replica = world.replica_mut(id)?;
+            replica.set("P2P_TRUSTED_PEERS", listed.collect::<Vec<_>>().join(","));
+            replica.set("KEY_STORE_DIRECTORY", &keystore);
+            ON_LOOPBACK.iter().chain(settings).for_each(|(name, value)| replica.set(name, *value));
+            replica.start()?;
+            links.insert(id, proxies);
+        }
+        let their_keys = &facts.validators[OUR_KEYS..];
+        world.other_publishers = their_keys.iter().map(|account| account.address).collect();
+        let validators = identities.iter().zip(their_keys.chunks(their_keys.len() / processes)).enumerate().map(
+            |(number, (identity, keys))| {
+                let keys: Vec<String> = keys.iter().map(|account| account.private_key.to_string()).collect();
+                let mut all = identity.settings();
+                // Without discovery a validator is reached through the proxies only.
+                let own = [("VALIDATOR_PRIVATE_KEYS", keys.join(",")), ("P2P_DISCOVERY_DISABLED", "true".to_owned())];
+                all.extend(
+                    own.into_iter()
+                        .chain(settings.iter().map(|(name, value)| (*name, (*value).to_owned())))
+                        .map(|(name, value)| (name.to_owned(), value)),
+                );
+                if number > 0 {
+                    all.insert("P2P_PREFERRED_PEERS".to_owned(), identities[0].record(&facts).to_string());
+                }
+                let (facts, directory) = (&facts, directory.join(format!("official-{number}")));
+                async move { Official::peer(facts, &directory, all).await }
+            },
+        );
+        let (validators, ()) = tokio::try_join!(try_join_all(validators), world.create_cluster())?;
+        Ok(Self { validators: validators.into_iter().zip(identities).collect(), links })
+    }
+
+    /// Returns the first official validator.
+    pub fn official(&self) -> &Official {
+        &self.validators[0].0
+    }
+
+    /// Lets every replica through to the validators, and waits until each has them as peers.
+    ///
+    /// It does not wait for the mesh. An official node keeps a replica out of it for many minutes after asking it for transactions in vain.
+    ///
+    /// # Errors
+    /// When one has not in time.
+    pub async fn connect(&self, world: &World) -> Result<()> {
+        self.links.values().flatten().for_each(Proxy::mend);
+        each_replica(world, "the validators as peers", |p2p| p2p.peers >= Some(self.validators.len())).await
+    }
+
+    /// Like [`Self::connect`], and waits until each replica has the validators in the mesh of every topic.
+    ///
+    /// # Errors
+    /// When one has not in time.
+    pub async fn join_mesh(&self, world: &World) -> Result<()> {
+        self.connect(world).await?;
+        let is_meshed = |p2p: &P2pSection| !p2p.mesh.is_empty() && p2p.mesh.values().all(|peers| *peers >= self.validators.len());
+        each_replica(world, "the validators in its mesh", is_meshed).await
+    }
+
+    /// Cuts one replica off from the validators, until the next [`Self::connect`].
+    pub fn cut(&self, replica: u64) {
+        self.links.get(&replica).into_iter().flatten().for_each(Proxy::cut);
+    }
+}
+
+/// Waits until the p2p section of every replica's status fulfils a condition.
+async fn each_replica(world: &World, what: &str, is_met: impl Fn(&P2pSection) -> bool) -> Result<()> {
+    for replica in world.replicas() {
+        let look = || async { is_met(&replica.status().await?.p2p).then_some(()) };
+        until(format!("replica {} with {what}", replica.id()), CONNECTED, look).await.with_context(|| world.log_tails(6))?;
+    }
+    Ok(())
+}
+
+/// Returns the version string of a development rollup.
+pub fn version(facts: &Description) -> ProtocolVersion {
+    ProtocolVersion::new(facts.chain_id, facts.rollup, facts.rollup_version)
+}
+
+/// Returns the side and the private key of a slot's proposer, which L1 knows up to an epoch ahead.
+///
+/// # Errors
+/// When L1 does not tell, or names a stranger.
+pub async fn proposer(world: &World, slot: u64) -> Result<(Side, B256)> {
+    let call = getProposerAtCall { timestamp: world.clock().slot_start(slot).try_into()? };
+    let call = json!([{ "to": world.facts().rollup, "data": Bytes::from(call.abi_encode()) }, "latest"]);
+    let answer: B256 = Rpc::new(world.facts().rpc_url.as_str())?.patient().call("eth_call", call).await?;
+    let validators = &world.facts().validators;
+    let place = validators.iter().position(|account| account.address == Address::from_word(answer));
+    let place = place.with_context(|| format!("the proposer of slot {slot} is none of the validators"))?;
+    Ok((if place < OUR_KEYS { Side::Ollin } else { Side::Official }, validators[place].private_key))
+}
+
+/// Returns when a slot's bundle was first signed, which follows its claim.
+///
+/// # Errors
+/// When no replica has signed it.
+pub fn bundle_signed_ms(world: &World, slot: u64) -> Result<u64> {
+    let mut times = Vec::new();
+    for record in world.outlet_paths().into_iter().filter_map(|path| std::fs::read_to_string(path).ok()) {
+        let lines = record.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let bundles = lines.filter(|line| line["slot"] == slot && line["kind"] == "attestations_and_signers");
+        times.extend(bundles.filter_map(|line| line["time_ms"].as_u64()));
+    }
+    times.into_iter().min().with_context(|| format!("no bundle of slot {slot} was signed"))
+}

@@ -1,0 +1,119 @@
+//! Our replicas and an official validator in one committee: each side attests the other's blocks, and a killed leader costs nothing.
+
+mod extras;
+mod hostile;
+mod onlookers;
+mod stage;
+mod wallets;
+
+use anyhow::{Result, ensure};
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use serde_json::{Value, json};
+use stage::Stage;
+
+use super::metrics::series;
+use super::{Form, Request};
+use crate::failpoint::Point;
+use crate::peering::{Identity, Side};
+use crate::report::Outcome;
+use crate::wait::until;
+use crate::world::World;
+
+/// The points at which the leader is killed, each with the side in whose slot it lies.
+const KILLS: [(Point, Side); 10] = [
+    (Point::BeforeFirstClaim, Side::Ollin),
+    (Point::ClaimCommitted, Side::Ollin),
+    (Point::BlockSigned, Side::Ollin),
+    (Point::BlockSent, Side::Ollin),
+    (Point::CheckpointClaimed, Side::Ollin),
+    (Point::AttestationClaimed, Side::Ollin),
+    (Point::Collecting, Side::Ollin),
+    (Point::BundleClaimed, Side::Ollin),
+    (Point::AttestationClaimed, Side::Official),
+    (Point::AttestationSigned, Side::Official),
+];
+/// Fewest slots of the short form, and the most that any form waits for a slot of one side.
+const SLOTS: usize = 7;
+const MAX_SLOTS_PER_WAIT: usize = 24;
+/// Score below which an official node disconnects a peer.
+const SCORE_OF_DISCONNECT: f64 = -50.0;
+/// Resident MiB of a replica with p2p.
+const MEMORY_LIMIT_MIB: f64 = 256.0;
+
+pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome> {
+    let validators_only = Identity::new()?;
+    let mut stage = Stage::start(world, request.form.pick(&[][..], std::slice::from_ref(&validators_only))).await?;
+    let mut kills = KILLS.to_vec();
+    kills.shuffle(&mut StdRng::seed_from_u64(request.seed));
+    kills.truncate(request.form.pick(1, KILLS.len()));
+
+    stage.warm_up().await?;
+    for _ in 0..MAX_SLOTS_PER_WAIT * kills.len() {
+        let side = stage.next_side().await?;
+        match kills.iter().position(|(_, of)| *of == side) {
+            Some(place) => stage.kill_leader_at(kills.remove(place).0).await?,
+            None if kills.is_empty() && stage.played() >= SLOTS && stage.has_both_sides() => break,
+            None => stage.play_slot("").await?,
+        }
+    }
+    ensure!(kills.is_empty(), "no slot came for a kill at {kills:?}");
+    stage.check_transactions().await?;
+
+    if request.form == Form::Full {
+        // The onlookers come first, because they need every replica in the validator's mesh, and the extras cost one its place there.
+        onlookers::play(&mut stage, &validators_only).await?;
+        extras::play(&mut stage).await?;
+        hostile::exceed_limits(&mut stage).await?;
+    }
+    check_standing(&mut stage).await?;
+    if request.form == Form::Full {
+        hostile::equivocate(&mut stage).await?;
+    }
+    Ok(stage.outcome)
+}
+
+/// Checks what the official validator thinks of the replicas, and what the replicas take and show.
+async fn check_standing(stage: &mut Stage<'_>) -> Result<()> {
+    stage.peering.connect(stage.world).await?;
+    let (official, outcome) = (stage.peering.official(), &mut stage.outcome);
+    let offences = official.offences().await?;
+    outcome.check(format!("the official validator lists no offence: {offences:?}"), offences.is_empty());
+    let peers: Vec<Value> = official.rpc().call("p2p_getPeers", json!([])).await?;
+    for replica in stage.world.replicas() {
+        let peer_id = replica.status().await.and_then(|status| status.p2p.peer_id);
+        let score = peers.iter().find(|peer| peer["id"].as_str() == peer_id.as_deref()).and_then(|peer| peer["score"].as_f64());
+        let least = if stage.excused.contains(&replica.id()) { SCORE_OF_DISCONNECT } else { 0.0 };
+        outcome.check(
+            format!("it gives replica {} the score {}, and no less than {least}", replica.id(), json!(score)),
+            score >= Some(least),
+        );
+    }
+
+    let mut most_mib: f64 = 0.0;
+    for replica in stage.world.replicas() {
+        let look = || async {
+            replica.status().await.filter(|status| status.p2p.attestations.is_some_and(|tally| tally.collected == 4))
+        };
+        let status = until("a slot's four attestations in the status", stage.world.clock().slots(2), look).await?;
+        let (needed, ours) = (
+            status.p2p.attestations.map(|tally| tally.needed),
+            replica.public().call::<Vec<Value>>("p2p_getPeers", json!([])).await?,
+        );
+        let is_forgiving = !ours.is_empty() && ours.iter().all(|peer| peer["score"] == 0.0);
+        outcome.check(
+            format!("replica {} shows 4 attestations of 3 needed, and its peers with the score 0", replica.id()),
+            needed == Some(3) && is_forgiving,
+        );
+        outcome
+            .check(format!("its cluster takes evidence from gossip: rules {}", status.rules.version), status.rules.version >= 3);
+        let metrics = replica.public().text("/metrics").await?;
+        most_mib = series(&metrics, "process_resident_memory_bytes")
+            .map(|(_, bytes)| bytes / f64::from(1 << 20))
+            .fold(most_mib, f64::max);
+    }
+    outcome.figure("memory of a replica with p2p", format!("{most_mib:.0} MiB"));
+    outcome.check(format!("a replica takes less than {MEMORY_LIMIT_MIB} MiB"), most_mib > 0.0 && most_mib < MEMORY_LIMIT_MIB);
+    Ok(())
+}

@@ -1,0 +1,113 @@
+//! Peers of the harness that break the rules.
+
+use alloy::primitives::B256;
+use alloy::signers::SignerSync;
+use alloy::signers::local::PrivateKeySigner;
+use anyhow::{Context, Result};
+use ollin_p2p::NodeRecord;
+use ollin_protocol::field::Fr;
+use ollin_protocol::gossip::{BlockProposal, ConsensusMessage, SigningDomain, Topic};
+use ollin_protocol::header::BlockHeader;
+use ollin_protocol::signature::Signature;
+use ollin_protocol::units::{BlockIndex, Slot};
+use serde_json::json;
+
+use super::stage::{Stage, slot_being_built};
+use crate::peering::{CONNECTED, Listener, Side, proposer};
+use crate::scenario::SETTLED;
+use crate::scenario::metrics::series;
+use crate::wait::until;
+use crate::world::World;
+
+/// Sends the leader oversized messages, the largest proposals and a flood of forged ones, each from a new peer and for one slot.
+pub(super) async fn exceed_limits(stage: &mut Stage<'_>) -> Result<()> {
+    let leader = stage.world.settled(SETTLED).await?;
+    let public = stage.world.replica(leader)?.public().clone();
+    let record: NodeRecord = public.call::<String>("node_getEncodedEnr", json!([])).await?.parse()?;
+    let term = stage.world.replica(leader)?.status().await.context("the leader's status")?.term;
+    let stranger = B256::repeat_byte(9);
+    for (what, reason) in [
+        ("oversized attestations", "undecodable"),
+        ("proposals of 10 MiB", "no_signer"),
+        ("a flood of forged blocks", "not_proposer"),
+    ] {
+        let listener = Listener::join(stage.world.facts(), vec![record.clone()]).await?;
+        let (slot, id) = (slot_being_built(stage.world), listener.handle.view().borrow().record.peer_id().to_string());
+        let numbered = |number: u64, size: usize| [&vec![0; size - 8][..], &number.to_be_bytes()].concat();
+        let (topic, messages): (_, Vec<Vec<u8>>) = match reason {
+            "undecodable" => (Topic::CheckpointAttestation, (0..20).map(|number| numbered(number, 6 << 10)).collect()),
+            "no_signer" => (Topic::BlockProposal, (0..12).map(|number| numbered(number, (10 << 20) - 4)).collect()),
+            _ => (
+                Topic::BlockProposal,
+                (0..250).map(|number| forged_block(stage.world, stranger, (slot, Fr::ZERO), number)).collect::<Result<_>>()?,
+            ),
+        };
+        for message in messages {
+            listener.publish(topic, &message).await;
+        }
+        stage.play_slot(what).await?;
+        let look = || async {
+            let peers: Vec<serde_json::Value> = public.call("p2p_getPeers", json!([])).await.ok()?;
+            peers.iter().all(|peer| peer["id"] != id.as_str()).then_some(())
+        };
+        // The queue takes one of the largest messages from a peer at a time, and those that find no room cost it nothing.
+        let must_be_dropped = reason != "no_signer";
+        let is_dropped = must_be_dropped && until("the peer's disconnect", CONNECTED, look).await.is_ok();
+        let metrics = public.text("/metrics").await?;
+        let refused: f64 = series(&metrics, "ollin_p2p_refusals_total")
+            .filter(|(labels, _)| labels.contains(reason))
+            .map(|(_, count)| count)
+            .sum();
+        stage.outcome.check(
+            format!(
+                "{what}: {refused} are refused as {reason}{}",
+                if must_be_dropped { ", and their sender is dropped" } else { "" }
+            ),
+            refused > 0.0 && is_dropped == must_be_dropped,
+        );
+    }
+    let status = stage.world.replica(leader)?.status().await.context("the leader's status")?;
+    stage.outcome.check("none of that has caused an election", status.term == term);
+    Ok(())
+}
+
+/// Signs two blocks for one position with a key of ours, as a second holder of that key would, and gives them to the official validator.
+pub(super) async fn equivocate(stage: &mut Stage<'_>) -> Result<()> {
+    let record = stage.peering.validators[0].1.record(stage.world.facts());
+    let listener = Listener::join(stage.world.facts(), vec![record]).await?;
+    stage.before_slot_of(Side::Ollin).await?;
+    let (world, slot) = (&*stage.world, stage.slot);
+    let (_, key) = proposer(world, slot).await?;
+    let state = world.replicas()[0].status().await.and_then(|status| status.transactions?.state).context("a replica's state")?;
+    let is_open = || std::future::ready((crate::clock::now_ms() >= world.clock().build_start_ms(slot) + 500).then_some(()));
+    until("the slot's window", world.clock().slots(2), is_open).await?;
+    for variant in [1, 2] {
+        listener
+            .publish(Topic::BlockProposal, &forged_block(world, key, (slot, Fr::from_be_bytes(&state.archive.0)?), variant)?)
+            .await;
+    }
+
+    let official = stage.peering.official();
+    let offences =
+        until("an offence", CONNECTED, || async { official.offences().await.ok().filter(|listed| !listed.is_empty()) }).await;
+    stage.outcome.check(format!("two proposals for one position fill the list of offences: {offences:?}"), offences.is_ok());
+    let attester = PrivateKeySigner::from_bytes(&key)?.address();
+    for replica in world.replicas() {
+        let look = || async { replica.status().await?.frozen.into_iter().find(|frozen| frozen.attester == attester) };
+        let seen = until("the freeze", CONNECTED, look).await.map(|frozen| frozen.seen).unwrap_or_default();
+        stage.outcome.check(format!("replica {} has frozen the attester: {seen}", replica.id()), seen.contains("gossip"));
+    }
+    Ok(())
+}
+
+/// Returns a block at a position that no real checkpoint reaches, on top of a parent, signed with `key`.
+fn forged_block(world: &World, key: B256, (slot, parent): (u64, Fr), variant: u64) -> Result<Vec<u8>> {
+    let mut header = BlockHeader::default();
+    header.last_archive.root = parent;
+    (header.global_variables.slot, header.global_variables.timestamp) = (Slot::new(slot), world.clock().slot_start(slot));
+    let (index, archive, unsigned) = (BlockIndex::new(9), Fr::from_u64(variant), Signature::new(B256::ZERO, B256::ZERO, 27)?);
+    let block = BlockProposal { header, index, in_hash: Fr::ZERO, archive, tx_hashes: Vec::new(), signature: unsigned };
+    let root = SigningDomain::of_version_4(world.facts().chain_id, world.facts().rollup).block_root(&block);
+    let signature = Signature::from_rsv65(&PrivateKeySigner::from_bytes(&key)?.sign_hash_sync(root.get())?.as_bytes())?;
+    Ok(ConsensusMessage::Block(BlockProposal { signature, ..block }).encode())
+}

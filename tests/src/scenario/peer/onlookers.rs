@@ -1,0 +1,117 @@
+//! Official nodes without keys, which hear the committee only through our replicas.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result};
+use serde_json::json;
+
+use super::stage::{Stage, attestations, slot_being_built};
+use crate::official::Official;
+use crate::peering::{CONNECTED, Identity};
+use crate::replica::Replica;
+use crate::scenario::SETTLED;
+use crate::wait::until;
+
+/// Slots for which an onlooker listens. Official nodes prune a peer that forwards too little after 25 slots in their mesh.
+const LISTENING_SLOTS: usize = 27;
+/// The words with which an official node logs that a peer has proved to be a validator.
+const AUTHENTICATED: &str = "Successfully completed auth handshake with peer ";
+
+pub(super) async fn play(stage: &mut Stage<'_>, validators_only: &Identity) -> Result<()> {
+    by_discovery(stage).await?;
+    for_validators_only(stage, validators_only).await
+}
+
+/// Starts a node that knows one replica as its bootnode, and restarts a replica that knows only that node.
+async fn by_discovery(stage: &mut Stage<'_>) -> Result<()> {
+    let leader = stage.world.settled(SETTLED).await?;
+    let followers: Vec<u64> = stage.world.replicas().iter().map(Replica::id).filter(|id| *id != leader).collect();
+    let bootnode: String = stage.world.replica(followers[0])?.public().call("node_getEncodedEnr", json!([])).await?;
+    let settings = [("BOOTSTRAP_NODES".to_owned(), bootnode)].into();
+    let onlooker = Official::peer(stage.world.facts(), &stage.world.directory().join("onlooker"), settings).await?;
+    let record: String = onlooker.rpc().call("node_getEncodedEnr", json!([])).await?;
+    stage.world.kill(followers[1])?;
+    stage.world.replica_mut(followers[1])?.set("BOOTSTRAP_NODES", record);
+    stage.restart(followers[1]).await?;
+    let mut are_meshed = true;
+    for id in &followers {
+        are_meshed &= until("two peers in the mesh", CONNECTED, || has_two_in_mesh(stage, *id)).await.is_ok();
+    }
+    stage
+        .outcome
+        .check("discovery connects an official node and a replica, whichever of them knows the other's record", are_meshed);
+
+    while stage.slot <= slot_being_built(stage.world) {
+        stage.play_slot("").await?;
+    }
+    let mut heard = 0;
+    for _ in 0..LISTENING_SLOTS {
+        let slot = stage.slot;
+        stage.play_slot("an onlooker listens").await?;
+        heard += usize::from(hears_all(stage, &onlooker, slot).await);
+    }
+    stage
+        .outcome
+        .check(format!("it hears all attestations of {heard} of {LISTENING_SLOTS} slots through us"), heard == LISTENING_SLOTS);
+    // The validator may prune us after some slots of its own in a row, because nobody can forward its own proposals to it. With the
+    // validator cut off, the mesh shows the onlooker alone. A prune lasts a minute, so one from the 25th slot on would still show.
+    for id in followers {
+        stage.peering.cut(id);
+        let replica = stage.world.replica(id)?;
+        let look = || async { replica.status().await.map(|status| status.p2p).filter(|p2p| p2p.peers == Some(1)) };
+        let mesh = until("the onlooker as the only peer", CONNECTED, look).await?.mesh;
+        let is_meshed = !mesh.is_empty() && mesh.values().all(|peers| *peers == 1);
+        stage.outcome.check(format!("the onlooker has pruned replica {id} from no topic"), is_meshed);
+    }
+    stage.peering.connect(stage.world).await
+}
+
+/// Starts a node that talks only to validators. Three replicas have two attesters, so one is mute until its twin is killed.
+async fn for_validators_only(stage: &mut Stage<'_>, identity: &Identity) -> Result<()> {
+    let mut settings = identity.settings();
+    settings.extend(
+        [("P2P_ALLOW_ONLY_VALIDATORS", "true"), ("P2P_DISCOVERY_DISABLED", "true")]
+            .map(|(name, value)| (name.to_owned(), value.to_owned())),
+    );
+    let node = Official::peer(stage.world.facts(), &stage.world.directory().join("validators-only"), settings).await?;
+    let mut twins = Vec::new();
+    for id in [1, 3] {
+        twins.push((
+            id,
+            stage.world.replica(id)?.status().await.and_then(|status| status.p2p.peer_id).context("a replica's peer id")?,
+        ));
+    }
+    let with_voice = || {
+        let log = std::fs::read_to_string(node.log()).unwrap_or_default();
+        twins
+            .iter()
+            .filter(|(_, peer)| log.contains(&format!("{AUTHENTICATED}{peer}")))
+            .map(|(id, _)| *id)
+            .collect::<BTreeSet<u64>>()
+    };
+    let first = until("a twin's authentication", CONNECTED, || std::future::ready(with_voice().pop_first())).await?;
+    stage.outcome.check(format!("a node for validators only accepts replica {first}, and not its twin"), with_voice().len() == 1);
+    stage.world.kill(first)?;
+    let has_voice =
+        until("the twin's authentication", CONNECTED * 2, || std::future::ready((with_voice().len() == 2).then_some(()))).await;
+    stage.outcome.check("after that replica is killed, its twin reconnects and is accepted", has_voice.is_ok());
+    while stage.slot <= slot_being_built(stage.world) {
+        stage.play_slot("").await?;
+    }
+    let slot = stage.slot;
+    stage.play_slot(&format!("replica {first} is down")).await?;
+    let is_heard = hears_all(stage, &node, slot).await;
+    stage.outcome.check("that node hears the next slot's attestations through us", is_heard);
+    stage.restart(first).await
+}
+
+async fn has_two_in_mesh(stage: &Stage<'_>, replica: u64) -> Option<()> {
+    let mesh = stage.world.replica(replica).ok()?.status().await?.p2p.mesh;
+    (!mesh.is_empty() && mesh.values().all(|peers| *peers >= 2)).then_some(())
+}
+
+async fn hears_all(stage: &Stage<'_>, node: &Official, slot: u64) -> bool {
+    let rpc = node.rpc();
+    let look = || async { attestations(&rpc, slot).await.filter(|known| known.len() == 4) };
+    until("four attestations", stage.world.clock().slots(1) / 4, look).await.is_ok()
+}

@@ -1,0 +1,232 @@
+//! The committee at work, one slot after another.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use ollin_protocol::tx::TxHash;
+use serde_json::{Value, json};
+
+use super::MAX_SLOTS_PER_WAIT;
+use super::wallets::Wallets;
+use crate::clock::now_ms;
+use crate::failpoint::Point;
+use crate::peering::{Identity, Peering, SUB_SLOTS, Side, bundle_signed_ms, proposer};
+use crate::report::Outcome;
+use crate::rpc::Rpc;
+use crate::scenario::SETTLED;
+use crate::traffic;
+use crate::wait::{until, until_every};
+use crate::world::World;
+
+/// Time after a checkpoint has landed in which the attestation that L1 did not need must be everywhere.
+const LAST_ATTESTATION: Duration = Duration::from_secs(4);
+/// Time from a kill while collecting to the claim of the bundle.
+const BUNDLE_AFTER_KILL_MS: u64 = 2_000;
+
+/// The world, its official validator, and the slots that have been played.
+pub(super) struct Stage<'a> {
+    pub(super) world: &'a mut World,
+    pub(super) peering: Peering,
+    pub(super) outcome: Outcome,
+    /// The slot that is played next.
+    pub(super) slot: u64,
+    /// The replicas that the validator may have asked for something while they were dead, which costs them score.
+    pub(super) excused: Vec<u64>,
+    /// The replica that was restarted last, and the last slot of which it may have missed a part.
+    restarted: Option<(u64, u64)>,
+    wallets: Option<Wallets>,
+    /// The transaction that each side was given before the two were connected.
+    unshared: [(Side, TxHash); 2],
+    /// The side of each slot that has been played.
+    sides: BTreeMap<u64, Side>,
+}
+
+impl<'a> Stage<'a> {
+    /// Starts both sides, gives each a transaction that the other will have to fetch, and connects them.
+    pub(super) async fn start(world: &'a mut World, later: &[Identity]) -> Result<Self> {
+        let peering = Peering::start(world, 1, &SUB_SLOTS, later).await?;
+        world.settled(SETTLED).await?;
+        let unshared = [
+            (Side::Ollin, traffic::send(world.replicas()[0].public(), &traffic::made(world, |_| ())).await?),
+            (Side::Official, traffic::send(&peering.official().rpc(), &traffic::made(world, |_| ())).await?),
+        ];
+        peering.join_mesh(world).await?;
+        let floor = world.replicas()[0].status().await.and_then(|status| status.floor).context("the cluster has no floor")?;
+        let slot = slot_being_built(world).max(floor.get()) + 1;
+        let wallets = Some(Wallets::start(world, peering.official().rpc()));
+        let outcome = Outcome::new("peer", &["slot", "proposer", "transactions", "attestations", "event"]);
+        Ok(Self {
+            world,
+            peering,
+            outcome,
+            slot,
+            excused: Vec::new(),
+            restarted: None,
+            wallets,
+            unshared,
+            sides: BTreeMap::new(),
+        })
+    }
+
+    /// Plays slots until one has landed. An official node takes seconds longer for its first checkpoint, so two may be lost before.
+    pub(super) async fn warm_up(&mut self) -> Result<()> {
+        for _ in 0..3 {
+            let (slot, side) = (self.slot, self.next_side().await?);
+            self.slot += 1;
+            if self.world.landed_or_over(slot).await?.is_some() {
+                self.sides.insert(slot, side);
+                return Ok(());
+            }
+        }
+        bail!("none of the first three slots has landed\n{}", self.world.log_tails(10))
+    }
+
+    pub(super) async fn next_side(&self) -> Result<Side> {
+        Ok(proposer(self.world, self.slot).await?.0)
+    }
+
+    pub(super) fn played(&self) -> usize {
+        self.sides.len()
+    }
+
+    /// Tells whether each side has had two slots.
+    pub(super) fn has_both_sides(&self) -> bool {
+        [Side::Ollin, Side::Official].iter().all(|side| self.sides.values().filter(|of| *of == side).count() >= 2)
+    }
+
+    /// Plays slots until the next one is of `side` and has not begun.
+    pub(super) async fn before_slot_of(&mut self, side: Side) -> Result<()> {
+        for _ in 0..MAX_SLOTS_PER_WAIT {
+            if self.next_side().await? == side && slot_being_built(self.world) < self.slot {
+                return Ok(());
+            }
+            self.play_slot("").await?;
+        }
+        bail!("no slot of {side:?} came")
+    }
+
+    /// Waits for the next slot's checkpoint, and checks that all four attestations are known on both sides.
+    pub(super) async fn play_slot(&mut self, event: &str) -> Result<()> {
+        let (slot, side) = (self.slot, self.next_side().await?);
+        self.slot += 1;
+        self.sides.insert(slot, side);
+        let has_landed = self.world.landed_or_over(slot).await?.is_some();
+        let official = self.peering.official().rpc();
+        let look = || async {
+            let theirs = attestations(&official, slot).await.filter(|theirs| theirs.len() == 4)?;
+            for replica in self.world.replicas().iter().filter(|replica| replica.child().is_some()) {
+                // A replica keeps the attestations of four slots.
+                let was_down = self.restarted.is_some_and(|(id, last_slot)| id == replica.id() && slot <= last_slot);
+                let is_kept = slot_being_built(self.world) < slot + 3 && !was_down;
+                attestations(replica.public(), slot).await.filter(|ours| *ours == theirs || !is_kept)?;
+            }
+            Some(())
+        };
+        let are_known = until_every(Duration::from_millis(250), "four attestations", LAST_ATTESTATION, look).await.is_ok();
+        let transactions = traffic::on_l1(self.world, slot).await?.remove(&slot).map(|hashes| hashes.len().to_string());
+        let known = attestations(&official, slot).await.map_or(0, |known| known.len());
+        self.outcome.table.row([
+            slot.to_string(),
+            format!("{side:?}"),
+            transactions.unwrap_or_else(|| "lost".to_owned()),
+            known.to_string(),
+            event.to_owned(),
+        ]);
+        self.outcome.check(
+            format!("slot {slot} of {side:?} lands, and both sides know the same four attestations"),
+            has_landed && are_known,
+        );
+        Ok(())
+    }
+
+    /// Plays the next slot, in which the leader is killed at `point`.
+    pub(super) async fn kill_leader_at(&mut self, point: Point) -> Result<()> {
+        let side = self.next_side().await?;
+        self.before_slot_of(side).await?;
+        let leader = self.world.settled(SETTLED).await?;
+        // Leadership may still move. Every replica sends blocks, but only a leader reaches the other points.
+        let armed: Vec<_> = self.world.replicas().iter().filter(|one| point != Point::BlockSent || one.id() == leader).collect();
+        armed.iter().try_for_each(|replica| replica.failpoints().arm(point))?;
+        let look =
+            || std::future::ready(armed.iter().find(|replica| replica.failpoints().hit(point).is_some()).map(|one| one.id()));
+        let victim = until(format!("a leader at {point}"), self.world.clock().slots(8), look).await;
+        let victim = victim.with_context(|| self.world.log_tails(8))?;
+        armed.iter().filter(|replica| replica.id() != victim).try_for_each(|replica| replica.failpoints().disarm(point))?;
+        self.kill_when_reached(victim, point).await
+    }
+
+    /// Kills a replica when it reaches a point that is armed, plays that slot, and starts the replica again.
+    pub(super) async fn kill_when_reached(&mut self, leader: u64, point: Point) -> Result<()> {
+        let failpoints = self.world.replica(leader)?.failpoints().clone();
+        let hit = failpoints.reached(point, self.world.clock().slots(8)).await.with_context(|| self.world.log_tails(8))?;
+        let killed_ms = self.world.kill(leader)?;
+        // The short form has one kill, and demands nothing of its victim. The long one kills every replica.
+        if self.excused.is_empty() || point == Point::BlockSent {
+            self.excused.push(leader);
+        }
+        while self.slot < hit.slot {
+            self.play_slot("").await?;
+        }
+        self.play_slot(&format!("replica {leader} killed at {point}")).await?;
+        if point == Point::Collecting {
+            let took_ms = bundle_signed_ms(self.world, hit.slot)?.saturating_sub(killed_ms);
+            self.outcome.figure("from a kill while collecting to the bundle's signature", format!("{took_ms} ms"));
+            self.outcome.goal("the bundle is claimed within 2 s of a kill while collecting", took_ms <= BUNDLE_AFTER_KILL_MS);
+        }
+        failpoints.clear()?;
+        self.restart(leader).await
+    }
+
+    /// Starts a killed replica again.
+    pub(super) async fn restart(&mut self, replica: u64) -> Result<()> {
+        self.world.restart(replica).await?;
+        self.restarted = Some((replica, slot_being_built(self.world)));
+        Ok(())
+    }
+
+    /// Stops the wallets, and checks where their transactions have landed.
+    pub(super) async fn check_transactions(&mut self) -> Result<()> {
+        let sent = self.wallets.take().context("the wallets were stopped before")?.stop();
+        let landed = traffic::on_l1(self.world, 0).await?;
+        let mut builders = BTreeMap::new();
+        for (slot, hashes) in landed {
+            let side = proposer(self.world, slot).await?.0;
+            builders.extend(hashes.into_iter().map(|hash| (hash, side)));
+        }
+        for (side, hash) in self.unshared {
+            self.outcome.check(
+                format!("a transaction that only {side:?} knew lands, so the other side has fetched it"),
+                builders.contains_key(&hash),
+            );
+        }
+        for (to, builder) in [(Side::Ollin, Side::Official), (Side::Official, Side::Ollin)] {
+            let count = sent.iter().filter(|one| one.to == to && builders.get(&one.hash) == Some(&builder)).count();
+            self.outcome.check(format!("{count} transactions that were sent to {to:?} land in blocks of {builder:?}"), count > 0);
+        }
+        let early = sent.iter().filter(|one| one.was_proposed && builders.get(&one.hash) == Some(&Side::Official)).count();
+        self.outcome.check(
+            format!("for {early} transactions in official blocks, a replica says `proposed` before L1 has them"),
+            early > 0,
+        );
+        Ok(())
+    }
+}
+
+/// Returns the attestations that a node knows of a slot, as JSON texts in a fixed order.
+pub(super) async fn attestations(node: &Rpc, slot: u64) -> Option<Vec<String>> {
+    let known: Vec<Value> = node.call("p2p_getCheckpointAttestationsForSlot", json!([slot])).await.ok()?;
+    let mut texts: Vec<String> = known
+        .into_iter()
+        .map(|mut one| {
+            one.sort_all_objects();
+            one.to_string()
+        })
+        .collect();
+    texts.sort_unstable();
+    Some(texts)
+}
+
+pub(super) fn slot_being_built(world: &World) -> u64 {
+    world.clock().slot_at(now_ms() / 1000 + world.clock().ethereum_slot_duration).unwrap_or_default()
+}

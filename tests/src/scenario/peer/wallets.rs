@@ -1,0 +1,72 @@
+//! Wallets that send to the two sides in turn, each as soon as a replica has the last transaction in a block.
+//!
+//! That makes about one transaction for each sub-slot. An official validator on a shared core cannot execute many more in time.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use ollin_dev_l1::test_transaction;
+use ollin_protocol::tx::TxHash;
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use crate::peering::Side;
+use crate::rpc::Rpc;
+use crate::traffic;
+use crate::wait::until_every;
+use crate::world::World;
+
+/// Time after which a wallet gives a transaction up, which it may have sent to a replica that was killed.
+const PATIENCE: Duration = Duration::from_secs(15);
+const POLL: Duration = Duration::from_millis(200);
+
+/// The running wallets. They stop when they are dropped.
+pub(super) struct Wallets {
+    _tasks: JoinSet<()>,
+    sent: Arc<Mutex<Vec<Sent>>>,
+}
+
+/// A transaction that a replica has reported in a block.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sent {
+    pub(super) hash: TxHash,
+    pub(super) to: Side,
+    /// Whether the first receipt with a block said that L1 does not have that block yet.
+    pub(super) was_proposed: bool,
+}
+
+impl Wallets {
+    pub(super) fn start(world: &World, official: Rpc) -> Self {
+        let replicas: Vec<Rpc> = world.replicas().iter().map(|replica| replica.public().clone()).collect();
+        let (mut tasks, sent, version) = (JoinSet::new(), Arc::new(Mutex::new(Vec::new())), world.facts().rollup_version);
+        let record = Arc::clone(&sent);
+        tasks.spawn(async move {
+            let turns = replicas.iter().flat_map(|replica| [(Side::Ollin, replica), (Side::Official, &official)]);
+            for (to, node) in turns.collect::<Vec<_>>().into_iter().cycle() {
+                let Ok(hash) = traffic::send(node, &test_transaction(version, rand::random())).await else { continue };
+                if let Ok(status) = until_every(POLL, "a block", PATIENCE, || status_in_block(&replicas, hash)).await {
+                    record.lock().unwrap_or_else(PoisonError::into_inner).push(Sent {
+                        hash,
+                        to,
+                        was_proposed: status == "proposed",
+                    });
+                }
+            }
+        });
+        Self { _tasks: tasks, sent }
+    }
+
+    pub(super) fn stop(self) -> Vec<Sent> {
+        self.sent.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+/// Returns a transaction's status at the first replica that answers, once it is in a block.
+async fn status_in_block(replicas: &[Rpc], hash: TxHash) -> Option<Value> {
+    for replica in replicas {
+        if let Ok(mut receipt) = replica.call::<Value>("node_getTxReceipt", json!([hash])).await {
+            return receipt["blockNumber"].is_u64().then(|| receipt["status"].take());
+        }
+    }
+    None
+}
