@@ -1,5 +1,6 @@
 //! The questions: one file each.
 
+mod attestations;
 mod avm;
 mod bytes;
 mod claims;
@@ -45,6 +46,8 @@ pub(crate) enum Question {
     Avm,
     /// The official signer with three replicas as its database, beside PostgreSQL.
     OfficialNodes,
+    /// The time from a proposal to its attestation, beside an official validator.
+    Attestations,
 }
 
 impl Question {
@@ -62,6 +65,7 @@ impl Question {
             Self::History => history::answer(setting),
             Self::Avm => avm::answer(setting),
             Self::OfficialNodes => official_nodes::answer(setting),
+            Self::Attestations => attestations::answer(setting),
         }
     }
 }

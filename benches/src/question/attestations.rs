@@ -1,0 +1,175 @@
+//! How fast a committee member attests, for a cluster and for an official validator that hear the same proposals.
+//!
+//! The cluster holds two keys of a committee of four, and two official processes hold one each. In an official validator's slot, the other
+//! one and the cluster both attest. A peer of the benchmark, connected to all, notes when it hears each message.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use alloy_primitives::Address;
+use anyhow::{Context, Result, bail, ensure};
+use futures::future::try_join_all;
+use ollin_dev_l1::{Description, Profile};
+use ollin_protocol::gossip::{ConsensusMessage, SigningDomain, unwrap_message};
+use ollin_protocol::signature::recover;
+use ollin_tests::failpoint::Point;
+use ollin_tests::peering::{Listener, OUR_KEYS, Peering, Side, bundle_signed_ms, proposer};
+use ollin_tests::traffic;
+use ollin_tests::world::World;
+use serde_json::json;
+
+use crate::process::memory;
+use crate::report::{Section, ms, ratio};
+use crate::sample::median;
+use crate::setting::Setting;
+
+/// Transactions of a full block.
+const FULL_BLOCK: usize = 32;
+/// Slots that are measured for each size of block, and leaders that are killed.
+const SLOTS: u64 = 5;
+const KILLS: u64 = 3;
+/// Time in which the replicas agree on a leader and catch up.
+const SETTLED: Duration = Duration::from_secs(60);
+
+/// What was heard of one slot, in microseconds after its checkpoint proposal.
+struct Round {
+    slot: u64,
+    /// Transactions of the last block, which is the only one.
+    transactions: usize,
+    /// The later of the cluster's two attestations, and the later of the official ones. `None` in a slot of the cluster.
+    delays_us: Option<(u64, u64)>,
+}
+
+pub(super) fn answer(setting: &Setting) -> Result<Section> {
+    let mut section = Section::new("attestations");
+    if setting.peers.is_none() {
+        section.line("Nothing is measured without official validators.");
+        return Ok(section);
+    }
+    // Another question may have installed it.
+    drop(rustls::crypto::ring::default_provider().install_default());
+    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(measure(setting, &mut section))?;
+    Ok(section)
+}
+
+async fn measure(setting: &Setting, section: &mut Section) -> Result<()> {
+    let mut world = World::unstarted(Profile::Committee, &setting.at("attestations")).await?;
+    let peering = Peering::start(&mut world, 2, &[], &[]).await?;
+    world.settled(SETTLED).await?;
+    peering.join_mesh(&world).await?;
+    let mut listener = listen_to_all(&world, &peering).await?;
+
+    section.line(format!("Medians of {} slots.", setting.times(SLOTS)));
+    section.head(["from the proposal to the attestation, median ms", "Ollin", "official validator", "times faster"]);
+    for (name, size) in [("an empty block", 0), ("32 transfers", FULL_BLOCK)] {
+        let (ours, theirs): (Vec<u64>, Vec<u64>) =
+            delays(&world, &mut listener, size, setting.times(SLOTS)).await?.into_iter().unzip();
+        let (ours, theirs) = median(ours).zip(median(theirs)).context("no slot was measured")?;
+        section.row([name.to_owned(), ms(ours), ms(theirs), ratio(theirs, ours)]);
+    }
+    drop(listener);
+
+    let ours = largest_peak_mib(world.replicas().iter().filter_map(|replica| Some(replica.child()?.pid())))?;
+    let theirs = largest_peak_mib(peering.validators.iter().map(|(official, _)| official.pid()))?;
+    section.line(format!("\nPeak resident memory: {ours} MiB for a replica, {theirs} MiB for an official validator."));
+    let mut recoveries = Vec::new();
+    for _ in 0..setting.times(KILLS) {
+        recoveries.push(kill_while_collecting(&mut world, &peering).await?.to_string());
+    }
+    section.line(format!(
+        "From the kill of a leader that collects attestations to the signed bundle: {} ms.",
+        recoveries.join(", ")
+    ));
+    for (official, _) in &peering.validators {
+        let offences = official.offences().await?;
+        ensure!(offences.is_empty(), "an official validator lists offences: {offences:?}");
+    }
+    drop(peering);
+    world.stop().await
+}
+
+async fn listen_to_all(world: &World, peering: &Peering) -> Result<Listener> {
+    let mut records: Vec<_> = peering.validators.iter().map(|(_, identity)| identity.record(world.facts())).collect();
+    for replica in world.replicas() {
+        records.push(replica.public().call::<String>("node_getEncodedEnr", json!([])).await?.parse()?);
+    }
+    Listener::join(world.facts(), records).await
+}
+
+/// Returns the delays of `count` official slots whose block has `size` transactions, after one that warms both sides up.
+async fn delays(world: &World, listener: &mut Listener, size: usize, count: u64) -> Result<Vec<(u64, u64)>> {
+    let mut measured = Vec::new();
+    for _ in 0..8 * count {
+        let round = tokio::time::timeout(world.clock().slots(8), next_round(world.facts(), listener)).await;
+        let round = round.with_context(|| format!("no slot got its four attestations\n{}", world.log_tails(8)))??;
+        println!("slot {}: {} transactions, microseconds {:?}", round.slot, round.transactions, round.delays_us);
+        measured.extend(round.delays_us.filter(|_| round.transactions == size));
+        if u64::try_from(measured.len())? > count {
+            return Ok(measured.split_off(1));
+        }
+        if proposer(world, round.slot + 1).await?.0 == Side::Official {
+            let txs: Vec<_> = (0..size).map(|_| traffic::made(world, |_| ())).collect();
+            try_join_all(
+                txs.iter().zip(world.replicas().iter().cycle()).map(|(tx, replica)| traffic::send(replica.public(), tx)),
+            )
+            .await?;
+        }
+    }
+    bail!("only {} official slots had a block of {size} transactions", measured.len())
+}
+
+/// Listens until one slot's proposal and its four attestations have been heard.
+async fn next_round(facts: &Description, listener: &mut Listener) -> Result<Round> {
+    let domain = SigningDomain::of_version_4(facts.chain_id, facts.rollup);
+    let is_ours = |attester: &Address| facts.validators[..OUR_KEYS].iter().any(|account| account.address == *attester);
+    let mut proposals = BTreeMap::new();
+    let mut attestations: BTreeMap<u64, BTreeMap<Address, Instant>> = BTreeMap::new();
+    loop {
+        let heard = tokio::select! {
+            heard = listener.inbound.proposals.recv() => heard,
+            heard = listener.inbound.attestations.recv() => heard,
+        };
+        let (heard, now) = (heard.context("the benchmark's peer has stopped")?, Instant::now());
+        let (message, _) = ConsensusMessage::decode(heard.topic, unwrap_message(&heard.bytes)?)?;
+        let slot = message.slot().get();
+        match message {
+            ConsensusMessage::Block(_) => {}
+            ConsensusMessage::Checkpoint(proposal) => {
+                let signer = recover(&domain.checkpoint_root(&proposal.terms), &proposal.signature)?;
+                proposals.insert(slot, (now, signer, proposal.last_block.map_or(0, |block| block.tx_hashes.len())));
+            }
+            ConsensusMessage::Attestation(attestation) => {
+                let signer = recover(&domain.attestation_root(&attestation.terms), &attestation.signature)?;
+                attestations.entry(slot).or_default().insert(signer, now);
+            }
+        }
+        let complete = attestations.get(&slot).filter(|attested| attested.len() == facts.validators.len());
+        if let Some((attested, &(proposed_at, proposer, transactions))) = complete.zip(proposals.get(&slot)) {
+            let delay_us = |of_ours: bool| {
+                let times = attested.iter().filter(|(attester, _)| **attester != proposer && is_ours(attester) == of_ours);
+                u64::try_from(times.map(|(_, at)| at.saturating_duration_since(proposed_at)).max()?.as_micros()).ok()
+            };
+            let delays_us = delay_us(true).zip(delay_us(false)).filter(|_| !is_ours(&proposer));
+            return Ok(Round { slot, transactions, delays_us });
+        }
+    }
+}
+
+/// Kills the leader while it waits for attestations, and returns the milliseconds until its successor has signed the bundle.
+async fn kill_while_collecting(world: &mut World, peering: &Peering) -> Result<u64> {
+    peering.connect(world).await?;
+    let leader = world.settled(SETTLED).await?;
+    let failpoints = world.replica(leader)?.failpoints().clone();
+    failpoints.arm(Point::Collecting)?;
+    let slot = failpoints.reached(Point::Collecting, world.clock().slots(24)).await?.slot;
+    let killed_ms = world.kill(leader)?;
+    ensure!(world.landed_or_over(slot).await?.is_some(), "slot {slot} was lost with its leader\n{}", world.log_tails(8));
+    failpoints.clear()?;
+    world.restart(leader).await?;
+    Ok(bundle_signed_ms(world, slot)?.saturating_sub(killed_ms))
+}
+
+fn largest_peak_mib(pids: impl Iterator<Item = u32>) -> Result<u64> {
+    let peaks = pids.map(|pid| Ok(memory(pid)?.peak_kib / 1024)).collect::<Result<Vec<u64>>>()?;
+    peaks.into_iter().max().context("no process runs")
+}
