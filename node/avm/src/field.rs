@@ -28,7 +28,7 @@ pub(crate) fn div(left: U256, right: U256) -> Option<U256> {
     Some(mul(left, right.inv_mod(MODULUS)?))
 }
 
-pub(crate) fn to_montgomery(element: U256) -> Montgomery {
+fn to_montgomery(element: U256) -> Montgomery {
     unconverted(element) * Montgomery::new_unchecked(Montgomery::R2)
 }
 

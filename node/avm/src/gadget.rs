@@ -6,10 +6,11 @@ use std::sync::LazyLock;
 use alloy_primitives::U256;
 
 use crate::curve::Point;
+use ollin_protocol::poseidon2::permute;
+
 use crate::field::MODULUS;
 use crate::halt::Halt;
 use crate::memory::Memory;
-use crate::poseidon2::permute;
 use crate::value::{Tag, Value};
 
 /// The radices from 2 to 256.

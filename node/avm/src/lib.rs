@@ -21,7 +21,6 @@ mod machine;
 mod memory;
 mod opcode;
 mod outcome;
-mod poseidon2;
 mod program;
 mod value;
 

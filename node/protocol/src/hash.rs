@@ -1,9 +1,10 @@
 //! Poseidon2, the truncated SHA-256 and the sponge over a checkpoint's blob fields.
 
-use ark_ff::Zero;
+use alloy_primitives::U256;
 use sha2::{Digest, Sha256};
 
 use crate::field::Fr;
+use crate::poseidon2::{State, add, permute, permute_all};
 
 /// Separator of the block hash (`BLOCK_HEADER_HASH`). Source: npm @aztec/constants 4.1.2.
 pub const BLOCK_HEADER_HASH: u32 = 4_195_546_849;
@@ -21,6 +22,20 @@ pub fn poseidon2_hash(inputs: &[Fr]) -> Fr {
     let mut sponge = Sponge::new(length(inputs));
     inputs.iter().for_each(|input| sponge.absorb(*input));
     sponge.squeeze()
+}
+
+/// Returns the [`poseidon2_hash`] of each list. Where the processor can, this is several times faster than hashing them one by one.
+pub fn poseidon2_hashes<const N: usize>(lists: &[[Fr; N]]) -> Vec<Fr> {
+    let mut states = vec![Sponge::new(N as u64).state; lists.len()];
+    for start in (0..N.max(1)).step_by(RATE) {
+        for (state, list) in states.iter_mut().zip(lists) {
+            for (place, input) in state[..RATE].iter_mut().zip(&list[start..]) {
+                *place = add(*place, input.to_u256());
+            }
+        }
+        permute_all(&mut states);
+    }
+    states.iter().map(digest).collect()
 }
 
 /// [`poseidon2_hash`] of the separator followed by the inputs.
@@ -64,6 +79,10 @@ fn truncate(digest: [u8; 32]) -> Fr {
     Fr::from_31_bytes(&tail)
 }
 
+fn digest(state: &State) -> Fr {
+    Fr::from_u256(state[0]).expect("a permutation returns field elements")
+}
+
 fn length(inputs: &[Fr]) -> u64 {
     u64::try_from(inputs.len()).unwrap_or(u64::MAX)
 }
@@ -71,28 +90,28 @@ fn length(inputs: &[Fr]) -> u64 {
 /// The duplex sponge: absorbed elements wait until another follows, so that n inputs cost max(1, ceil(n / 3)) permutations.
 #[derive(Clone, Debug)]
 struct Sponge {
-    state: [ark_bn254::Fr; 4],
+    state: State,
     pending: usize,
 }
 
 impl Sponge {
     fn new(length: u64) -> Self {
-        let mut state = [ark_bn254::Fr::zero(); 4];
-        state[RATE] = ark_bn254::Fr::from(u128::from(length) << 64);
+        let mut state = [U256::ZERO; 4];
+        state[RATE] = U256::from(u128::from(length) << 64);
         Self { state, pending: 0 }
     }
 
     fn absorb(&mut self, element: Fr) {
         if self.pending == RATE {
-            taceo_poseidon2::bn254::t4::permutation_in_place(&mut self.state);
+            self.state = permute(self.state);
             self.pending = 0;
         }
-        self.state[self.pending] += element.to_ark();
+        self.state[self.pending] = add(self.state[self.pending], element.to_u256());
         self.pending += 1;
     }
 
     fn squeeze(&self) -> Fr {
-        Fr::from_ark(taceo_poseidon2::bn254::t4::permutation(&self.state)[0])
+        digest(&permute(self.state))
     }
 }
 
@@ -149,6 +168,16 @@ impl Default for SpongeBlob {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lists_that_are_hashed_together_have_their_own_hashes() {
+        fn check<const N: usize>() {
+            let large = |number| poseidon2_hash(&[Fr::from_u64(number as u64)]);
+            let lists: Vec<[Fr; N]> = (0..17).map(|list| std::array::from_fn(|place| large(list * N + place))).collect();
+            assert_eq!(poseidon2_hashes(&lists), lists.iter().map(|list| poseidon2_hash(list)).collect::<Vec<_>>());
+        }
+        [check::<0>, check::<2>, check::<3>, check::<4>, check::<7>].iter().for_each(|check| check());
+    }
 
     #[test]
     fn a_full_sponge_takes_nothing_more_and_keeps_its_state() {

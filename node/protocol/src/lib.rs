@@ -42,6 +42,8 @@ pub mod official;
 #[cfg(feature = "full")]
 pub mod payload;
 #[cfg(feature = "full")]
+pub mod poseidon2;
+#[cfg(feature = "full")]
 pub mod propose;
 #[cfg(feature = "full")]
 pub mod request;

@@ -5,7 +5,6 @@
 #[allow(dead_code, unreachable_pub, missing_docs, reason = "shared by the vector tests, none of which needs all of it")]
 mod fixture;
 
-use ark_ff::{BigInteger, PrimeField};
 use fixture::*;
 use ollin_protocol::blob::{
     BlockEndMarker, BlockEndState, EffectError, TxEffect, TxStartMarker, checkpoint_end_marker, decode_checkpoint,
@@ -85,12 +84,9 @@ fn constants(vectors: &mut Fixture) {
 
 fn hashes(vectors: &mut Fixture) {
     vectors.each("poseidon2.permutation", |entry| {
-        let ark = |value: &Value| ark_bn254::Fr::from_be_bytes_mod_order(&fr(value).to_be_bytes());
-        let input: Vec<_> = list(&entry["in"]).iter().map(ark).collect();
-        let output = taceo_poseidon2::bn254::t4::permutation(&input.try_into().unwrap());
-        let output: Vec<Fr> =
-            output.iter().map(|element| Fr::try_from_slice(&element.into_bigint().to_bytes_be()).unwrap()).collect();
-        assert_eq!(output, frs(&entry["out"]));
+        let input: Vec<_> = frs(&entry["in"]).iter().map(Fr::to_u256).collect();
+        let output = ollin_protocol::poseidon2::permute(input.try_into().unwrap()).map(|element| Fr::from_u256(element).unwrap());
+        assert_eq!(output[..], frs(&entry["out"]));
     });
     vectors.each("poseidon2.hash", |entry| assert_eq!(poseidon2_hash(&frs(&entry["inputs"])), fr(&entry["out"])));
     vectors.each("poseidon2.hashWithSeparator", |entry| {

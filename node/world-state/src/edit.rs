@@ -7,7 +7,7 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use ollin_protocol::field::Fr;
-use ollin_protocol::hash::poseidon2_hash;
+use ollin_protocol::hash::poseidon2_hashes;
 use ollin_protocol::tree::IndexedLeaf;
 use rayon::prelude::*;
 
@@ -18,8 +18,8 @@ use crate::page::{Node, Page};
 use crate::tree::{BlockState, Tree};
 use crate::view::Reader;
 
-/// From how many hashes on it pays to share them between cores.
-const PARALLEL_HASHES: usize = 16;
+/// Number of hashes that one core takes at a time. Fewer are not worth waking another core for.
+const HASHES_PER_TASK: usize = 64;
 
 /// Changes in the making, on top of a state.
 pub(crate) struct Edit<'a> {
@@ -91,12 +91,10 @@ impl<'a> Edit<'a> {
         // A value written as it was changes nothing.
         self.changes.leaves.retain(|_, change| change.before != Some(change.after));
         let leaves = self.changes.leaves.iter();
-        let indexed: Vec<_> = leaves
-            .filter_map(|(at, change)| Some((Node::leaf(at.tree, change.after.index), change.after.indexed(at)?)))
-            .collect();
-        let hashes = hash_all(&indexed, |(_, leaf)| leaf.hash());
+        let (nodes, indexed): (Vec<Node>, Vec<IndexedLeaf>) =
+            leaves.filter_map(|(at, change)| Some((Node::leaf(at.tree, change.after.index), change.after.indexed(at)?))).unzip();
         let mut changed = std::mem::take(&mut self.nodes);
-        changed.extend(indexed.iter().map(|(node, _)| *node).zip(hashes));
+        changed.extend(nodes.into_iter().zip(hash_all(&indexed, IndexedLeaf::hashes)));
         changed.sort_unstable_by_key(|(node, _)| *node);
         while !changed.is_empty() {
             for (node, hash) in &changed {
@@ -112,7 +110,7 @@ impl<'a> Edit<'a> {
         let mut parents: Vec<Node> = children.iter().filter(|(node, _)| !node.is_root()).map(|(node, _)| node.parent()).collect();
         parents.dedup();
         let pairs: Vec<_> = parents.iter().map(|parent| self.children(*parent)).collect();
-        let hashes = hash_all(&pairs, |pair| poseidon2_hash(pair));
+        let hashes = hash_all(&pairs, poseidon2_hashes);
         parents.into_iter().zip(hashes).collect()
     }
 
@@ -176,6 +174,6 @@ impl<'a> Edit<'a> {
 }
 
 /// Hashes many items, on all cores if there are enough.
-fn hash_all<T: Sync>(items: &[T], hash: fn(&T) -> Fr) -> Vec<Fr> {
-    if items.len() < PARALLEL_HASHES { items.iter().map(hash).collect() } else { items.par_iter().map(hash).collect() }
+fn hash_all<T: Sync>(items: &[T], hashes: fn(&[T]) -> Vec<Fr>) -> Vec<Fr> {
+    if items.len() <= HASHES_PER_TASK { hashes(items) } else { items.par_chunks(HASHES_PER_TASK).flat_map_iter(hashes).collect() }
 }

@@ -1,7 +1,7 @@
 //! Leaves of the indexed trees: nullifiers and public data.
 
 use crate::field::Fr;
-use crate::hash::poseidon2_hash;
+use crate::hash::{poseidon2_hash, poseidon2_hashes};
 
 /// Leaves that both indexed trees hold before the first block.
 pub const GENESIS_LEAVES: usize = 128;
@@ -29,6 +29,20 @@ impl IndexedLeaf {
             Some(value) => poseidon2_hash(&[self.key, value, self.next_key, next_index]),
             None => poseidon2_hash(&[self.key, self.next_key, next_index]),
         }
+    }
+
+    /// Returns the [`Self::hash`] of each leaf, computed together.
+    pub fn hashes(leaves: &[Self]) -> Vec<Fr> {
+        let (mut slots, mut nullifiers) = (Vec::new(), Vec::new());
+        for leaf in leaves {
+            let next_index = Fr::from_u64(u64::from(leaf.next_index));
+            match leaf.value {
+                Some(value) => slots.push([leaf.key, value, leaf.next_key, next_index]),
+                None => nullifiers.push([leaf.key, leaf.next_key, next_index]),
+            }
+        }
+        let (mut slots, mut nullifiers) = (poseidon2_hashes(&slots).into_iter(), poseidon2_hashes(&nullifiers).into_iter());
+        leaves.iter().filter_map(|leaf| if leaf.value.is_some() { slots.next() } else { nullifiers.next() }).collect()
     }
 
     /// Leaves that hold `entries` from index 0 on, each linked to the one behind it.

@@ -1,0 +1,66 @@
+//! The Poseidon2 permutation over BN254 with width 4. Transaction hashes, trees and the slowest opcode spend their time here.
+
+mod constants;
+mod scalar;
+#[cfg(target_arch = "x86_64")]
+mod vector;
+
+use alloy_primitives::U256;
+
+/// The four elements of a permutation, each below the modulus.
+pub type State = [U256; 4];
+
+/// Permutes one state.
+pub fn permute(state: State) -> State {
+    scalar::permute(state)
+}
+
+/// Permutes independent states. On a processor with AVX-512 IFMA, eight of them take less time than two single ones.
+pub(crate) fn permute_all(states: &mut [State]) {
+    #[cfg(target_arch = "x86_64")]
+    for group in states.chunks_mut(vector::LANES) {
+        if group.len() == 1 || !vector::try_permute(group) {
+            permute_each(group);
+        }
+    }
+    #[cfg(not(target_arch = "x86_64"))]
+    permute_each(states);
+}
+
+/// Adds two elements modulo p.
+pub(crate) fn add(left: U256, right: U256) -> U256 {
+    let sum = left.wrapping_add(right);
+    sum.checked_sub(constants::MODULUS).unwrap_or(sum)
+}
+
+fn permute_each(states: &mut [State]) {
+    for state in states {
+        *state = permute(*state);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ark_ff::{BigInt, PrimeField};
+
+    use super::constants::MODULUS;
+    use super::*;
+
+    fn of_library(state: State) -> State {
+        let input = state.map(|element| ark_bn254::Fr::from_bigint(BigInt::new(element.into_limbs())).unwrap());
+        taceo_poseidon2::bn254::t4::permutation(&input).map(|element| U256::from_limbs(element.into_bigint().0))
+    }
+
+    #[test]
+    fn single_and_grouped_permutations_equal_those_of_the_library() {
+        let edges = [U256::ZERO, U256::ONE, U256::MAX >> 3, MODULUS - U256::ONE];
+        let mut states: Vec<State> = (0..256).map(|choice| [0, 2, 4, 6].map(|bits| edges[choice >> bits & 3])).collect();
+        // Each round permutes the results of the one before, in groups of another size.
+        for group in 1..=20 {
+            let expected: Vec<State> = states.iter().copied().map(of_library).collect();
+            assert_eq!(states.iter().copied().map(permute).collect::<Vec<_>>(), expected);
+            states.chunks_mut(group).for_each(permute_all);
+            assert_eq!(states, expected, "in groups of {group}");
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! One permutation at a time, on any processor.
+//!
+//! Numbers stay below 2p instead of p, which spares each product its last subtraction. No branch depends on a number, and the
+//! multiplications by the matrix's constants go through tables.
+
+use std::sync::LazyLock;
+
+use alloy_primitives::U256;
+use ark_bn254::Fr as Montgomery;
+
+use super::State;
+use super::constants::{DIAGONAL, MODULUS, RoundConstants, shifted};
+
+const P: Limbs = MODULUS.into_limbs();
+const TWICE_P: Limbs = MODULUS.wrapping_add(MODULUS).into_limbs();
+
+static ROUNDS: LazyLock<RoundConstants<Limbs>> = LazyLock::new(|| RoundConstants::new(convert));
+/// For each entry d of the diagonal and each limb i: d · 2^(64 (i + 2)) modulo p.
+static DIAGONAL_TABLES: LazyLock<[[Limbs; 4]; 4]> =
+    LazyLock::new(|| DIAGONAL.map(|entry| [2, 3, 4, 5].map(|limbs| shifted(entry, 64 * limbs).into_limbs())));
+
+/// An element in Montgomery form, below 2p. Since 5p is below 2²⁵⁶, sums fit four limbs and products stay below 2p.
+type Limbs = [u64; 4];
+
+pub(super) fn permute(input: State) -> State {
+    let (rounds, diagonal) = (&*ROUNDS, &*DIAGONAL_TABLES);
+    let state = rounds.first.iter().fold(mix(input.map(convert)), full_round);
+    let state = rounds.partial.iter().fold(state, |state, constant| partial_round(state, constant, diagonal));
+    rounds.last.iter().fold(state, full_round).map(|element| U256::from_limbs(below(mul(&element, &[1, 0, 0, 0]), &P)))
+}
+
+fn convert(element: U256) -> Limbs {
+    mul(element.as_limbs(), &Montgomery::R2.0)
+}
+
+fn full_round(state: [Limbs; 4], constants: &[Limbs; 4]) -> [Limbs; 4] {
+    mix(std::array::from_fn(|lane| fifth_power(&add(state[lane], constants[lane]))))
+}
+
+fn partial_round(mut state: [Limbs; 4], constant: &Limbs, diagonal: &[[Limbs; 4]; 4]) -> [Limbs; 4] {
+    state[0] = fifth_power(&add(state[0], *constant));
+    let sum = add(add(add(state[1], state[2]), state[3]), state[0]);
+    for (element, table) in state.iter_mut().zip(diagonal) {
+        *element = add(scale(element, table), sum);
+    }
+    state
+}
+
+/// The full rounds' matrix, with the rows 5 7 1 3, 4 6 1 1, 1 3 5 7 and 1 1 4 6.
+fn mix([a, b, c, d]: [Limbs; 4]) -> [Limbs; 4] {
+    let (twice, left, right) = (|x| add(x, x), add(a, b), add(c, d));
+    let (with_b, with_d) = (add(twice(b), right), add(twice(d), left));
+    let (second, fourth) = (add(twice(twice(left)), with_b), add(twice(twice(right)), with_d));
+    [add(second, with_d), second, add(fourth, with_b), fourth]
+}
+
+fn fifth_power(x: &Limbs) -> Limbs {
+    mul(&square(&square(x)), x)
+}
+
+/// Each product of two different limbs is made once, with one of them doubled. Below 2p the top bit is free for that.
+#[inline(always)]
+fn square(&[a, b, c, d]: &Limbs) -> Limbs {
+    let (twice_c, twice_d) = (c << 1 | b >> 63, d << 1 | c >> 63);
+    let sum = shift(add_product([0; 4], &[a, b << 1, twice_c, twice_d], a));
+    let sum = shift(add_product(sum, &[0, b, c << 1, twice_d], b));
+    let sum = shift(add_product(sum, &[0, 0, c, d << 1], c));
+    shift(add_product(sum, &[0, 0, 0, d], d))
+}
+
+#[inline(always)]
+fn mul(left: &Limbs, right: &Limbs) -> Limbs {
+    let sum = shift(add_product([0; 4], left, right[0]));
+    let sum = shift(add_product(sum, left, right[1]));
+    let sum = shift(add_product(sum, left, right[2]));
+    shift(add_product(sum, left, right[3]))
+}
+
+/// By a constant whose table has the limbs' weights in it, so that two shifts do for four. Five products stay below 2³²⁰.
+#[inline(always)]
+fn scale(x: &Limbs, table: &[Limbs; 4]) -> Limbs {
+    let (sum, top0) = add_product([0; 4], &table[0], x[0]);
+    let (sum, top1) = add_product(sum, &table[1], x[1]);
+    let (sum, top2) = add_product(sum, &table[2], x[2]);
+    let (sum, top3) = add_product(sum, &table[3], x[3]);
+    shift((shift((sum, top0 + top1 + top2 + top3)), 0))
+}
+
+/// Five limbs divided by 2⁶⁴, modulo p.
+#[inline(always)]
+fn shift((low, top): (Limbs, u64)) -> Limbs {
+    let ([_, a, b, c], carry) = add_product(low, &P, low[0].wrapping_mul(Montgomery::INV));
+    [a, b, c, top + carry]
+}
+
+#[inline(always)]
+fn add_product(mut sum: Limbs, factor: &Limbs, limb: u64) -> (Limbs, u64) {
+    let mut carry = 0;
+    for index in 0..4 {
+        (sum[index], carry) = factor[index].carrying_mul_add(limb, sum[index], carry);
+    }
+    (sum, carry)
+}
+
+#[inline(always)]
+fn add(mut sum: Limbs, other: Limbs) -> Limbs {
+    let mut carry = false;
+    for index in 0..4 {
+        (sum[index], carry) = sum[index].carrying_add(other[index], carry);
+    }
+    below(sum, &TWICE_P)
+}
+
+/// Of a number below twice the bound.
+#[inline(always)]
+fn below(number: Limbs, bound: &Limbs) -> Limbs {
+    let (mut less, mut borrow) = (number, false);
+    for index in 0..4 {
+        (less[index], borrow) = number[index].borrowing_sub(bound[index], borrow);
+    }
+    let pick = |index: usize| std::hint::select_unpredictable(borrow, number[index], less[index]);
+    [pick(0), pick(1), pick(2), pick(3)]
+}
