@@ -1,11 +1,13 @@
 //! A checkpoint's blobs: fields packed 4096 to a blob, their KZG commitments, and the block data in the fields.
 
+mod batch;
 mod checkpoint;
 mod kzg;
 mod marker;
 mod tx_effect;
 mod tx_fields;
 
+pub use batch::commitments_match;
 pub use checkpoint::{
     BlockEnd, DecodedBlock, DecodedCheckpoint, block_end_fields, checkpoint_fields, decode_checkpoint, decode_transaction,
 };
