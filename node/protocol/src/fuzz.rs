@@ -93,6 +93,7 @@ fn calldata_of_propose_that_is_read_is_written_alike() {
         let with_selector = [&PROPOSE_SELECTOR[..], bytes.get(4..).unwrap_or_default()].concat();
         for calldata in [bytes, &with_selector] {
             let Ok(call) = ProposeCall::decode(calldata) else { continue };
+            assert_eq!(crate::propose::RawProposeCall::decode(calldata).unwrap().payload_digest, call.args.payload_digest());
             assert_eq!(ProposeCall::decode(&call.encode()).unwrap(), call);
             let _ = (call.args.payload_digest(), call.attestations.attestations_hash(), decode_blob_input(&call.blob_input));
         }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::attestations::CommitteeAttestations;
 use crate::field::{FieldError, Fr};
 use crate::gossip::attestation_message;
+use crate::hash::sha256_to_field;
 use crate::header::{CheckpointHeader, GasFees};
 use crate::signature::{RawSignature, eip191};
 use crate::units::{SigningRoot, Slot};
@@ -66,6 +67,26 @@ pub struct ProposeCall {
     pub blob_input: Vec<u8>,
 }
 
+/// A call of `propose` as L1 takes it. The rollup does not check that the archive and the header's words are field elements, so the
+/// attestations must be judged before the arguments are relied on.
+#[derive(Debug)]
+pub struct RawProposeCall {
+    /// The header's slot, which the rollup requires to be the current one.
+    pub slot: Slot,
+    /// The digest of the attested payload, computed from the raw words.
+    pub payload_digest: B256,
+    /// The arguments, or the reason why no node can follow them.
+    pub args: Result<ProposeArgs, ProposeError>,
+    /// The committee's attestations, packed.
+    pub attestations: CommitteeAttestations,
+    /// The members that are said to have signed. No hash on L1 covers this field or those below.
+    pub signers: Vec<Address>,
+    /// The proposer's signature over attestations and signers.
+    pub signature: RawSignature,
+    /// Number of blobs and their commitments.
+    pub blob_input: Vec<u8>,
+}
+
 /// Why calldata is no `propose` that this node can follow.
 #[derive(Debug, thiserror::Error)]
 pub enum ProposeError {
@@ -93,7 +114,7 @@ impl ProposeArgs {
     ///
     /// Source: npm @aztec/stdlib 4.1.2, `src/p2p/consensus_payload.ts`.
     pub fn attestation_message(&self) -> [u8; 128] {
-        attestation_message(&self.header, self.archive, modifier_word(self.fee_asset_price_modifier))
+        attestation_message(self.header.hash(), self.archive.to_word(), modifier_word(self.fee_asset_price_modifier))
     }
 
     /// The digest in the event and in L1's storage: keccak-256 of [`Self::attestation_message`], not wrapped.
@@ -134,15 +155,21 @@ impl ProposeCall {
     /// # Errors
     /// [`ProposeError`]: not this call, a word that is no field element, a number out of range.
     pub fn decode(calldata: &[u8]) -> Result<Self, ProposeError> {
+        RawProposeCall::decode(calldata)?.parse()
+    }
+}
+
+impl RawProposeCall {
+    /// Reads calldata, selector first. It takes every call that the rollup can have accepted.
+    ///
+    /// # Errors
+    /// [`ProposeError`]: not this call, or a slot or timestamp out of range.
+    pub fn decode(calldata: &[u8]) -> Result<Self, ProposeError> {
         let call = abi::proposeCall::abi_decode(calldata)?;
-        let modifier = call.args.oracleInput.feeAssetPriceModifier;
         Ok(Self {
-            args: ProposeArgs {
-                archive: field("archive", call.args.archive)?,
-                fee_asset_price_modifier: i64::try_from(modifier)
-                    .map_err(|_| ProposeError::Range { what: "feeAssetPriceModifier" })?,
-                header: decode_header(&call.args.header)?,
-            },
+            slot: slot(&call.args.header)?,
+            payload_digest: raw_payload_digest(&call.args)?,
+            args: decode_args(&call.args),
             attestations: CommitteeAttestations {
                 signature_indices: call.attestations.signatureIndices.into(),
                 signatures_or_addresses: call.attestations.signaturesOrAddresses.into(),
@@ -156,6 +183,58 @@ impl ProposeCall {
             blob_input: call.blobInput.into(),
         })
     }
+
+    /// Returns the signing root of the attestations.
+    pub fn attestation_root(&self) -> SigningRoot {
+        eip191(self.payload_digest)
+    }
+
+    /// Returns the call with its arguments.
+    ///
+    /// # Errors
+    /// [`ProposeError`] for a word that is no field element, or a number out of range.
+    pub fn parse(self) -> Result<ProposeCall, ProposeError> {
+        let Self { args, attestations, signers, signature, blob_input, .. } = self;
+        Ok(ProposeCall { args: args?, attestations, signers, signature, blob_input })
+    }
+}
+
+/// Computes [`ProposeArgs::payload_digest`] without parsing the words.
+///
+/// Source: npm @aztec/l1-artifacts 4.1.2, `ProposeLib.digest` and `ProposedHeaderLib.hash`.
+fn raw_payload_digest(args: &abi::ProposeArgs) -> Result<B256, ProposeError> {
+    let header = &args.header;
+    let roots = [header.lastArchiveRoot, header.blockHeadersHash, header.blobsHash, header.inHash, header.outHash];
+    let fees = [header.gasFees.feePerDaGas, header.gasFees.feePerL2Gas].map(u128::to_be_bytes);
+    let packed: [&[u8]; 7] = [
+        &roots.map(|root| root.0).concat(),
+        &header.slotNumber.to_be_bytes::<32>(),
+        &timestamp(header)?.to_be_bytes(),
+        header.coinbase.as_slice(),
+        header.feeRecipient.as_slice(),
+        fees.as_flattened(),
+        &header.totalManaUsed.to_be_bytes::<32>(),
+    ];
+    let modifier = args.oracleInput.feeAssetPriceModifier.to_be_bytes();
+    Ok(keccak256(attestation_message(sha256_to_field(&packed.concat()), args.archive, modifier)))
+}
+
+fn decode_args(args: &abi::ProposeArgs) -> Result<ProposeArgs, ProposeError> {
+    let modifier = i64::try_from(args.oracleInput.feeAssetPriceModifier);
+    Ok(ProposeArgs {
+        archive: field("archive", args.archive)?,
+        fee_asset_price_modifier: modifier.map_err(|_| ProposeError::Range { what: "feeAssetPriceModifier" })?,
+        header: decode_header(&args.header)?,
+    })
+}
+
+fn slot(header: &abi::ProposedHeader) -> Result<Slot, ProposeError> {
+    let slot = u32::try_from(header.slotNumber).map_err(|_| ProposeError::Range { what: "slotNumber" })?;
+    Ok(Slot::new(slot.into()))
+}
+
+fn timestamp(header: &abi::ProposedHeader) -> Result<u64, ProposeError> {
+    u64::try_from(header.timestamp).map_err(|_| ProposeError::Range { what: "timestamp" })
 }
 
 fn encode_header(header: &CheckpointHeader) -> abi::ProposedHeader {
@@ -175,15 +254,14 @@ fn encode_header(header: &CheckpointHeader) -> abi::ProposedHeader {
 }
 
 fn decode_header(header: &abi::ProposedHeader) -> Result<CheckpointHeader, ProposeError> {
-    let slot = u32::try_from(header.slotNumber).map_err(|_| ProposeError::Range { what: "slotNumber" })?;
     Ok(CheckpointHeader {
         last_archive_root: field("lastArchiveRoot", header.lastArchiveRoot)?,
         block_headers_hash: field("blockHeadersHash", header.blockHeadersHash)?,
         blobs_hash: field("blobsHash", header.blobsHash)?,
         in_hash: field("inHash", header.inHash)?,
         epoch_out_hash: field("outHash", header.outHash)?,
-        slot: Slot::new(u64::from(slot)),
-        timestamp: u64::try_from(header.timestamp).map_err(|_| ProposeError::Range { what: "timestamp" })?,
+        slot: slot(header)?,
+        timestamp: timestamp(header)?,
         coinbase: header.coinbase,
         fee_recipient: field("feeRecipient", header.feeRecipient)?,
         gas_fees: GasFees { fee_per_da_gas: header.gasFees.feePerDaGas, fee_per_l2_gas: header.gasFees.feePerL2Gas },
@@ -228,6 +306,7 @@ mod tests {
         let mut wild = calldata;
         wild[4 + 32 * 10] = 0xff;
         assert!(matches!(ProposeCall::decode(&wild), Err(ProposeError::Field { what: "feeRecipient", .. })));
+        assert_eq!(RawProposeCall::decode(&wild).unwrap().slot, Slot::new(0), "L1 takes it, so its attestations must be read");
     }
 
     proptest! {
@@ -243,6 +322,7 @@ mod tests {
                 signature: RawSignature { v, r: B256::repeat_byte(4), s: B256::repeat_byte(0xff) },
                 blob_input: vec![5; lengths.3],
             };
+            prop_assert_eq!(RawProposeCall::decode(&call.encode()).unwrap().payload_digest, call.args.payload_digest());
             prop_assert_eq!(ProposeCall::decode(&call.encode()).unwrap(), call);
         }
 

@@ -59,7 +59,8 @@ impl SigningDomain {
 
     /// Returns the root that a checkpoint's attesters sign.
     pub fn attestation_root(&self, terms: &CheckpointTerms) -> SigningRoot {
-        let message = attestation_message(&terms.header, terms.archive, terms.fee_asset_price_modifier.to_be_bytes());
+        let message =
+            attestation_message(terms.header.hash(), terms.archive.to_word(), terms.fee_asset_price_modifier.to_be_bytes());
         self.root(DutyKind::Attestation, &message)
     }
 
@@ -101,8 +102,7 @@ pub(crate) fn checkpoint_message(header: &CheckpointHeader, archive: Fr, modifie
 }
 
 /// Returns the ABI encoding of `(uint8 1, (bytes32 archive, (int256 modifier), bytes32 header hash))`, which L1 verifies too.
-pub(crate) fn attestation_message(header: &CheckpointHeader, archive: Fr, modifier: [u8; 32]) -> [u8; 128] {
-    let words =
-        [Fr::from_u64(CHECKPOINT_ATTESTATION).to_be_bytes(), archive.to_be_bytes(), modifier, header.hash().to_be_bytes()];
+pub(crate) fn attestation_message(header_hash: Fr, archive: B256, modifier: [u8; 32]) -> [u8; 128] {
+    let words = [Fr::from_u64(CHECKPOINT_ATTESTATION).to_be_bytes(), archive.0, modifier, header_hash.to_be_bytes()];
     std::array::from_fn(|index| words[index / 32][index % 32])
 }
