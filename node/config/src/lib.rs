@@ -56,6 +56,8 @@ pub struct NodeConfig {
     pub l1: Option<L1Config>,
     /// Proposer's settings.
     pub sequencer: SequencerConfig,
+    /// Memory for what is read from the archive.
+    pub archive_cache_bytes: usize,
     /// Which transactions are kept.
     pub pool: ollin_mempool::PoolConfig,
     /// What L1 transactions may cost.
@@ -132,12 +134,13 @@ impl NodeConfig {
         let external_ip = reader.optional("p2p.ip", parse::external_ip);
         let p2p =
             P2pConfig::read(&mut reader, &mut notes, (data_directory.as_deref(), external_ip), modules.sequencer && !is_witness);
+        let archive_cache_mib: Option<u64> = reader.required("archive.cache_mib", parse::number(8, 1 << 20));
         let outlet_record = reader.optional("outlet_record", parse::path);
         let failpoints = reader.optional("failpoints", parse::failpoints);
         let planted = reader.optional("planted", parse::planted);
         let rules = reader.optional("next_rules", parse::next_rules).unwrap_or_default();
 
-        let complete = (data_directory, keystore_path, log, rpc, l1, sequencer, pool, publishing, cluster);
+        let complete = (data_directory, keystore_path, log, rpc, l1, sequencer, pool, publishing, cluster, archive_cache_mib);
         let (
             Some(data_directory),
             Some(keystore_path),
@@ -148,6 +151,7 @@ impl NodeConfig {
             Some(pool),
             Some(publishing),
             Some(cluster),
+            Some(archive_cache_mib),
         ) = complete
         else {
             return Err(ConfigError { faults });
@@ -165,6 +169,7 @@ impl NodeConfig {
             rpc,
             l1,
             sequencer,
+            archive_cache_bytes: usize::try_from(archive_cache_mib << 20).unwrap_or(usize::MAX),
             pool,
             publishing,
             cluster,

@@ -101,6 +101,8 @@ impl RpcConfig {
 pub struct L1Config {
     /// Execution endpoints, in order of use.
     pub rpc_urls: Vec<Url>,
+    /// Execution endpoints that are asked only for traces.
+    pub trace_urls: Vec<Url>,
     /// Consensus endpoints, in order of use.
     pub consensus_urls: Vec<BeaconEndpoint>,
     /// Blob stores, in order of use.
@@ -126,6 +128,7 @@ impl L1Config {
     pub fn client(&self) -> ollin_l1::L1Config {
         ollin_l1::L1Config {
             rpc_urls: self.rpc_urls.clone(),
+            trace_urls: self.trace_urls.clone(),
             consensus_urls: self.consensus_urls.clone(),
             blob_file_store_urls: self.blob_file_store_urls.clone(),
             registry: self.registry,
@@ -145,6 +148,7 @@ impl L1Config {
 
     pub(crate) fn read(reader: &mut Reader<'_>, modules: Modules) -> Option<Self> {
         let rpc_urls = reader.required("l1.rpc_urls", parse::urls);
+        let trace_urls = reader.optional("l1.trace_urls", parse::urls).unwrap_or_default();
         let consensus_urls = beacon_endpoints(reader);
         let blob_file_store_urls = reader.optional("l1.blob_file_store_urls", parse::urls);
         if modules.sequencer && !reader.is_set("l1.consensus_urls") && !reader.is_set("l1.blob_file_store_urls") {
@@ -167,6 +171,7 @@ impl L1Config {
         let prefund_addresses = reader.optional("genesis.prefund_addresses", parse::l2_addresses).unwrap_or_default();
         Some(Self {
             rpc_urls: rpc_urls?,
+            trace_urls,
             consensus_urls,
             blob_file_store_urls: blob_file_store_urls.unwrap_or_default(),
             request_timeout: request_timeout?,

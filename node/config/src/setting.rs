@@ -134,6 +134,7 @@ pub(crate) static SETTINGS: Table = &[
     .list()
     .hidden(),
     text("l1.consensus_api_key_headers", "L1_CONSENSUS_HOST_API_KEY_HEADERS", "The headers that carry those keys").list(),
+    text("l1.trace_urls", "ETHEREUM_DEBUG_HOSTS", "Execution endpoints that are asked for traces, before the others").urls(),
     text("l1.blob_file_store_urls", "BLOB_FILE_STORE_URLS", "HTTP stores of blobs, in order of use").urls(),
     text("l1.request_timeout_ms", "OLLIN_L1_REQUEST_TIMEOUT_MS", "Time one L1 endpoint has to answer").number().default("4000"),
     text("l1.chain_id", "L1_CHAIN_ID", "Chain id of L1").number().flag("l1-chain-id").default("31337"),
@@ -146,6 +147,7 @@ pub(crate) static SETTINGS: Table = &[
     text("genesis.test_accounts", "TEST_ACCOUNTS", "The genesis funds the three test accounts").switch().default("false"),
     text("genesis.sponsored_fpc", "SPONSORED_FPC", "The genesis funds the sponsored fee payer").switch().default("false"),
     text("genesis.prefund_addresses", "PREFUND_ADDRESSES", "Further addresses that the genesis funds").list(),
+    text("archive.cache_mib", "OLLIN_ARCHIVE_CACHE_MIB", "Memory for what is read from the archive").number().default("64"),
     text("pool.disabled", "TRANSACTIONS_DISABLED", "Refuse all transactions").switch().default("false"),
     text("pool.max_pending", "P2P_MAX_PENDING_TX_COUNT", "Transactions that may wait").number().default("1000"),
     text("pool.min_age_ms", "P2P_MIN_TX_POOL_AGE_MS", "Time that one waits before a block takes it").number().default("2000"),

@@ -24,10 +24,9 @@ const PREFIXES: [&str; 15] = [
 ];
 
 /// Further variables of the official node. Source: npm @aztec/foundation 4.1.2, `src/config/env_var.ts`.
-const NAMES: [&str; 14] = [
+const NAMES: [&str; 13] = [
     "COINBASE",
     "ENABLE_VERSION_CHECK",
-    "ETHEREUM_DEBUG_HOSTS",
     "FEE_RECIPIENT",
     "GOVERNANCE_PROPOSER_PAYLOAD_ADDRESS",
     "RPC_SIMULATE_PUBLIC_MAX_GAS_LIMIT",

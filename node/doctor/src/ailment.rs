@@ -73,7 +73,8 @@ ailments! {
         Warn L1NoLogs: "allow eth_getLogs there, or use another endpoint",
         Warn L1NoHistory: "add an endpoint that keeps receipts since then: a replica with an empty store needs them",
         Warn L1NoBlobFees: "update the client, or allow eth_blobBaseFee, eth_feeHistory and eth_maxPriorityFeePerGas there",
-        Note L1NoTraces: "Ollin asks for none; for an official node, enable the client's debug or trace API",
+        Note L1NoTraces: "enable the client's debug or trace API, unless another endpoint gives traces",
+        Warn L1TracesMissing: "enable a client's debug or trace API, or name an endpoint that has one in ETHEREUM_DEBUG_HOSTS",
         Fail L1Missing: "cure one of the endpoints above",
         Fail L1Unread: "run the doctor again; if it stays, use another endpoint",
     }

@@ -3,6 +3,7 @@
 use futures::future::join_all;
 use ollin_l1::checkup::Beacon;
 use ollin_l1::{L1, L1Config, L1Error, Scrutiny, SourceFailure};
+use ollin_protocol::propose::PROPOSE_SELECTOR;
 
 use crate::ailment::Ailment;
 use crate::endpoint::Endpoint;
@@ -44,6 +45,11 @@ pub(crate) async fn sources(l1: &L1, endpoints: &[Endpoint], lines: &mut Vec<Lin
             Some(method) => Line::ok("L1", format!("{} gives traces by {method}", client.name)),
             None => Ailment::L1NoTraces.found(format!("{} gives no traces", client.name)),
         });
+    }
+    // Asked as the archiver asks, which includes ETHEREUM_DEBUG_HOSTS.
+    if l1.search_traces(event.transaction, |trace| trace.calls(PROPOSE_SELECTOR).next()).await.is_err() {
+        let consequence = "a checkpoint that is proposed through another contract may stop this replica";
+        lines.push(Ailment::L1TracesMissing.found(format!("no endpoint gives the trace of checkpoint {number}: {consequence}")));
     }
     let missing = || L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no block {}", event.l1_block) };
     let block = l1.block_at(event.l1_block).await?.ok_or_else(missing)?;

@@ -171,6 +171,23 @@ impl L1 {
         Err(BlobError::Missing { missing: search.wanted.missing(), sources: search.failures })
     }
 
+    /// Returns the answer of the first source that gives as many blobs as were asked for. The caller must check their commitments.
+    pub async fn unchecked_blobs(&self, block: &L1Block, versioned_hashes: &[B256]) -> Option<Vec<Blob>> {
+        let complete =
+            |fetched: Result<Vec<Blob>, SourceError>| fetched.ok().filter(|blobs| blobs.len() == versioned_hashes.len());
+        for url in &self.inner.config.blob_file_store_urls {
+            if let Some(blobs) = complete(self.ask_store(url, versioned_hashes).await) {
+                return Some(blobs);
+            }
+        }
+        for beacon in &self.inner.config.consensus_urls {
+            if let Some(blobs) = complete(self.ask_beacon(beacon, block, versioned_hashes).await) {
+                return Some(blobs);
+            }
+        }
+        None
+    }
+
     /// Asks every configured source by itself for the blobs of a checkpoint: the name of one that has them all, or why it has not.
     pub async fn blobs_at_each(&self, block: &L1Block, hashes: &[B256]) -> Vec<Result<String, SourceFailure>> {
         let (config, mut answers) = (&self.inner.config, Vec::new());

@@ -17,6 +17,7 @@ use crate::http::{fetch, http_client, within};
 use crate::pool::Pool;
 use crate::reader::{Reader, answer};
 use crate::redaction::redact;
+use crate::trace::trace_requests;
 
 /// Largest answer of a beacon node about itself.
 const BEACON_ANSWER_LIMIT: usize = 16 << 10;
@@ -77,8 +78,7 @@ impl Execution {
 
     /// The method by which it traces a transaction, if any.
     pub async fn trace_method(&self, transaction: B256) -> Option<&'static str> {
-        let by_tracer = json!([transaction, {"tracer": "callTracer"}]);
-        for (method, parameters) in [("trace_transaction", json!([transaction])), ("debug_traceTransaction", by_tracer)] {
+        for (method, parameters) in trace_requests(transaction) {
             if self.ask::<Value>(method, parameters).await.is_ok_and(|trace| !trace.is_null()) {
                 return Some(method);
             }

@@ -41,6 +41,7 @@ pub(crate) async fn l1(urls: &[&String]) -> L1 {
         rpc_urls: urls.iter().map(|url| url.parse().unwrap()).collect(),
         consensus_urls: Vec::new(),
         blob_file_store_urls: Vec::new(),
+        trace_urls: Vec::new(),
         registry: Address::repeat_byte(2),
         rollup_version: None,
         expected_chain_id: None,

@@ -81,6 +81,7 @@ impl ConnectionArgs {
             rpc_urls,
             consensus_urls: Vec::new(),
             blob_file_store_urls: Vec::new(),
+            trace_urls: Vec::new(),
             registry: registry
                 .or(known)
                 .ok_or_else(|| wrong(REGISTRY, format!("none is known for chain {chain_id}: name it")))?,

@@ -49,6 +49,7 @@ pub(crate) async fn connect(kept: &Kept, genesis: &Genesis) -> L1 {
         rpc_urls: vec![url.parse().unwrap()],
         consensus_urls: Vec::new(),
         blob_file_store_urls: Vec::new(),
+        trace_urls: Vec::new(),
         registry: rollup.registry,
         rollup_version: None,
         expected_chain_id: None,

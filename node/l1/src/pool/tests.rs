@@ -134,6 +134,7 @@ async fn an_l1_that_syncs_from_nothing_is_not_taken_for_a_wrong_address() {
         rpc_urls: vec![server.url.clone()],
         consensus_urls: Vec::new(),
         blob_file_store_urls: Vec::new(),
+        trace_urls: Vec::new(),
         registry: Address::repeat_byte(9),
         rollup_version: None,
         expected_chain_id: Some(1),

@@ -88,6 +88,7 @@ pub(super) async fn blobs(patient @ Patient { l1, host, cluster, .. }: &Patient)
         Ailment::BeaconUnreachable,
         Ailment::BlobSourceLacks,
         Ailment::L1NoTraces,
+        Ailment::L1TracesMissing,
     ];
     patient.finds(&ill, &expected).await.says(&format!("{} is synced", beacons[0]));
     let bare = host.with("BLOB_FILE_STORE_URLS", cluster.url(1, UNUSED)).with("ETHEREUM_HOSTS", without(l1, "anvil_").await);
