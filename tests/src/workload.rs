@@ -19,7 +19,7 @@ use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::tx::{Gas, Tx};
-use ollin_world_state::{WorldState, column_families};
+use ollin_world_state::{WorldState, column_families, table_options};
 use rocksdb::{DB, Options, WriteBatch};
 use rustix::time::{ClockId, clock_gettime};
 use serde::Deserialize;
@@ -87,7 +87,7 @@ impl Workload {
         let mut options = Options::default();
         options.create_if_missing(true);
         options.create_missing_column_families(true);
-        let db = Arc::new(DB::open_cf_descriptors(&options, directory, column_families())?);
+        let db = Arc::new(DB::open_cf_descriptors(&options, directory, column_families(&table_options(32 << 20)))?);
         let state = WorldState::open(Arc::clone(&db), &Funded::TestAccounts.genesis())?;
         let (runtime, deployments) = (Runtime::new(self.contracts.clone(), AllowList::default()), deployments(&self.contracts));
         let (mut runs, mut fork) = (Vec::new(), state.fork()?);

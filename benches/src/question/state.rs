@@ -11,7 +11,7 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::hash::sha256_pair;
 use ollin_protocol::units::CheckpointNumber;
-use ollin_world_state::{Sealed, WorldState, column_families};
+use ollin_world_state::{Sealed, WorldState, column_families, table_options};
 use rocksdb::{DB, Options, WriteBatch};
 use rustix::time::{ClockId, clock_gettime};
 use serde::Deserialize;
@@ -99,7 +99,7 @@ fn ours(setting: &Setting, shape: &Shape, blocks: &[Vec<TxEffect>]) -> Result<Me
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
-    let db = Arc::new(DB::open_cf_descriptors(&options, setting.at(shape.name), column_families())?);
+    let db = Arc::new(DB::open_cf_descriptors(&options, setting.at(shape.name), column_families(&table_options(32 << 20)))?);
     let state = WorldState::open(Arc::clone(&db), &Genesis::default())?;
     let (mut chain, mut spent) = (ChainState::genesis(), Vec::new());
     for (number, effects) in (1..).zip(blocks) {

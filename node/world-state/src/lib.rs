@@ -23,6 +23,8 @@ mod moment;
 mod page;
 mod pending;
 mod row;
+#[cfg(feature = "sample")]
+pub mod sample;
 mod store;
 mod tree;
 mod view;
@@ -33,7 +35,7 @@ pub use contracts::{Contracts, Published};
 pub use error::{ApplyError, CommitError, OpenError, ReadError, SealError};
 pub use fork::Fork;
 pub use pending::Mark;
-pub use store::column_families;
+pub use store::{column_families, table_options};
 pub use tree::{BlockState, Tree};
 pub use view::View;
 pub use world_state::WorldState;

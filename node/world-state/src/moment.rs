@@ -53,9 +53,14 @@ impl<'a> Moment<'a> {
     pub(crate) fn kept(&self) -> Result<(BlockNumber, BlockNumber), ReadError> {
         let mut blocks = self.snapshot.raw_iterator_cf(self.store.family(BLOCKS));
         blocks.seek(state_key(BlockNumber::new(0)));
-        let oldest = read_number(&blocks)?;
+        Ok((read_number(&blocks)?, self.newest()?))
+    }
+
+    /// Returns the tip. Unlike [`Self::kept`], it does not step over the deleted rows of pruned blocks.
+    pub(crate) fn newest(&self) -> Result<BlockNumber, ReadError> {
+        let mut blocks = self.snapshot.raw_iterator_cf(self.store.family(BLOCKS));
         blocks.seek_for_prev(state_key(BlockNumber::new(u64::MAX)));
-        Ok((oldest, read_number(&blocks)?))
+        read_number(&blocks)
     }
 
     /// The keys that a block changed, one behind the other.

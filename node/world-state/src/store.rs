@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ollin_protocol::field::{FIELD_BYTES, Fr};
 use ollin_protocol::header::Snapshot;
 use ollin_protocol::units::BlockNumber;
-use rocksdb::{BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, Options, WriteBatch};
+use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, Options, WriteBatch};
 
 use crate::change::Changes;
 use crate::error::OpenError;
@@ -27,19 +27,27 @@ pub(crate) const FORMAT: u8 = 1;
 pub(crate) const FORMAT_KEY: &[u8] = b"format";
 pub(crate) const GENESIS_KEY: &[u8] = b"genesis";
 
-/// Memory for what was read, shared by the families: the upper levels of trees with 16 million leaves take a third of it.
-const CACHE_BYTES: usize = 32 << 20;
-
 /// Memory for what was written, for each family.
 const WRITE_BUFFER_BYTES: usize = 8 << 20;
 
-/// The column families that the database must be opened with, beside the caller's own.
-pub fn column_families() -> Vec<ColumnFamilyDescriptor> {
-    let mut blocks = BlockBasedOptions::default();
-    blocks.set_block_cache(&Cache::new_lru_cache(CACHE_BYTES));
-    blocks.set_bloom_filter(10.0, false);
+/// Returns options for table files whose memory stays within `cache_bytes`, however large the database grows. All column families that
+/// are given the same options share that memory.
+pub fn table_options(cache_bytes: usize) -> BlockBasedOptions {
+    let mut tables = BlockBasedOptions::default();
+    tables.set_block_cache(&Cache::new_lru_cache(cache_bytes));
+    tables.set_bloom_filter(10.0, false);
+    // Indexes and filters grow with the data. In partitions, they are cached like the data, and a miss reads a few kilobytes.
+    tables.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+    tables.set_partition_filters(true);
+    tables.set_cache_index_and_filter_blocks(true);
+    tables.set_pin_top_level_index_and_filter(true);
+    tables
+}
+
+/// Returns the column families that the database must be opened with, beside the caller's own.
+pub fn column_families(tables: &BlockBasedOptions) -> Vec<ColumnFamilyDescriptor> {
     let mut options = Options::default();
-    options.set_block_based_table_factory(&blocks);
+    options.set_block_based_table_factory(tables);
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
     // Hashes do not compress.
     options.set_compression_type(rocksdb::DBCompressionType::None);

@@ -45,8 +45,7 @@ impl WorldState {
     /// [`ReadError`].
     pub fn tip(&self) -> Result<View, ReadError> {
         let now = Moment::of(&self.store);
-        let (_, newest) = now.kept()?;
-        self.view(&now, newest)
+        self.view(&now, now.newest()?)
     }
 
     /// The state after a block that is kept.
@@ -128,16 +127,22 @@ impl WorldState {
     /// # Errors
     /// [`ReadError`]; the batch must then be dropped.
     pub fn prune(&self, oldest: BlockNumber, batch: &mut WriteBatch) -> Result<(), ReadError> {
-        let now = Moment::of(&self.store);
-        let (first, newest) = now.kept()?;
-        for block in numbers(first, oldest.min(newest)) {
-            for_each_key(&now, block, |key| {
-                batch.delete_cf(self.store.family(BEFORE), before_key(key, block));
-                Ok(())
-            })?;
-            batch.delete_cf(self.store.family(BLOCKS), keys_key(block));
-            batch.delete_cf(self.store.family(BLOCKS), state_key(block.saturating_sub(1)));
-        }
+        let (first, newest) = Moment::of(&self.store).kept()?;
+        numbers(first, oldest.min(newest)).try_for_each(|next| self.prune_block(next.saturating_sub(1), batch))
+    }
+
+    /// Adds to a batch what forgets the state after one block. That must be the oldest state that is kept, and not the tip.
+    ///
+    /// # Errors
+    /// [`ReadError`]; the batch must then be dropped.
+    pub fn prune_block(&self, oldest: BlockNumber, batch: &mut WriteBatch) -> Result<(), ReadError> {
+        let next = oldest.saturating_add(1);
+        for_each_key(&Moment::of(&self.store), next, |key| {
+            batch.delete_cf(self.store.family(BEFORE), before_key(key, next));
+            Ok(())
+        })?;
+        batch.delete_cf(self.store.family(BLOCKS), keys_key(next));
+        batch.delete_cf(self.store.family(BLOCKS), state_key(oldest));
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::units::BlockNumber;
-use ollin_world_state::{Closed, WorldState, column_families};
+use ollin_world_state::{Closed, WorldState, column_families, table_options};
 use rocksdb::{ColumnFamilyDescriptor, DB, IteratorMode, Options, WriteBatch};
 
 /// The column families of the world state, as they are on disk.
@@ -87,5 +87,5 @@ pub fn open(path: &Path) -> Arc<DB> {
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     let own = ColumnFamilyDescriptor::new("default", Options::default());
-    Arc::new(DB::open_cf_descriptors(&options, path, column_families().into_iter().chain([own])).unwrap())
+    Arc::new(DB::open_cf_descriptors(&options, path, column_families(&table_options(32 << 20)).into_iter().chain([own])).unwrap())
 }
