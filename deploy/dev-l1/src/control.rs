@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use alloy::eips::BlockNumberOrTag;
 use alloy::network::TransactionBuilder;
-use alloy::primitives::{Address, B256, Bytes, U256};
+use alloy::primitives::{Address, B256, Bytes, U256, hex};
 use alloy::rpc::types::{TransactionReceipt, TransactionRequest};
 use alloy::sol_types::SolCall;
 use serde::Deserialize;
@@ -208,6 +208,19 @@ impl DevL1 {
             leaf: sent.hash,
             l1_block: receipt.block_number.ok_or_else(|| failed("is in no block"))?,
         })
+    }
+
+    /// Installs a contract that inverts every bit of its calldata and calls the rollup with the result, and returns its address. A call
+    /// that goes through it can be read only from a trace.
+    ///
+    /// # Errors
+    /// [`DevL1Error::Rpc`].
+    pub async fn install_inverter(&self) -> Result<Address, DevL1Error> {
+        // for (i = 0; i < calldatasize; i += 32) mstore(i, not(calldataload(i))); call(gas, rollup, 0, 0, calldatasize, 0, 0)
+        let (before, after) = (hex!("5f5b80351981526020018036116001575f5f365f5f73"), hex!("5af100"));
+        let (address, code) =
+            (Address::repeat_byte(0x1f), Bytes::from([&before[..], self.info().rollup.as_slice(), &after].concat()));
+        self.rpc().request::<_, ()>("anvil_setCode", (address, code)).await.map(|()| address)
     }
 
     pub(crate) async fn receipt(&self, hash: B256) -> Result<TransactionReceipt, DevL1Error> {

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::error::{ArchiverError, SyncError};
 use crate::record::StoreBinding;
-use crate::store::Store;
+use crate::store::{DEFAULT_CACHE_BYTES, Store, move_aside};
 use crate::sync::Synchronizer;
 use crate::view::{ArchiverHandle, ArchiverView};
 
@@ -54,8 +54,16 @@ impl Archiver {
     /// Opens the store in `directory`, or creates it, for the rollup that `l1` found.
     ///
     /// # Errors
-    /// [`ArchiverError`]: in use, or of another rollup. One that is damaged, or of another version of this program, is begun anew.
+    /// [`ArchiverError`]: in use, of another rollup, or of a later release. A damaged store is moved aside, and a new one is begun.
     pub fn open(directory: &Path, l1: L1, genesis: &Genesis) -> Result<Self, ArchiverError> {
+        Self::open_with_cache(directory, l1, genesis, DEFAULT_CACHE_BYTES)
+    }
+
+    /// Does the same as [`Self::open`], with `cache_bytes` of memory for what is read.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_with_cache(directory: &Path, l1: L1, genesis: &Genesis, cache_bytes: usize) -> Result<Self, ArchiverError> {
         let constants = l1.constants();
         let binding = StoreBinding {
             chain_id: constants.chain_id,
@@ -63,11 +71,12 @@ impl Archiver {
             rollup_version: constants.rollup_version,
             genesis_archive_root: constants.genesis_archive_root,
         };
-        let opened = Store::open(directory, &binding, genesis).and_then(|store| begin(&l1, store));
-        let (store, synchronizer) = match opened {
+        let open = || Store::open(directory, &binding, genesis, cache_bytes).and_then(|store| begin(&l1, store));
+        let (store, synchronizer) = match open() {
             Err(error) if error.is_unreadable() => {
-                tracing::warn!(%error, "the archive is begun anew: all of it is read from L1 again");
-                begin(&l1, Store::renew(directory, &binding, genesis)?)?
+                let aside = move_aside(directory)?;
+                tracing::warn!(%error, aside = %aside.display(), "the archive is moved aside and begun anew: delete the old one when L1 has been read again");
+                open()?
             }
             opened => opened?,
         };

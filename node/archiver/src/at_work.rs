@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::{Address, B256};
 use ollin_l1::{CheckpointProposed, L1, L1Error, Scrutiny, Shown};
-use ollin_protocol::propose::ProposeCall;
+use ollin_protocol::propose::RawProposeCall;
 use ollin_protocol::signature::recover;
 use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
 
-use crate::calldata::recover_propose;
+use crate::calldata::fetch_propose;
 
 /// L1 blocks in one request for logs.
 const BATCH: u64 = 1_000;
@@ -32,7 +32,7 @@ pub struct AtWork {
 /// first. An attestation bears its slot; the proposer's signature over the bundle does not, and the rollup takes no checkpoint without
 /// the proposer's attestation.
 ///
-/// What never came to L1 is not seen, nor is a checkpoint that was proposed through a contract other than Multicall3.
+/// What never came to L1 is not seen, nor is a proposal that a contract has assembled, unless an endpoint gives its trace.
 ///
 /// # Errors
 /// [`L1Error`].
@@ -45,8 +45,7 @@ pub async fn keys_at_work(l1: &L1, attesters: &BTreeSet<Address>, since: Slot) -
         let shown = l1.checkpoints_proposed(from, to, Scrutiny::Check).await?;
         is_partial |= shown.is_partial;
         for event in shown.events {
-            let transaction = l1.logged_transaction(event.l1_block, event.transaction).await?;
-            match recover_propose(&transaction, l1.contracts().rollup, &event) {
+            match fetch_propose(l1, &event).await? {
                 Ok(call) => found.extend(of_attesters(&call, &event, attesters).into_iter().filter(|one| one.slot >= since)),
                 Err(error) => {
                     tracing::warn!(checkpoint = %event.checkpoint, %error, "the attestations of a checkpoint on L1 cannot be read");
@@ -59,8 +58,8 @@ pub async fn keys_at_work(l1: &L1, attesters: &BTreeSet<Address>, since: Slot) -
     Ok(Shown { events: found, is_partial })
 }
 
-fn of_attesters(call: &ProposeCall, event: &CheckpointProposed, attesters: &BTreeSet<Address>) -> Vec<AtWork> {
-    let (slot, root) = (call.args.header.slot, call.args.attestation_root());
+fn of_attesters(call: &RawProposeCall, event: &CheckpointProposed, attesters: &BTreeSet<Address>) -> Vec<AtWork> {
+    let (slot, root) = (call.slot, call.attestation_root());
     let signatures = call.attestations.signatures();
     let signers = signatures.iter().filter_map(|raw| recover(&root, &raw.parse().ok()?).ok());
     let ours = signers.filter(|signer| attesters.contains(signer));

@@ -1,69 +1,62 @@
 //! The `propose` call behind a `CheckpointProposed` log.
 
 use alloy_primitives::{Address, B256};
-use ollin_l1::{CheckpointProposed, L1Transaction};
+use ollin_l1::{CheckpointProposed, L1, L1Error, L1Transaction, SourceFailure};
 use ollin_protocol::multicall::{MULTICALL3, decode_aggregate3};
-use ollin_protocol::propose::{PROPOSE_SELECTOR, ProposeCall};
+use ollin_protocol::propose::{PROPOSE_SELECTOR, RawProposeCall};
 
-/// Places in one transaction at which the call is looked for.
+/// Most places in one transaction's calldata at which the call is looked for.
 const PLACES: usize = 1024;
 
-/// Why the call was not found.
+/// A proposal that is neither in its transaction's calldata nor in a trace that could be had.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CalldataError {
-    /// Another contract than the rollup or Multicall3 was called, and its calldata does not hold the call: that needs traces.
-    #[error("transaction {transaction} calls {to:?}, neither the rollup nor Multicall3, and does not hold the proposal as it is")]
-    OtherContract {
-        /// The transaction.
-        transaction: B256,
-        /// Whom it calls.
-        to: Option<Address>,
-    },
-    /// None of the transaction's proposals is the one that was logged.
-    #[error("none of {candidates} proposals in transaction {transaction} has the logged attestations and payload")]
-    NoMatch {
-        /// The transaction.
-        transaction: B256,
-        /// How many calls of `propose` it holds.
-        candidates: usize,
-    },
+#[error(
+    "transaction {transaction} does not hold the proposal in its calldata, and no endpoint gave a trace that does ({}): name an endpoint \
+     with the debug or trace API in ETHEREUM_DEBUG_HOSTS",
+    list(.failures)
+)]
+pub struct CalldataError {
+    transaction: B256,
+    failures: Vec<SourceFailure>,
 }
 
-/// Finds the call whose attestations and payload are those that the rollup logged. A bundle may hold several proposals, of which
-/// all but one failed. Any contract may pass a proposal on (a safe, a proxy, an account with code): then it is found at the place of its
-/// selector. The logged hashes tell that it is the right one.
+/// Finds the call whose attestations and payload the rollup has logged: in the transaction's calldata, or else in its trace.
 ///
 /// # Errors
-/// [`CalldataError`].
+/// [`L1Error`] if the transaction cannot be read, and inside [`CalldataError`]. Both may pass.
 ///
 /// Source: npm @aztec/archiver 4.1.2, `src/l1/calldata_retriever.ts`.
-pub fn recover_propose(
-    transaction: &L1Transaction,
-    rollup: Address,
-    event: &CheckpointProposed,
-) -> Result<ProposeCall, CalldataError> {
-    let candidates: Vec<Vec<u8>> = match transaction.to {
-        Some(to) if to == rollup => vec![transaction.input.to_vec()],
-        Some(to) if to == MULTICALL3 => bundled(&transaction.input, rollup),
-        _ => Vec::new(),
-    };
-    let logged = |call: &ProposeCall| {
-        call.attestations.attestations_hash() == event.attestations_hash
-            && call.args.payload_digest() == event.payload_digest
-            && call.args.archive == event.archive
-    };
-    let decode = |calldata: &[u8]| ProposeCall::decode(calldata).ok().filter(logged);
-    if let Some(call) = candidates.iter().find_map(|calldata| decode(calldata)) {
-        return Ok(call);
+pub async fn fetch_propose(l1: &L1, event: &CheckpointProposed) -> Result<Result<RawProposeCall, CalldataError>, L1Error> {
+    let transaction = l1.logged_transaction(event.l1_block, event.transaction).await?;
+    if let Some(call) = recover_propose(&transaction, l1.contracts().rollup, event) {
+        return Ok(Ok(call));
     }
-    let selectors = transaction.input.windows(PROPOSE_SELECTOR.len()).enumerate().filter(|(_, bytes)| *bytes == PROPOSE_SELECTOR);
-    let within = selectors.take(PLACES).find_map(|(place, _)| decode(transaction.input.get(place..)?));
-    within.ok_or(match transaction.to {
-        Some(to) if to == rollup || to == MULTICALL3 => {
-            CalldataError::NoMatch { transaction: event.transaction, candidates: candidates.len() }
-        }
-        to => CalldataError::OtherContract { transaction: event.transaction, to },
-    })
+    let logged = event.clone();
+    let traced = l1.search_traces(event.transaction, move |trace| {
+        trace.calls(PROPOSE_SELECTOR).find_map(|call| decode_logged(&call, &logged))
+    });
+    Ok(traced.await.map_err(|failures| CalldataError { transaction: event.transaction, failures }))
+}
+
+/// Finds the logged call in a transaction's calldata. A bundle may hold several proposals. Any contract may pass a proposal on (a safe, a
+/// proxy, an account with code), and it is then found at the place of its selector.
+pub fn recover_propose(transaction: &L1Transaction, rollup: Address, event: &CheckpointProposed) -> Option<RawProposeCall> {
+    let input = &transaction.input;
+    let in_bundle = if transaction.to == Some(MULTICALL3) { bundled(input, rollup) } else { Vec::new() };
+    let selectors = input.windows(PROPOSE_SELECTOR.len()).enumerate().filter(|(_, bytes)| *bytes == PROPOSE_SELECTOR);
+    let anywhere = selectors.take(PLACES).filter_map(|(place, _)| input.get(place..));
+    in_bundle.iter().map(Vec::as_slice).chain(anywhere).find_map(|calldata| decode_logged(calldata, event))
+}
+
+/// Decodes a call if it has the logged hashes. The payload's digest covers the archive and the whole header.
+fn decode_logged(calldata: &[u8], event: &CheckpointProposed) -> Option<RawProposeCall> {
+    let call = RawProposeCall::decode(calldata).ok()?;
+    (call.payload_digest == event.payload_digest && call.attestations.attestations_hash() == event.attestations_hash)
+        .then_some(call)
+}
+
+fn list(failures: &[SourceFailure]) -> String {
+    failures.iter().map(|SourceFailure { source, reason }| format!("{source}, {reason}")).collect::<Vec<_>>().join("; ")
 }
 
 fn bundled(calldata: &[u8], rollup: Address) -> Vec<Vec<u8>> {
@@ -96,7 +89,7 @@ mod tests {
         slot: u64,
         header_hash: Fr,
         checkpoint: u64,
-        archive: Fr,
+        archive: B256,
         versioned_blob_hashes: Vec<B256>,
         payload_digest: B256,
         attestations_hash: B256,
@@ -132,8 +125,8 @@ mod tests {
         assert_eq!(proposals.iter().map(|proposal| proposal.to == MULTICALL3).collect::<Vec<_>>(), [true, false]);
         for proposal in proposals {
             let call = recover_propose(&proposal.transaction(), rollup, &proposal.event()).unwrap();
-            assert_eq!(call.args.header.slot, Slot::new(proposal.slot));
-            assert_eq!(call.args.header.hash(), proposal.header_hash);
+            assert_eq!(call.slot, Slot::new(proposal.slot));
+            assert_eq!(call.args.unwrap().header.hash(), proposal.header_hash);
         }
     }
 
@@ -150,7 +143,7 @@ mod tests {
         ];
         let bundle = L1Transaction { to: Some(MULTICALL3), input: encode_aggregate3(&calls).into() };
         let found = recover_propose(&bundle, rollup, &second.event()).unwrap();
-        assert_eq!(found.args.header.slot, Slot::new(second.slot));
+        assert_eq!(found.slot, Slot::new(second.slot));
     }
 
     #[test]
@@ -160,12 +153,11 @@ mod tests {
         let digest = CheckpointProposed { payload_digest: B256::ZERO, ..proposal.event() };
         let hash = CheckpointProposed { attestations_hash: B256::ZERO, ..proposal.event() };
         for event in [digest, hash] {
-            let refusal = recover_propose(&proposal.transaction(), rollup, &event).unwrap_err();
-            assert!(matches!(refusal, CalldataError::NoMatch { candidates: 1, .. }));
+            assert!(recover_propose(&proposal.transaction(), rollup, &event).is_none());
         }
         for to in [Some(Address::ZERO), None] {
             let elsewhere = L1Transaction { to, input: Bytes::from_static(&[7; 400]) };
-            assert!(matches!(recover_propose(&elsewhere, rollup, &proposal.event()), Err(CalldataError::OtherContract { .. })));
+            assert!(recover_propose(&elsewhere, rollup, &proposal.event()).is_none());
         }
     }
 
@@ -177,7 +169,7 @@ mod tests {
             let input = [&[0xab; 37][..], &PROPOSE_SELECTOR, &proposal.propose_calldata, &[0xcd; 61]].concat();
             let through = L1Transaction { to: Some(Address::repeat_byte(9)), input: input.into() };
             let call = recover_propose(&through, rollup, &proposal.event()).unwrap();
-            assert_eq!((call.args.header.slot, call.args.header.hash()), (Slot::new(proposal.slot), proposal.header_hash));
+            assert_eq!((call.slot, call.args.unwrap().header.hash()), (Slot::new(proposal.slot), proposal.header_hash));
         }
     }
 
@@ -188,7 +180,7 @@ mod tests {
         for proposal in proposals.iter().filter(|proposal| proposal.to == rollup) {
             for end in (0..proposal.input.len() - 32).step_by(7) {
                 let cut = L1Transaction { input: proposal.input.slice(..end), ..proposal.transaction() };
-                assert!(recover_propose(&cut, rollup, &proposal.event()).is_err(), "cut at {end}");
+                assert!(recover_propose(&cut, rollup, &proposal.event()).is_none(), "cut at {end}");
             }
         }
     }

@@ -8,9 +8,6 @@ use ollin_world_state::ReadError;
 
 use crate::inbox::InboxFault;
 
-/// What differs where another version of this program has written the store.
-pub(crate) const SCHEMA: &str = "schema";
-
 /// Why the store cannot be opened or read.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiverError {
@@ -26,7 +23,7 @@ pub enum ArchiverError {
     /// The directory belongs to another rollup, chain or version.
     #[error(
         "the archiver's store at {} is for {what} {found}, expected {expected}: if that is right, \
-         stop the replica, remove this directory (it is rebuilt from L1), and start it again",
+         stop the replica, move this directory away, and start it again",
         .path.display()
     )]
     OtherRollup {
@@ -40,12 +37,44 @@ pub enum ArchiverError {
         expected: String,
     },
     /// Stored bytes are not what was written.
-    #[error("the archiver's store at {} is corrupt ({what}): stop the replica, remove this directory (it is rebuilt from L1; blobs older than 18 days need BLOB_FILE_STORE_URLS), and start it again", .path.display())]
+    #[error("the archiver's store at {} is corrupt ({what}): stop the replica, move this directory away, and start it again. It then reads L1 anew, which needs BLOB_FILE_STORE_URLS for blobs older than 18 days", .path.display())]
     Corrupt {
         /// The directory.
         path: PathBuf,
         /// Which record.
         what: String,
+    },
+    /// A later release has written the store.
+    #[error(
+        "the archiver's store at {} has {what} {found}, and this release knows up to {newest}: run the newer release again, or move this \
+         directory away to have L1 read anew, which needs BLOB_FILE_STORE_URLS for blobs older than 18 days",
+        .path.display()
+    )]
+    Newer {
+        /// The directory.
+        path: PathBuf,
+        /// The kind of version.
+        what: &'static str,
+        /// The version in the store.
+        found: u32,
+        /// The newest version of this release.
+        newest: u32,
+    },
+    /// The store is of a release that kept neither blocks nor state, so that there is nothing to migrate.
+    #[error("the archiver's store at {} has schema {schema}, which holds no blocks", .path.display())]
+    WithoutBlocks {
+        /// The directory.
+        path: PathBuf,
+        /// Its schema.
+        schema: u32,
+    },
+    /// A store that cannot be used could not be renamed either.
+    #[error("the archiver's store at {} cannot be read, and cannot be moved aside ({source}): move its files elsewhere", .path.display())]
+    NotMoved {
+        /// The directory.
+        path: PathBuf,
+        /// The file system's reason.
+        source: std::io::Error,
     },
     /// The state that was asked for is not there, or no longer.
     #[error(transparent)]
@@ -53,13 +82,12 @@ pub enum ArchiverError {
 }
 
 impl ArchiverError {
-    /// Whether nothing is lost with the store: all of it is on L1, and what is here cannot be read.
+    /// Tells whether no release could go on with the store, so that it is moved aside.
     pub(crate) fn is_unreadable(&self) -> bool {
         match self {
             Self::Store { source, .. } => source.kind() == rocksdb::ErrorKind::Corruption,
-            Self::OtherRollup { what, .. } => *what == SCHEMA,
-            Self::Corrupt { .. } => true,
-            Self::State(_) => false,
+            Self::Corrupt { .. } | Self::WithoutBlocks { .. } => true,
+            Self::OtherRollup { .. } | Self::Newer { .. } | Self::NotMoved { .. } | Self::State(_) => false,
         }
     }
 }
@@ -87,7 +115,7 @@ pub(crate) enum SyncError {
     /// An endpoint is days behind or answers for another chain, or L1 took back what it had called final.
     #[error(
         "L1 shows another chain at checkpoint {checkpoint}, and what came before {kept_from} is pruned here: nothing is dropped. Is the L1 \
-         endpoint days behind? If L1 has really gone back, stop the replica, remove data/archiver and start it again"
+         endpoint days behind? If L1 has really gone back, stop the replica, move data/archiver away and start it again"
     )]
     Pruned { checkpoint: CheckpointNumber, kept_from: CheckpointNumber },
     /// An endpoint does not know a block below the head that another one gave.
@@ -96,7 +124,7 @@ pub(crate) enum SyncError {
     /// L1 moved while it was read.
     #[error("L1 block {block} of checkpoint {checkpoint} is gone")]
     BlockGone { checkpoint: CheckpointNumber, block: ollin_protocol::units::L1BlockNumber },
-    /// The task that executed the checkpoint ended without an answer.
-    #[error("verification of checkpoint {checkpoint} was interrupted")]
-    Interrupted { checkpoint: CheckpointNumber },
+    /// A task that verified a checkpoint or wrote to the store ended without an answer.
+    #[error("the work on the archive was interrupted")]
+    Interrupted,
 }

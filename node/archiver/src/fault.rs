@@ -2,6 +2,7 @@
 
 use ollin_protocol::blob::BlobError as DecodingError;
 use ollin_protocol::chain::ChainError;
+use ollin_protocol::propose::ProposeError;
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
 
 use crate::calldata::CalldataError;
@@ -41,6 +42,16 @@ pub enum Fault {
         checkpoint: CheckpointNumber,
         /// Why.
         source: CalldataError,
+    },
+    /// Its attestations hold or are not needed, so that nobody can invalidate it, but no node can follow its words.
+    #[error("checkpoint {checkpoint} (slot {slot}) cannot be read, and cannot be invalidated either: {source}")]
+    Words {
+        /// The checkpoint.
+        checkpoint: CheckpointNumber,
+        /// Its slot.
+        slot: Slot,
+        /// The word that is out of range.
+        source: ProposeError,
     },
     /// The blobs hold no checkpoint.
     #[error("blobs of checkpoint {checkpoint} (slot {slot}) do not decode: {source}")]

@@ -50,8 +50,8 @@ fn calldata_is_taken_only_for_the_call_that_was_logged() {
             let event = event(proposal);
             for to in [rollup, MULTICALL3] {
                 let transaction = L1Transaction { to: Some(to), input: Bytes::copy_from_slice(bytes) };
-                if let Ok(call) = recover_propose(&transaction, rollup, &event) {
-                    assert_eq!(call.args.payload_digest(), event.payload_digest);
+                if let Some(call) = recover_propose(&transaction, rollup, &event) {
+                    assert_eq!(call.args.unwrap().payload_digest(), event.payload_digest);
                     assert_eq!(call.attestations.attestations_hash(), event.attestations_hash);
                 }
             }
@@ -94,7 +94,7 @@ fn records_that_are_accepted_are_read_as_they_are_written_and_their_trees_have_r
     };
     let invalid = InvalidCheckpoint {
         number: CheckpointNumber::new(2),
-        archive: Fr::from_u64(1),
+        archive: [0xff; 32],
         slot: Some(Slot::new(3)),
         reason: "no quorum".to_owned(),
         invalidation: Some(Invalidation {

@@ -55,7 +55,7 @@ pub(crate) mod tests {
 
     fn open(place: &Path) -> Store {
         let binding = StoreBinding { chain_id: 1, rollup: Address::ZERO, rollup_version: 1, genesis_archive_root: Fr::ZERO };
-        Store::open(place, &binding, &Genesis::default()).unwrap()
+        Store::open(place, &binding, &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap()
     }
 
     /// One of a committee of 48 of which 33 signed, in the slot of its number. No two are alike, nor can be compressed.

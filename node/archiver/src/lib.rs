@@ -11,7 +11,7 @@
 //! - [`Archiver`]: opens the store, runs the loop.
 //! - [`ArchiverHandle`]: what the rest of the replica reads.
 //! - [`Proposed`]: our own claimed blocks, which it shows on top of L1's while their slot lasts.
-//! - The store is rebuildable: deleting its directory costs a resynchronisation and nothing else.
+//! - The store can be read from L1 again only while a source has the blobs. So it is migrated or moved aside, and never deleted.
 
 mod archiver;
 mod at_work;
@@ -35,14 +35,14 @@ mod view;
 
 pub use archiver::Archiver;
 pub use at_work::{AtWork, keys_at_work};
-pub use calldata::{CalldataError, recover_propose};
+pub use calldata::{CalldataError, fetch_propose, recover_propose};
 pub use error::ArchiverError;
 pub use fault::Fault;
 pub use inbox::InboxFault;
 pub use place::Place;
 pub use proposed::{Latest, Proposed, ProposedBlock};
 pub use record::{InSlot, InvalidCheckpoint, MinedTx, StoredBlock, StoredCheckpoint, StoredMessage};
-pub use store::Durability;
+pub use store::{DEFAULT_CACHE_BYTES, Durability};
 pub use tip::{Tip, TipState, Tips};
 pub use topic::{Log, Topic};
 pub use view::{ArchiverHandle, ArchiverView, MessageTree};

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use ollin_protocol::blob::TxEffect;
-use ollin_protocol::field::Fr;
-use ollin_protocol::tx::{ContractUpdate, TxHash};
+use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::{BlockNumber, Slot};
 use ollin_world_state::{Closed, Published, View};
 
@@ -49,6 +48,11 @@ impl Proposed {
         self.blocks.push(Arc::new(block));
     }
 
+    /// Returns the blocks, the oldest first.
+    pub fn blocks(&self) -> impl Iterator<Item = &ProposedBlock> {
+        self.blocks.iter().map(Arc::as_ref)
+    }
+
     /// The newest of them.
     pub fn last(&self) -> Option<&ProposedBlock> {
         self.blocks.last().map(Arc::as_ref)
@@ -68,7 +72,7 @@ impl Proposed {
     }
 
     pub(crate) fn find(&self, is_it: impl Fn(&StoredBlock) -> bool) -> Option<&ProposedBlock> {
-        self.blocks.iter().map(Arc::as_ref).find(|block| is_it(&block.record))
+        self.blocks().find(|block| is_it(&block.record))
     }
 
     pub(crate) fn block(&self, number: BlockNumber) -> Option<&ProposedBlock> {
@@ -89,11 +93,6 @@ impl Proposed {
     pub(crate) fn places_of(&self, topic: Topic, from: Place) -> Vec<(Place, usize)> {
         let counted = self.effects().map(|(place, effect)| (place, topic.logs_in(effect).count()));
         counted.filter(|(place, count)| *place >= from && *count > 0).collect()
-    }
-
-    pub(crate) fn contract_update(&self, address: Fr) -> Option<ContractUpdate> {
-        let updates = self.effects().flat_map(|(_, effect)| &effect.public_logs).filter_map(ContractUpdate::from_log);
-        updates.filter(|update| update.address == address).last()
     }
 
     fn effects(&self) -> impl Iterator<Item = (Place, &TxEffect)> {

@@ -1,20 +1,27 @@
 //! What L1 holds of one logged checkpoint. None of it depends on our state, so that it is fetched ahead of its turn.
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
+use futures::{StreamExt, stream};
 use ollin_l1::{BlobError, CheckpointProposed, L1, L1Block};
-use ollin_protocol::blob::{Blob, blobs_from_fields};
+use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry};
+use ollin_protocol::blob::{Blob, BlobCommitment, blobs_from_fields, commitments_match, decode_blob_input};
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::propose::ProposeCall;
 use ollin_protocol::units::Slot;
+use tokio::task::spawn_blocking;
 
-use crate::calldata::{CalldataError, recover_propose};
+use crate::calldata::fetch_propose;
 use crate::error::SyncError;
+use crate::fault::Fault;
 use crate::store::Store;
+
+/// Number of checkpoints for which requests are under way at once.
+pub(crate) const CONCURRENT_FETCHES: usize = 4;
 
 /// A checkpoint of L1's pending chain.
 pub(crate) enum Published {
-    /// Its calldata cannot be found.
-    Unreadable(CalldataError),
+    /// Its call cannot be found or cannot be parsed, and we cannot invalidate it.
+    Unreadable(Fault),
     /// Its attestations do not hold.
     Unattested { slot: Slot, reason: String, invalidation: Option<Invalidation> },
     /// The committee stands behind it.
@@ -25,11 +32,25 @@ pub(crate) enum Published {
 pub(crate) struct Attested {
     pub(crate) call: ProposeCall,
     pub(crate) block: L1Block,
-    /// None where no mana was used: an empty checkpoint is made again without them, also when L1 has long dropped them.
+    /// The versioned hashes of its blobs, as logged.
+    pub(crate) blob_hashes: Vec<B256>,
+    /// `None` before [`download_blobs`]. It stays so where no mana was used: an empty checkpoint is made again without its blob, also when
+    /// L1 has long dropped that.
     pub(crate) blobs: Option<Result<Vec<Blob>, BlobError>>,
 }
 
+impl Attested {
+    /// Returns the commitments in the calldata, if they are those of the logged hashes.
+    fn commitments(&self) -> Option<Vec<BlobCommitment>> {
+        let commitments = decode_blob_input(&self.call.blob_input).ok()?;
+        commitments.iter().map(BlobCommitment::versioned_hash).eq(self.blob_hashes.iter().copied()).then_some(commitments)
+    }
+}
+
 /// Reads a checkpoint as of the L1 block `head`; `None` if L1 has dropped it by then.
+///
+/// The attestations are judged before the header is parsed. One committee member alone can put any words on L1, and such a checkpoint
+/// must be invalidated like any other that lacks attestations.
 ///
 /// Source: npm @aztec/archiver 4.1.2, `src/modules/validation.ts`.
 pub(crate) async fn fetch(
@@ -42,25 +63,69 @@ pub(crate) async fn fetch(
     if l1.archive_at(head, checkpoint).await? != event.archive {
         return Ok(None);
     }
-    let transaction = l1.logged_transaction(event.l1_block, event.transaction).await?;
-    let call = match recover_propose(&transaction, l1.contracts().rollup, event) {
-        Ok(call) => call,
-        Err(error) => return Ok(Some(Published::Unreadable(error))),
+    let mut raw = match fetch_propose(l1, event).await? {
+        Ok(raw) => raw,
+        Err(source) => return Ok(Some(Published::Unreadable(Fault::Calldata { checkpoint, source }))),
     };
-    let (header, slot) = (&call.args.header, call.args.header.slot);
+    let slot = raw.slot;
     if !l1.escape_hatch_open(head, l1.schedule().epoch_of(slot)).await? {
         let committee = l1.committee(slot).await?;
-        if let Err(fault) = call.attestations.validate(&committee, &call.args.attestation_root()) {
-            let invalidation = Invalidation::of(&fault, checkpoint, call.attestations, committee);
+        if let Err(fault) = raw.attestations.validate(&committee, &raw.attestation_root()) {
+            let invalidation = Invalidation::of(&fault, checkpoint, raw.attestations, committee);
             return Ok(Some(Published::Unattested { slot, reason: fault.to_string(), invalidation }));
         }
+        // The logged hashes do not cover the list in the calldata, so the sender could have placed a false copy before the real call.
+        raw.signers = signers(&raw.attestations, committee);
     }
+    let call = match raw.parse() {
+        Ok(call) => call,
+        Err(source) => return Ok(Some(Published::Unreadable(Fault::Words { checkpoint, slot, source }))),
+    };
     let block = l1.block_at(event.l1_block).await?.filter(|block| block.hash == event.l1_block_hash);
     let block = block.ok_or(SyncError::BlockGone { checkpoint, block: event.l1_block })?;
-    let blobs = match store.executed(header)?.and_then(|fields| blobs_from_fields(&fields).ok()) {
-        Some(own) => Some(Ok(own)),
-        None if header.total_mana_used.is_zero() => None,
-        None => Some(l1.blobs(&block, &event.versioned_blob_hashes).await),
+    let blobs = store.executed(&call.args.header)?.and_then(|fields| blobs_from_fields(&fields).ok()).map(Ok);
+    Ok(Some(Published::Attested(Box::new(Attested { call, block, blob_hashes: event.versioned_blob_hashes.clone(), blobs }))))
+}
+
+/// Downloads and checks the blobs of those checkpoints that have transactions and were not executed here.
+pub(crate) async fn download_blobs(l1: &L1, mut checkpoints: Vec<&mut Attested>) {
+    checkpoints.retain(|attested| attested.blobs.is_none() && !attested.call.args.header.total_mana_used.is_zero());
+    let together = if checkpoints.len() > 1 { download_together(l1, &checkpoints).await } else { None };
+    let downloaded: Vec<Result<Vec<Blob>, BlobError>> = match together {
+        Some(all) => all.into_iter().map(Ok).collect(),
+        None => {
+            let downloads: Vec<_> = checkpoints.iter().map(|attested| l1.blobs(&attested.block, &attested.blob_hashes)).collect();
+            stream::iter(downloads).buffered(CONCURRENT_FETCHES).collect().await
+        }
     };
-    Ok(Some(Published::Attested(Box::new(Attested { call, block, blobs }))))
+    for (attested, blobs) in checkpoints.into_iter().zip(downloaded) {
+        attested.blobs = Some(blobs);
+    }
+}
+
+/// Returns the blobs of each checkpoint, checked with one commitment for all. Returns `None` if any is missing or wrong.
+async fn download_together(l1: &L1, checkpoints: &[&mut Attested]) -> Option<Vec<Vec<Blob>>> {
+    let commitments = checkpoints.iter().map(|attested| attested.commitments()).collect::<Option<Vec<_>>>()?;
+    let downloads: Vec<_> =
+        checkpoints.iter().map(|attested| l1.unchecked_blobs(&attested.block, &attested.blob_hashes)).collect();
+    let (mut downloads, mut all) = (stream::iter(downloads).buffered(CONCURRENT_FETCHES), Vec::new());
+    while let Some(blobs) = downloads.next().await {
+        all.push(blobs?);
+    }
+    let checked = spawn_blocking(move || {
+        let pairs: Vec<_> = all.iter().flatten().zip(commitments.into_iter().flatten()).collect();
+        commitments_match(&pairs).then_some(all)
+    });
+    checked.await.ok()?
+}
+
+/// Returns the members whose signatures are in valid attestations.
+fn signers(attestations: &CommitteeAttestations, committee: Vec<Address>) -> Vec<Address> {
+    let entries = attestations.unpack(committee.len()).unwrap_or_default();
+    committee
+        .into_iter()
+        .zip(entries)
+        .filter(|(_, entry)| matches!(entry, CommitteeEntry::Signed(_)))
+        .map(|(member, _)| member)
+        .collect()
 }

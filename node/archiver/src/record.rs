@@ -1,12 +1,14 @@
 //! What the store holds.
 
 use alloy_primitives::{Address, B256, FixedBytes};
+use ollin_l1::CheckpointProposed;
 use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::chain::ChainState;
 use ollin_protocol::field::Fr;
 use ollin_protocol::header::{BlockHeader, CheckpointHeader, Snapshot};
 use ollin_protocol::invalidation::Invalidation;
+use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::{BlockIndex, BlockNumber, CheckpointNumber, L1BlockNumber, Slot};
 use serde::{Deserialize, Serialize};
@@ -60,6 +62,16 @@ impl StoredCheckpoint {
     /// Its slot.
     pub fn slot(&self) -> Slot {
         self.header.slot
+    }
+
+    /// Tells whether a log is of this payload with these attestations.
+    pub(crate) fn is_logged_by(&self, event: &CheckpointProposed) -> bool {
+        let args = ProposeArgs {
+            archive: self.archive.root,
+            fee_asset_price_modifier: self.fee_asset_price_modifier,
+            header: self.header,
+        };
+        args.payload_digest() == event.payload_digest && self.attestations.attestations_hash() == event.attestations_hash
     }
 }
 
@@ -131,8 +143,8 @@ pub struct StoredMessage {
 pub struct InvalidCheckpoint {
     /// Its number.
     pub number: CheckpointNumber,
-    /// Archive root after it.
-    pub archive: Fr,
+    /// The archive root that its proposer claims, which need not be a field element.
+    pub archive: [u8; 32],
     /// Its slot, if its calldata was read.
     pub slot: Option<Slot>,
     /// What is wrong.

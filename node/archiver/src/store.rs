@@ -1,39 +1,41 @@
-//! The archiver's RocksDB. Rebuildable from L1, so nothing is synced to disk on the way; batches are atomic.
+//! The archiver's RocksDB. Batches are atomic. They are not synced, because L1 still has whatever a power cut takes.
 
 mod block;
 mod contract;
 mod executed;
 mod index;
+mod migration;
+mod open;
 mod proposed;
 
 use std::cmp::Ordering;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
-use ollin_world_state::{CommitError, OpenError, ReadError, Tree, WorldState, column_families};
+use ollin_world_state::{CommitError, ReadError, Tree, WorldState};
 use parking_lot::RwLock;
-use rocksdb::{
-    ColumnFamilyDescriptor, DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME, IteratorMode, Options, ReadOptions, WriteBatch,
-};
+use rocksdb::{DB, IteratorMode, ReadOptions, WriteBatch};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::executed::Durability;
+pub use self::open::DEFAULT_CACHE_BYTES;
+pub(crate) use self::open::move_aside;
 use crate::error::ArchiverError;
 use crate::inbox::{MESSAGES_PER_TREE, tree_start};
 use crate::place::Place;
 use crate::proposed::Proposed;
-use crate::record::{InSlot, InvalidCheckpoint, StoreBinding, StoredCheckpoint, StoredMessage, SyncPoint};
+use crate::record::{InSlot, InvalidCheckpoint, StoredCheckpoint, StoredMessage, SyncPoint};
 use crate::verification::VerifiedBlock;
 
-/// Version of the records. A store of another one is begun anew: there is nothing to migrate that L1 does not hold.
-const SCHEMA: u32 = 3;
-
-/// Checkpoints, or states of blocks, that are pruned at once: after a long absence the rest goes with the next passes.
+/// Most checkpoints that are pruned at once. After a long absence, the rest goes with the next passes.
 const PRUNED_AT_ONCE: u64 = 256;
+
+/// Number of deleted rows after which pruning states pauses until the next pass. A block of 100 transfers has about 2,000.
+const PRUNED_ROWS_AT_ONCE: usize = 50_000;
 
 /// Messages that are looked through for one that no checkpoint has taken yet: those of 16 full checkpoints.
 const WAITING_MESSAGES: usize = 16 << 10;
@@ -51,7 +53,9 @@ impl Table {
     const EFFECT: Self = Self(b'e');
     const CLASS: Self = Self(b'k');
     const INSTANCE: Self = Self(b'a');
-    const UPDATE: Self = Self(b'u');
+    /// The announcements of upgrades as schema 3 had them. Only the migration reads it.
+    const UPDATE_OF_SCHEMA_3: Self = Self(b'u');
+    const UPDATE: Self = Self(b'v');
     const EXECUTED: Self = Self(b'x');
     const TOPIC: Self = Self(b't');
     const ROOT: Self = Self(b'r');
@@ -88,37 +92,6 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Opens or creates the store of one rollup.
-    pub(crate) fn open(path: &Path, binding: &StoreBinding, genesis: &Genesis) -> Result<Self, ArchiverError> {
-        let mut options = Options::default();
-        options.create_if_missing(true);
-        options.set_max_open_files(64);
-        options.set_keep_log_file_num(2);
-        // Its statistics, every ten minutes, would let RocksDB's own log grow as long as the process lives.
-        options.set_stats_dump_period_sec(0);
-        options.set_write_buffer_size(4 << 20);
-        options.set_compression_type(DBCompressionType::Lz4);
-        options.create_missing_column_families(true);
-        // A family that is seldom written would hold on to every log since.
-        options.set_max_total_wal_size(16 << 20);
-        let own = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options.clone());
-        let db = DB::open_cf_descriptors(&options, path, column_families().into_iter().chain([own]));
-        let db = Arc::new(db.map_err(|source| ArchiverError::Store { path: path.to_owned(), source })?);
-        let state = WorldState::open(Arc::clone(&db), genesis).map_err(|error| unopened(path, error))?;
-        let store = Self { db, state, genesis: genesis.clone(), path: path.to_owned(), proposed: RwLock::default() };
-        store.bind(binding)?;
-        let (recorded, applied) = (store.last_checkpoint()?.map(|last| last.block()).unwrap_or_default(), store.height()?);
-        if recorded != applied {
-            return Err(store.corrupt(format!("checkpoints up to block {recorded}, the state up to block {applied}")));
-        }
-        store.complete_index()?;
-        if applied > BlockNumber::new(0) && store.block(BlockNumber::new(1))?.is_none() {
-            let path = path.display();
-            tracing::warn!(%path, "an earlier release deleted old blocks: wallets miss their notes until this store is removed and read anew, which needs a source of their blobs");
-        }
-        Ok(store)
-    }
-
     pub(crate) const fn state(&self) -> &WorldState {
         &self.state
     }
@@ -129,35 +102,6 @@ impl Store {
 
     fn height(&self) -> Result<BlockNumber, ArchiverError> {
         Ok(self.state.tip().map_err(|error| self.unread(error))?.block())
-    }
-
-    /// Removes what cannot be read, and begins anew.
-    pub(crate) fn renew(path: &Path, binding: &StoreBinding, genesis: &Genesis) -> Result<Self, ArchiverError> {
-        DB::destroy(&Options::default(), path).map_err(|source| ArchiverError::Store { path: path.to_owned(), source })?;
-        Self::open(path, binding, genesis)
-    }
-
-    /// Writes what the store is for, or compares it.
-    fn bind(&self, binding: &StoreBinding) -> Result<(), ArchiverError> {
-        let Some(schema) = self.get::<u32>(&key(Table::META, SCHEMA_KEY), "schema")? else {
-            let mut batch = WriteBatch::default();
-            self.put(&mut batch, key(Table::META, BINDING_KEY), binding)?;
-            self.put(&mut batch, key(Table::META, SCHEMA_KEY), &SCHEMA)?;
-            return self.write(batch);
-        };
-        let differs = |what, found: String, expected: String| {
-            if found == expected {
-                Ok(())
-            } else {
-                Err(ArchiverError::OtherRollup { path: self.path.clone(), what, found, expected })
-            }
-        };
-        differs(crate::error::SCHEMA, schema.to_string(), SCHEMA.to_string())?;
-        let found: StoreBinding = self.require(&key(Table::META, BINDING_KEY), "binding")?;
-        differs("L1 chain id", found.chain_id.to_string(), binding.chain_id.to_string())?;
-        differs("rollup", found.rollup.to_string(), binding.rollup.to_string())?;
-        differs("rollup version", found.rollup_version.to_string(), binding.rollup_version.to_string())?;
-        differs("genesis archive root", found.genesis_archive_root.to_string(), binding.genesis_archive_root.to_string())
     }
 
     pub(crate) fn checkpoint(&self, number: CheckpointNumber) -> Result<Option<StoredCheckpoint>, ArchiverError> {
@@ -225,14 +169,20 @@ impl Store {
         Ok(self.block(oldest)?.map(|block| block.checkpoint).unwrap_or_default())
     }
 
-    /// Forgets states before the one after `checkpoint`.
-    pub(crate) fn prune_history(&self, checkpoint: CheckpointNumber) -> Result<(), ArchiverError> {
-        let Some(checkpoint) = self.checkpoint(checkpoint)? else { return Ok(()) };
-        let mut batch = WriteBatch::default();
-        let oldest = self.state.oldest().map_err(|error| self.unread(error))?;
-        let next = checkpoint.block().min(oldest.saturating_add(PRUNED_AT_ONCE));
-        self.state.prune(next, &mut batch).map_err(|error| self.unread(error))?;
-        self.write(batch)
+    /// Forgets some of the states before the one after `checkpoint`, a block at a time. Returns whether none of them is left.
+    pub(crate) fn prune_history(&self, checkpoint: CheckpointNumber) -> Result<bool, ArchiverError> {
+        let Some(checkpoint) = self.checkpoint(checkpoint)? else { return Ok(true) };
+        let (oldest, mut rows) = (self.state.oldest().map_err(|error| self.unread(error))?, 0);
+        for block in (oldest.get()..checkpoint.block().get()).map(BlockNumber::new) {
+            if rows >= PRUNED_ROWS_AT_ONCE {
+                return Ok(false);
+            }
+            let mut batch = WriteBatch::default();
+            self.state.prune_block(block, &mut batch).map_err(|error| self.unread(error))?;
+            rows += batch.len();
+            self.write(batch)?;
+        }
+        Ok(true)
     }
 
     /// The first checkpoint that has not been pruned.
@@ -419,24 +369,8 @@ impl Store {
     }
 }
 
-fn unopened(path: &Path, error: OpenError) -> ArchiverError {
-    let path = path.to_owned();
-    match error {
-        OpenError::Genesis { found, expected } => ArchiverError::OtherRollup {
-            path,
-            what: "genesis archive root",
-            found: found.to_string(),
-            expected: expected.to_string(),
-        },
-        OpenError::Read(ReadError::Database(source)) => ArchiverError::Store { path, source },
-        OpenError::Family(_) | OpenError::Format { .. } | OpenError::Read(_) => {
-            ArchiverError::Corrupt { path, what: error.to_string() }
-        }
-    }
-}
-
 fn invalid_key(invalid: &InvalidCheckpoint) -> Vec<u8> {
-    key(Table::INVALID, &[invalid.number.get().to_be_bytes().as_slice(), &invalid.archive.to_be_bytes()].concat())
+    key(Table::INVALID, &[invalid.number.get().to_be_bytes().as_slice(), &invalid.archive].concat())
 }
 
 #[cfg(test)]

@@ -7,7 +7,9 @@ use alloy_primitives::B256;
 use ollin_protocol::blob::{
     Blob, BlobCommitment, BlobError, BlockEnd, DecodedBlock, TxEffect, decode_checkpoint, fields_from_blobs,
 };
-use ollin_protocol::chain::{BlockContent, BuiltCheckpoint, ChainError, ChainState, CheckpointBuilder, CheckpointInputs};
+use ollin_protocol::chain::{
+    BlockContent, BuiltBlock, BuiltCheckpoint, ChainError, ChainState, CheckpointBuilder, CheckpointInputs,
+};
 use ollin_protocol::header::{BlockHeader, PartialState};
 use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::tree::in_hash;
@@ -16,6 +18,7 @@ use ollin_protocol::units::{BlockIndex, BlockNumber};
 use ollin_world_state::{ApplyError, Closed, Fork, ReadError, SealError, Sealed, View};
 
 use crate::fault::Fault;
+use crate::proposed::Proposed;
 use crate::record::StoredBlock;
 
 /// Everything by which a checkpoint is judged, but for its blobs.
@@ -31,6 +34,8 @@ pub(crate) struct Verification {
     pub(crate) commitments: Vec<BlobCommitment>,
     /// Our chain before it.
     pub(crate) parent: ChainState,
+    /// The blocks that were executed here, which it may hold.
+    pub(crate) executed: Proposed,
     /// Our trees before it.
     pub(crate) state: View,
 }
@@ -103,12 +108,7 @@ impl Verification {
 
     fn block(&self, builder: &mut CheckpointBuilder, fork: Fork, content: BlockContent) -> Result<VerifiedBlock, Unverified> {
         let number = fork.parent().block().saturating_add(1);
-        // The header takes the trees as the blobs say them, so that its sponge, which one core must fill, runs beside their hashing.
-        let (sealed, built) = rayon::join(|| self.apply(number, fork, &content.effects), || builder.add(&content));
-        let sealed = sealed?;
-        compare_trees(&content.state, &sealed.state().partial).map_err(|difference| self.wrong(number, difference))?;
-        let built = built.map_err(|error| self.unbuilt(error))?;
-        let state = sealed.close(built.hash).map_err(|error| self.unsealed(number, error))?;
+        let (built, state) = self.block_state(builder, fork, &content)?;
         let record = StoredBlock {
             header: built.header,
             hash: built.hash,
@@ -118,6 +118,29 @@ impl Verification {
             transactions: content.effects.iter().map(|effect| TxHash::new(effect.tx_hash)).collect(),
         };
         Ok(VerifiedBlock { record, effects: content.effects, state })
+    }
+
+    /// Adds a block to the checkpoint, and returns it with the trees after it.
+    fn block_state(
+        &self,
+        builder: &mut CheckpointBuilder,
+        fork: Fork,
+        content: &BlockContent,
+    ) -> Result<(BuiltBlock, Arc<Closed>), Unverified> {
+        let number = fork.parent().block().saturating_add(1);
+        let (sealed, built) = match self.executed.block(number) {
+            Some(executed) => match builder.add(content) {
+                // The hash covers the parent, the effects and the roots, so these trees are the ones that hashing again would give.
+                Ok(built) if built.hash == executed.record.hash => return Ok((built, Arc::clone(&executed.state))),
+                built => (self.apply(number, fork, &content.effects), built),
+            },
+            // The header takes the trees as the blobs say them, so that its sponge, which one core must fill, runs beside their hashing.
+            None => rayon::join(|| self.apply(number, fork, &content.effects), || builder.add(content)),
+        };
+        let sealed = sealed?;
+        compare_trees(&content.state, &sealed.state().partial).map_err(|difference| self.wrong(number, difference))?;
+        let built = built.map_err(|error| self.unbuilt(error))?;
+        Ok((built, sealed.close(built.hash).map_err(|error| self.unsealed(number, error))?))
     }
 
     fn apply(&self, block: BlockNumber, mut fork: Fork, effects: &[TxEffect]) -> Result<Sealed, Unverified> {

@@ -266,12 +266,15 @@ impl ArchiverHandle {
         self.either(|proposed| proposed.published().instances.get(&address).copied(), |store| store.contract_instance(address))
     }
 
-    /// The latest upgrade that was announced for a contract.
+    /// Returns the announced upgrade that counts for a contract in the next block.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn contract_update(&self, address: Fr) -> Result<Option<ContractUpdate>, ArchiverError> {
-        self.either(|proposed| proposed.contract_update(address), |store| store.contract_update(address))
+        self.either(
+            |proposed| Some(proposed.published().updates.get(&address)?.1),
+            |store| store.contract_update(address, BlockNumber::new(u64::MAX)),
+        )
     }
 
     /// Keeps the blob fields of a checkpoint that was executed here.
@@ -328,6 +331,10 @@ impl Contracts for ArchiverHandle {
     fn has_class(&self, id: Fr) -> Result<bool, ReadError> {
         self.store.has_contract_class(id).map_err(|error| unread(error, id))
     }
+
+    fn update(&self, address: Fr, block: BlockNumber) -> Result<Option<ContractUpdate>, ReadError> {
+        self.store.contract_update(address, block).map_err(|error| unread(error, address))
+    }
 }
 
 /// Contracts and trees share a database, and to an execution both are state.
@@ -335,7 +342,11 @@ fn unread(error: ArchiverError, name: Fr) -> ReadError {
     match error {
         ArchiverError::Store { source, .. } => source.into(),
         ArchiverError::State(error) => error,
-        ArchiverError::Corrupt { .. } | ArchiverError::OtherRollup { .. } => ReadError::Damaged {
+        ArchiverError::Corrupt { .. }
+        | ArchiverError::OtherRollup { .. }
+        | ArchiverError::Newer { .. }
+        | ArchiverError::WithoutBlocks { .. }
+        | ArchiverError::NotMoved { .. } => ReadError::Damaged {
             what: "a contract that cannot be read",
             family: rocksdb::DEFAULT_COLUMN_FAMILY_NAME,
             key: alloy_primitives::hex::encode(name.to_be_bytes()),

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256};
 use ollin_consensus::{Duty, SeenSignature};
 use ollin_fuzz::Fuzz;
 use ollin_l1::L1Transaction;
-use ollin_protocol::propose::ProposeCall;
+use ollin_protocol::propose::RawProposeCall;
 use ollin_protocol::units::SigningRoot;
 
 use super::signature::of_attesters;
@@ -19,11 +19,11 @@ fn roots(found: &[SeenSignature]) -> BTreeMap<Duty, SigningRoot> {
 
 #[test]
 fn no_change_to_a_published_checkpoint_makes_other_evidence_of_it() {
-    let calls = calldata().map(|call| ProposeCall::decode(&call).unwrap());
+    let calls = calldata().map(|call| RawProposeCall::decode(&call).unwrap());
     let ours: BTreeSet<Address> = calls.iter().flat_map(|call| call.signers.iter().copied()).collect();
     let signed: BTreeMap<Duty, SigningRoot> = calls.iter().flat_map(|call| roots(&of_attesters(call, SEEN, &ours))).collect();
     Fuzz::new("published-checkpoint").seeds(calldata().map(|call| call.to_vec())).run(|bytes| {
-        let Ok(call) = ProposeCall::decode(bytes) else { return };
+        let Ok(call) = RawProposeCall::decode(bytes) else { return };
         for (duty, root) in roots(&of_attesters(&call, SEEN, &ours)) {
             assert_eq!(signed.get(&duty), Some(&root), "{duty} was not signed");
         }

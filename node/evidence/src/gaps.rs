@@ -1,4 +1,4 @@
-//! Blocks whose logs no endpoint showed. They are asked for again, in turn: the one that has them may only have been down.
+//! Blocks whose logs or traces no endpoint showed. They are asked for again, in turn: the one that has them may only have been down.
 
 use std::collections::VecDeque;
 
@@ -26,7 +26,7 @@ impl Gaps {
             *last = to.max(*last);
             return;
         }
-        tracing::warn!(%from, %to, "foreign signatures in these L1 blocks are not seen until an endpoint answers that keeps their logs");
+        tracing::warn!(%from, %to, "foreign signatures in these L1 blocks are not seen until an endpoint answers that has their logs and traces");
         if self.ranges.len() == KEPT {
             self.ranges.pop_front();
         }

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use ollin_archiver::recover_propose;
+use ollin_archiver::fetch_propose;
 use ollin_clock::HeadFeed;
 use ollin_consensus::{CommandError, Evidence, Phase, SeenSignature, Sighting, SigningLog};
 use ollin_l1::{CheckpointProposed, L1, L1Block, L1Error, Scrutiny, VoteCounted};
@@ -42,14 +42,27 @@ const READ: usize = 1_024;
 /// Signatures that wait to be reported. With half of it no further transaction is read: one holds those of a committee.
 const WAITING: usize = 1_024;
 
-/// A checkpoint or a vote that was read: the block, the transaction, and of a vote the contract and who voted.
-type Read = (L1BlockNumber, B256, Option<(Address, Address)>);
+/// A log that was read: its block, its transaction, and which of that transaction's logs it is.
+type Read = (L1BlockNumber, B256, Logged);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Logged {
+    /// One transaction can propose several times, with an invalidation in between.
+    Checkpoint {
+        payload_digest: B256,
+        attestations_hash: B256,
+    },
+    Vote {
+        contract: Address,
+        voter: Address,
+    },
+}
 
 /// How far a range of blocks was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reading {
     Whole,
-    /// No endpoint that answered has all its logs.
+    /// No endpoint that answered has all its logs and the traces that they need.
     Partial,
     /// Too many signatures wait to be reported.
     Interrupted,
@@ -164,11 +177,12 @@ impl EvidenceScan {
         ours: &BTreeSet<Address>,
     ) -> Result<Reading, L1Error> {
         let checkpoints = self.l1.checkpoints_proposed(from, to, scrutiny).await?;
+        let mut is_partial = checkpoints.is_partial;
         for event in checkpoints.events {
             if self.is_full() {
                 return Ok(Reading::Interrupted);
             }
-            self.read_checkpoint(&event, ours).await?;
+            is_partial |= self.read_checkpoint(&event, ours).await? == Reading::Partial;
         }
         let votes = self.l1.votes_counted(from, to, scrutiny).await?;
         for vote in votes.events.iter().filter(|vote| ours.contains(&vote.voter)) {
@@ -177,7 +191,7 @@ impl EvidenceScan {
             }
             self.read_vote(vote, ours).await?;
         }
-        Ok(if checkpoints.is_partial || votes.is_partial { Reading::Partial } else { Reading::Whole })
+        Ok(if is_partial || votes.is_partial { Reading::Partial } else { Reading::Whole })
     }
 
     /// The first block to read: behind the last read one, some way before it if that is gone, or where the memory begins.
@@ -197,24 +211,25 @@ impl EvidenceScan {
         Ok(first)
     }
 
-    async fn read_checkpoint(&mut self, event: &CheckpointProposed, ours: &BTreeSet<Address>) -> Result<(), L1Error> {
-        let key = (event.l1_block, event.transaction, None);
+    async fn read_checkpoint(&mut self, event: &CheckpointProposed, ours: &BTreeSet<Address>) -> Result<Reading, L1Error> {
+        let CheckpointProposed { checkpoint, payload_digest, attestations_hash, l1_block, transaction, .. } = *event;
+        let key = (l1_block, transaction, Logged::Checkpoint { payload_digest, attestations_hash });
         if self.read.contains(&key) {
-            return Ok(());
+            return Ok(Reading::Whole);
         }
-        let (checkpoint, transaction) = (event.checkpoint, event.transaction);
-        let found = self.l1.logged_transaction(event.l1_block, transaction).await?;
-        match recover_propose(&found, self.l1.contracts().rollup, event) {
+        match fetch_propose(&self.l1, event).await? {
             Ok(call) => {
-                let seen = Sighting::L1 { block: event.l1_block, transaction };
-                for signature in signature::of_attesters(&call, seen, ours) {
+                for signature in signature::of_attesters(&call, Sighting::L1 { block: l1_block, transaction }, ours) {
                     self.take(signature);
                 }
+                self.has_read(key);
+                Ok(Reading::Whole)
             }
-            Err(error) => tracing::warn!(%checkpoint, %error, "the signatures of a checkpoint on L1 cannot be read"),
+            Err(error) => {
+                tracing::warn!(%checkpoint, %error, "the signatures of a checkpoint on L1 cannot be read yet");
+                Ok(Reading::Partial)
+            }
         }
-        self.has_read(key);
-        Ok(())
     }
 
     fn has_read(&mut self, key: Read) {
@@ -226,7 +241,7 @@ impl EvidenceScan {
 
     async fn read_vote(&mut self, vote: &VoteCounted, ours: &BTreeSet<Address>) -> Result<(), L1Error> {
         let VoteCounted { contract, voter, l1_block, transaction } = *vote;
-        let key = (l1_block, transaction, Some((contract, voter)));
+        let key = (l1_block, transaction, Logged::Vote { contract, voter });
         if self.read.contains(&key) {
             return Ok(());
         }

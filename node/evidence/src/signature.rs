@@ -6,7 +6,7 @@ use alloy_primitives::{Address, keccak256};
 use ollin_consensus::{Duty, DutyKind, Evidence, SeenSignature, Sighting};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::attestations::attestations_and_signers_message;
-use ollin_protocol::propose::ProposeCall;
+use ollin_protocol::propose::RawProposeCall;
 use ollin_protocol::signature::{RawSignature, Signature, eip191, recover};
 use ollin_protocol::units::SigningRoot;
 
@@ -15,9 +15,8 @@ use ollin_protocol::units::SigningRoot;
 /// The proposer signs the packed attestations and the signers, and neither slot nor payload: anybody may put an old bundle of ours into
 /// a new call. So that signature counts for the call's slot only if the attestations in it are of the call's payload, which bears the
 /// slot.
-pub(super) fn of_attesters(call: &ProposeCall, seen: Sighting, ours: &BTreeSet<Address>) -> Vec<SeenSignature> {
-    let slot = call.args.header.slot;
-    let root = call.args.attestation_root();
+pub(super) fn of_attesters(call: &RawProposeCall, seen: Sighting, ours: &BTreeSet<Address>) -> Vec<SeenSignature> {
+    let (slot, root) = (call.slot, call.attestation_root());
     let mut found = Vec::new();
     let mut is_of_this_payload = false;
     for (signer, signature) in call.attestations.signatures().iter().filter_map(|raw| signer(&root, raw)) {
@@ -49,6 +48,7 @@ pub(super) fn signer(root: &SigningRoot, raw: &RawSignature) -> Option<(Address,
 #[cfg(test)]
 pub(super) mod tests {
     use alloy_primitives::{B256, Bytes};
+    use ollin_protocol::propose::ProposeCall;
     use ollin_protocol::units::L1BlockNumber;
     use serde::Deserialize;
 
@@ -77,7 +77,7 @@ pub(super) mod tests {
     }
 
     fn kinds(call: &ProposeCall, ours: &[Address]) -> Vec<(Address, DutyKind)> {
-        let found = of_attesters(call, SEEN, &ours.iter().copied().collect());
+        let found = of_attesters(&RawProposeCall::decode(&call.encode()).unwrap(), SEEN, &ours.iter().copied().collect());
         assert!(found.iter().all(|one| one.evidence().duty.slot == call.args.header.slot));
         found.iter().map(|one| (one.evidence().duty.attester, one.evidence().duty.kind)).collect()
     }

@@ -15,18 +15,20 @@ use crate::logs::{Scrutiny, Shown};
 use crate::reader::{L1Block, answer, field, small};
 
 /// The rollup's tips, and its view of one of our checkpoints.
+///
+/// A proposer chooses the archive root, and the rollup does not check it. It need not be a field element, nor differ from other roots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RollupStatus {
     /// Last proven checkpoint.
     pub proven: CheckpointNumber,
     /// Archive root after it.
-    pub proven_archive: Fr,
+    pub proven_archive: B256,
     /// Last checkpoint of the pending chain, whether or not a prune is due.
     pub pending: CheckpointNumber,
     /// Archive root after it.
-    pub pending_archive: Fr,
+    pub pending_archive: B256,
     /// Archive root after the checkpoint that was asked about; zero above the pending tip.
-    pub archive_of_asked: Fr,
+    pub archive_of_asked: B256,
 }
 
 /// A checkpoint was proposed.
@@ -34,8 +36,8 @@ pub struct RollupStatus {
 pub struct CheckpointProposed {
     /// Its number. Numbers are reused after a prune or an invalidation.
     pub checkpoint: CheckpointNumber,
-    /// Archive root after it.
-    pub archive: Fr,
+    /// Archive root after it, which is any word that the proposer chose.
+    pub archive: B256,
     /// Versioned hashes of its blobs, in order.
     pub versioned_blob_hashes: Vec<B256>,
     /// keccak256 of the attested payload, without the EIP-191 prefix.
@@ -98,7 +100,7 @@ impl CheckpointProposed {
         let place = Place::of(CALL, log)?;
         Ok(Self {
             checkpoint: CheckpointNumber::new(small(CALL, event.checkpointNumber)?),
-            archive: field(CALL, event.archive)?,
+            archive: event.archive,
             versioned_blob_hashes: event.versionedBlobHashes,
             payload_digest: event.payloadDigest,
             attestations_hash: event.attestationsHash,
@@ -182,10 +184,10 @@ impl L1 {
         let status = self.inner.reader.call_at(CALL, self.contracts().rollup, call, at(block)).await?;
         Ok(RollupStatus {
             proven: CheckpointNumber::new(small(CALL, status.provenCheckpointNumber)?),
-            proven_archive: field(CALL, status.provenArchive)?,
+            proven_archive: status.provenArchive,
             pending: CheckpointNumber::new(small(CALL, status.pendingCheckpointNumber)?),
-            pending_archive: field(CALL, status.pendingArchive)?,
-            archive_of_asked: field(CALL, status.archiveOfMyCheckpoint)?,
+            pending_archive: status.pendingArchive,
+            archive_of_asked: status.archiveOfMyCheckpoint,
         })
     }
 
@@ -193,10 +195,10 @@ impl L1 {
     ///
     /// # Errors
     /// [`L1Error`].
-    pub async fn archive_at(&self, block: B256, checkpoint: CheckpointNumber) -> Result<Fr, L1Error> {
+    pub async fn archive_at(&self, block: B256, checkpoint: CheckpointNumber) -> Result<B256, L1Error> {
         const CALL: &str = "Rollup.archiveAt";
         let call = IRollup::archiveAtCall { checkpointNumber: U256::from(checkpoint.get()) };
-        field(CALL, self.inner.reader.call_at(CALL, self.contracts().rollup, call, at(block)).await?)
+        self.inner.reader.call_at(CALL, self.contracts().rollup, call, at(block)).await
     }
 
     /// Whether the rollup would prune its unproven checkpoints at `timestamp`, as of the L1 block of that hash.

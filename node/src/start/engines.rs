@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use ollin_archiver::{Archiver, ArchiverHandle};
 use ollin_builder::BlockPolicy;
 use ollin_clock::{HeadFeed, HeadPoll, Horizon, Retention};
@@ -55,7 +56,9 @@ impl Engines<'_> {
         let Self { config, log, ref mut tasks, shutdown } = *self;
         let (outline, l1) = (reached.outline.clone(), reached.l1.clone());
         let (head, archiver) = if let (Some(l1), Some((genesis, _))) = (&l1, &reached.to_build) {
-            let archiver = Archiver::open(&config.data_directory.join("archiver"), l1.clone(), genesis)?;
+            raise_open_file_limit();
+            let directory = config.data_directory.join("archiver");
+            let archiver = Archiver::open_with_cache(&directory, l1.clone(), genesis, config.archive_cache_bytes)?;
             let handle = archiver.handle();
             spawn(tasks, "archiver", ok(archiver.run(shutdown.clone())));
             (HeadFeed::from(handle.clone()), Some(handle))
@@ -149,5 +152,12 @@ impl Engines<'_> {
         let publisher = Publisher::new(log.clone(), keystore(), l1.clone(), archiver.clone(), engine, reports.publisher);
         spawn(tasks, "publisher", ok(publisher.run(shutdown.clone())));
         Ok(Building { transactions, readiness, gossip })
+    }
+}
+
+/// Raises the soft limit of open files to the hard one. The usual soft limit of 1024 would slow down the reads of a large archive.
+fn raise_open_file_limit() {
+    if let Err(error) = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard)) {
+        tracing::warn!(%error, "the limit of open files is not raised: an archive above 16 GB may be slow");
     }
 }

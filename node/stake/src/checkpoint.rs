@@ -33,8 +33,8 @@ impl Checkpoint {
         let (transaction, payer) = l1.logged_with_payer(event.l1_block, event.transaction).await?;
         let (slot, attestations) = match recover_propose(&transaction, l1.contracts().rollup, event) {
             // The header of 4.1.2 names the slot, which saves a request for the L1 block.
-            Ok(call) => (call.args.header.slot, Some(call.attestations)),
-            Err(_) => {
+            Some(call) => (call.slot, Some(call.attestations)),
+            None => {
                 let members = usize::try_from(l1.constants().target_committee_size).unwrap_or(usize::MAX);
                 (slot_of(l1, event).await?, find_attestations(&transaction.input, members, event.attestations_hash))
             }

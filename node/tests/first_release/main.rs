@@ -15,16 +15,15 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::Command;
 
-use alloy_primitives::{Address, address, keccak256};
-use ollin_archiver::{Archiver, InSlot};
+use alloy_primitives::{Address, address};
+use ollin_archiver::Archiver;
 use ollin_consensus::{Duty, DutyKind, Memory, OfflineLog, OpenError, PublisherState, Refusal, StartRefusal};
 use ollin_keystore::Keystore;
-use ollin_protocol::attestations::attestations_and_signers_message;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::header::CheckpointHeader;
 use ollin_protocol::payload::{AttestationPayload, DutyPayload};
-use ollin_protocol::signature::{RawSignature, eip191};
+use ollin_protocol::signature::RawSignature;
 use ollin_protocol::units::{CheckpointNumber, Slot};
 use ollin_rpc::view::{DutyList, MissReason, MissedDuties};
 use serde_json::Value;
@@ -167,25 +166,21 @@ async fn the_replicas_go_on_and_sign_again_what_they_had_signed_and_nothing_in_i
     cluster.shutdown().await;
 }
 
-/// All of it is on L1: a release may begin it anew, and may not keep a part.
+/// Its schema has neither blocks nor state, and its checkpoints are empty, so L1 gives all of it again without a blob.
 #[tokio::test]
-async fn an_archive_opens_whole_or_is_begun_anew() {
+async fn an_archive_is_moved_aside_unchanged_and_begun_anew() {
     let kept = Kept::unpack();
     let l1 = l1::connect(&kept, &Genesis::default()).await;
+    let entries = |directory: &std::path::Path| std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let contents = |directory: &std::path::Path| {
+        entries(directory).map(|file| std::fs::read(file).unwrap()).collect::<std::collections::BTreeSet<_>>()
+    };
     for replica in REPLICAS {
-        let archive = Archiver::open(&kept.data(replica).join("archiver"), l1.clone(), &Genesis::default()).unwrap().handle();
-        let tip = archive.view().borrow().tip.clone();
-        if tip.checkpoint == CheckpointNumber::new(0) {
-            assert_eq!(archive.checkpoint(CheckpointNumber::new(1)).unwrap(), None, "a part of what was there");
-            continue;
-        }
-        assert_eq!((tip.checkpoint, tip.slot), (CheckpointNumber::new(11), Some(Slot::new(*LANDED.end()))));
-        let log = OfflineLog::read(&kept.data(replica).join("consensus")).unwrap();
-        for slot in LANDED.map(Slot::new) {
-            let InSlot::Checkpoint(landed) = archive.checkpoint_in(slot).unwrap() else { panic!("{slot} is missing") };
-            let duty = Duty { attester: ATTESTER, slot, kind: DutyKind::AttestationsAndSigners };
-            let root = eip191(keccak256(attestations_and_signers_message(&landed.attestations, &landed.signers)));
-            assert_eq!(log.state().guard().bound(&duty).map(|bound| bound.root), Some(root), "what landed is what was bound");
-        }
+        let directory = kept.data(replica).join("archiver");
+        let before = contents(&directory);
+        let archive = Archiver::open(&directory, l1.clone(), &Genesis::default()).unwrap().handle();
+        assert_eq!(archive.view().borrow().tip.checkpoint, CheckpointNumber::new(0));
+        let aside = entries(&kept.data(replica)).find(|path| path.to_string_lossy().contains("archiver.aside-")).unwrap();
+        assert!(contents(&aside) == before, "replica {replica} has changed its old archive");
     }
 }

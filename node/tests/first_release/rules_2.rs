@@ -1,6 +1,6 @@
 //! The stores of a cluster under version 2 of the rules, with transactions and a drop-in attester. Every store opens with all its contents.
 //!
-//! An archive or a pool that cannot be read is begun anew without an error, so the tests compare both with what the leader answered
+//! An archive or a pool that cannot be read is replaced by an empty one without an error, so the tests compare both with what the leader answered
 //! before it stopped. Nothing here could fill them again: the archiver never runs, and the pool has no other replica to ask.
 
 use std::ffi::OsStr;

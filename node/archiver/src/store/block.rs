@@ -56,6 +56,7 @@ impl Store {
                 batch.put(key, value);
             }
         }
+        super::contract::update_rows(&block.record, &block.effects).for_each(|(key, value)| batch.put(key, value));
         self.index(batch, &block.record, &block.effects)?;
         self.put(batch, block_key(number), &block.record)
     }
@@ -67,6 +68,7 @@ impl Store {
         for (effect, place) in effects.iter().zip(Place::all_in(number)) {
             super::contract::rows(effect, place).for_each(|(key, _)| batch.delete(key));
         }
+        super::contract::update_rows(&block, &effects).for_each(|(key, _)| batch.delete(key));
         effect_keys(&block).for_each(|key| batch.delete(key));
         batch.delete(block_key(number));
         self.unindex(batch, &block, &effects)

@@ -2,16 +2,19 @@
 
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::{Fr, fields_from_bytes, fields_to_bytes};
-use ollin_protocol::tx::{CONTRACT_CLASS_REGISTRY, ContractClass, ContractInstance, ContractUpdate};
-use rocksdb::IteratorMode;
+use ollin_protocol::tx::{ContractClass, ContractInstance, ContractUpdate};
+use ollin_protocol::units::BlockNumber;
+use rocksdb::{IteratorMode, PrefixRange, ReadOptions};
 
-use super::{Store, Table};
+use super::{Store, Table, key};
 use crate::error::ArchiverError;
 use crate::place::Place;
+use crate::record::StoredBlock;
 
 impl Store {
     pub(crate) fn contract_class(&self, id: Fr) -> Result<Option<ContractClass>, ArchiverError> {
-        self.published(Table::CLASS, id, |log| ContractClass::from_log(CONTRACT_CLASS_REGISTRY, log).ok()?)
+        // Its id was checked before it was stored, and RocksDB's checksums cover it since.
+        self.published(Table::CLASS, id, |log| ContractClass::from_checked_log(log).ok())
     }
 
     pub(crate) fn has_contract_class(&self, id: Fr) -> Result<bool, ArchiverError> {
@@ -22,9 +25,17 @@ impl Store {
         self.published(Table::INSTANCE, address, |log| ContractInstance::from_log(log).ok()?)
     }
 
-    pub(crate) fn contract_update(&self, address: Fr) -> Result<Option<ContractUpdate>, ArchiverError> {
-        let latest = self.find(Table::UPDATE, address, IteratorMode::End)?;
-        latest.map(|found| self.decode(&found.value, "contract update")).transpose()
+    /// Returns the announcement that counts for a contract, among those of the blocks before `before`.
+    pub(crate) fn contract_update(&self, address: Fr, before: BlockNumber) -> Result<Option<ContractUpdate>, ArchiverError> {
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(PrefixRange(key(Table::UPDATE, &address.to_be_bytes())));
+        for row in self.db.iterator_opt(IteratorMode::End, options) {
+            let (key, value) = row.map_err(|source| self.failed(source))?;
+            if key.last_chunk().is_some_and(|block| u64::from_be_bytes(*block) < before.get()) {
+                return self.decode(&value, "contract update").map(Some);
+            }
+        }
+        Ok(None)
     }
 
     fn published<T>(&self, table: Table, name: Fr, read: fn(&[Fr]) -> Option<T>) -> Result<Option<T>, ArchiverError> {
@@ -46,8 +57,20 @@ pub(super) fn rows(effect: &TxEffect, place: Place) -> impl Iterator<Item = (Vec
         (instance.derive_address()? == instance.address)
             .then(|| (Table::INSTANCE.row(instance.address, place), fields_to_bytes(log)))
     });
-    let updates = effect.public_logs.iter().filter_map(ContractUpdate::from_log).map(move |update| {
-        (Table::UPDATE.row(update.address, place), postcard::to_stdvec(&update).expect("numbers can be written"))
-    });
-    classes.chain(instances).chain(updates)
+    classes.chain(instances)
+}
+
+/// Returns keys and values of the upgrades that a block announces. A contract's last row is the one that counts.
+pub(super) fn update_rows(block: &StoredBlock, effects: &[TxEffect]) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+    ContractUpdate::ranked(effects).map(|(rank, update)| {
+        let key = update_key(update.address, (block.header.global_variables.timestamp, rank), block.number());
+        (key, postcard::to_stdvec(&update).expect("numbers can be written"))
+    })
+}
+
+pub(super) fn update_key(address: Fr, (timestamp, rank): (u64, u32), block: BlockNumber) -> Vec<u8> {
+    key(
+        Table::UPDATE,
+        &[&address.to_be_bytes()[..], &timestamp.to_be_bytes(), &rank.to_be_bytes(), &block.get().to_be_bytes()].concat(),
+    )
 }

@@ -1,8 +1,15 @@
+use std::path::Path;
+
 use alloy_primitives::{Address, B256, FixedBytes};
+use ollin_protocol::blob::{PublicLog, TxEffect};
+use ollin_protocol::field::fields_to_bytes;
 use ollin_protocol::header::CheckpointHeader;
+use ollin_protocol::tx::{ContractUpdate, TxHash};
 use ollin_protocol::units::L1BlockNumber;
+use ollin_world_state::Published;
 
 use super::*;
+use crate::record::{StoreBinding, StoredBlock};
 
 fn binding() -> StoreBinding {
     StoreBinding { chain_id: 31337, rollup: Address::repeat_byte(1), rollup_version: 7, genesis_archive_root: Fr::ZERO }
@@ -22,8 +29,8 @@ fn message(index: u64) -> StoredMessage {
 #[test]
 fn a_store_of_another_rollup_chain_or_version_is_refused_with_a_remedy() {
     let directory = tempfile::tempdir().unwrap();
-    drop(Store::open(directory.path(), &binding(), &Genesis::default()).unwrap());
-    drop(Store::open(directory.path(), &binding(), &Genesis::default()).unwrap());
+    drop(Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap());
+    drop(Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap());
     let others = [
         (StoreBinding { chain_id: 1, ..binding() }, "L1 chain id"),
         (StoreBinding { rollup: Address::ZERO, ..binding() }, "rollup"),
@@ -31,23 +38,26 @@ fn a_store_of_another_rollup_chain_or_version_is_refused_with_a_remedy() {
         (StoreBinding { genesis_archive_root: Fr::from_u64(1), ..binding() }, "genesis archive root"),
     ];
     for (other, expected) in others {
-        let refusal = Store::open(directory.path(), &other, &Genesis::default()).unwrap_err();
+        let refusal = Store::open(directory.path(), &other, &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap_err();
         assert!(matches!(&refusal, ArchiverError::OtherRollup { what, .. } if *what == expected), "{refusal}");
-        assert!(refusal.to_string().contains("remove this directory") && !refusal.is_unreadable());
+        assert!(refusal.to_string().contains("move this directory away") && !refusal.is_unreadable());
     }
 }
 
 #[test]
 fn a_directory_in_use_is_refused() {
     let directory = tempfile::tempdir().unwrap();
-    let _open = Store::open(directory.path(), &binding(), &Genesis::default()).unwrap();
-    assert!(matches!(Store::open(directory.path(), &binding(), &Genesis::default()), Err(ArchiverError::Store { .. })));
+    let _open = Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
+    assert!(matches!(
+        Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES),
+        Err(ArchiverError::Store { .. })
+    ));
 }
 
 #[test]
 fn messages_are_found_by_checkpoint_and_unwound_by_place() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &binding(), &Genesis::default()).unwrap();
+    let store = Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
     assert_eq!(store.last_message().unwrap(), None);
     store.insert_messages(&[1024, 1025, 2047, 2048, 2049].map(message)).unwrap();
     let leaves = |checkpoint| store.messages_of(CheckpointNumber::new(checkpoint)).unwrap();
@@ -66,20 +76,20 @@ fn messages_are_found_by_checkpoint_and_unwound_by_place() {
 #[test]
 fn a_damaged_record_is_reported_with_a_remedy() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &binding(), &Genesis::default()).unwrap();
+    let store = Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
     let good = postcard::to_stdvec(&message(1024)).unwrap();
     let long = [good.as_slice(), &[0]].concat();
     for damaged in [&good[..good.len() - 1], &[], &long] {
         store.db.put(key(Table::MESSAGE, &1024_u64.to_be_bytes()), damaged).unwrap();
         let refusal = store.last_message().unwrap_err();
-        assert!(matches!(refusal, ArchiverError::Corrupt { .. }) && refusal.to_string().contains("rebuilt from L1"));
+        assert!(matches!(refusal, ArchiverError::Corrupt { .. }) && refusal.to_string().contains("move this directory away"));
     }
 }
 
 #[test]
 fn an_executed_checkpoint_is_found_by_its_header_unless_it_is_damaged_or_old() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &binding(), &Genesis::default()).unwrap();
+    let store = Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
     let (header, fields) =
         (|slot| CheckpointHeader { slot: Slot::new(slot), ..CheckpointHeader::default() }, vec![Fr::from_u64(5)]);
     for slot in [1, 30, 40] {
@@ -92,4 +102,99 @@ fn an_executed_checkpoint_is_found_by_its_header_unless_it_is_damaged_or_old() {
     value[31] ^= 1;
     store.db.put(key, value).unwrap();
     assert_eq!(store.executed(&header(40)).unwrap(), None);
+}
+
+fn open(path: &Path) -> Result<Store, ArchiverError> {
+    Store::open(path, &binding(), &Genesis::default(), DEFAULT_CACHE_BYTES)
+}
+
+fn set_schema(store: &Store, schema: u32) {
+    store.db.put(key(Table::META, SCHEMA_KEY), postcard::to_stdvec(&schema).unwrap()).unwrap();
+}
+
+fn files(directory: &Path) -> std::collections::BTreeMap<std::ffi::OsString, Vec<u8>> {
+    std::fs::read_dir(directory).unwrap().flatten().map(|file| (file.file_name(), std::fs::read(file.path()).unwrap())).collect()
+}
+
+#[test]
+fn a_store_of_a_later_release_is_refused_and_no_byte_of_it_changes() {
+    let directory = tempfile::tempdir().unwrap();
+    set_schema(&open(directory.path()).unwrap(), migration::SCHEMA + 1);
+    let (before, refusal) = (files(directory.path()), open(directory.path()).unwrap_err());
+    assert!(matches!(refusal, ArchiverError::Newer { .. }) && !refusal.is_unreadable(), "{refusal}");
+    assert!(files(directory.path()) == before);
+}
+
+#[test]
+fn a_store_that_cannot_be_read_is_moved_aside_with_all_its_files() {
+    let damages: [fn(&Path); 3] = [
+        |path| std::fs::remove_file(path.join("CURRENT")).unwrap(),
+        |path| std::fs::write(path.join("CURRENT"), "no manifest").unwrap(),
+        |path| set_schema(&open(path).unwrap(), 2),
+    ];
+    // All in one directory, and through a link, as on a disk of its own.
+    let directory = tempfile::tempdir().unwrap();
+    let (link, target) = (directory.path().join("archiver"), directory.path().join("disk"));
+    std::fs::create_dir(&target).and_then(|()| std::os::unix::fs::symlink(&target, &link)).unwrap();
+    for damage in damages {
+        open(&link).unwrap().db.flush().unwrap();
+        damage(&link);
+        let before = files(&link);
+        assert!(open(&link).unwrap_err().is_unreadable());
+        assert!(files(&move_aside(&link).unwrap()) == before);
+        assert!(link.is_symlink() && files(&link).is_empty());
+    }
+}
+
+/// Returns a block of one transaction that announces upgrades, each given as a contract and its new class.
+fn announcing(number: u64, timestamp: u64, upgrades: &[(u64, u64)]) -> (StoredBlock, TxEffect) {
+    let tag = "0x2dcffa53cd0e71da7b4a22677b3342bfc3b9043f5081bea58368ad008eaa6f37".parse().unwrap();
+    let log = |&(contract, class): &(u64, u64)| PublicLog {
+        contract_address: Fr::from_u64(2),
+        fields: std::iter::once(tag).chain([contract, 0, class, 5].map(Fr::from_u64)).collect(),
+    };
+    let effect =
+        TxEffect { tx_hash: Fr::from_u64(number), public_logs: upgrades.iter().map(log).collect(), ..TxEffect::default() };
+    let mut block = StoredBlock { transactions: vec![TxHash::new(effect.tx_hash)], ..StoredBlock::default() };
+    (block.header.global_variables.block_number, block.header.global_variables.timestamp) = (BlockNumber::new(number), timestamp);
+    (block, effect)
+}
+
+#[test]
+fn announcements_of_schema_3_are_migrated_into_the_order_of_official_nodes() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path()).unwrap();
+    // Block 1 was deleted by an earlier release. Blocks 2 and 3 are of one checkpoint.
+    let blocks = [
+        announcing(1, 988, &[(7, 10), (9, 90)]),
+        announcing(2, 1_000, &[(8, 80), (7, 20)]),
+        announcing(3, 1_000, &[(7, 30), (8, 81)]),
+        announcing(4, 1_012, &[(7, 40)]),
+    ];
+    for (block, effect) in &blocks {
+        let (place, mut batch) = (Place { block: block.number(), index: 0 }, WriteBatch::default());
+        for update in effect.public_logs.iter().filter_map(ContractUpdate::from_log) {
+            store.put(&mut batch, Table::UPDATE_OF_SCHEMA_3.row(update.address, place), &update).unwrap();
+        }
+        if block.number() > BlockNumber::new(1) {
+            store.put(&mut batch, key(Table::BLOCK, &block.number().get().to_be_bytes()), block).unwrap();
+            batch.put(Table::EFFECT.row(effect.tx_hash, place), fields_to_bytes(&effect.to_fields().unwrap().to_fields()));
+        }
+        store.write(batch).unwrap();
+    }
+    set_schema(&store, 3);
+    drop(store);
+
+    for _start in 0..2 {
+        let store = open(directory.path()).unwrap();
+        let class = |contract, before| {
+            store.contract_update(Fr::from_u64(contract), BlockNumber::new(before)).unwrap()?.new_class_id.to_u64()
+        };
+        assert_eq!([1, 2, 3, 4, 5].map(|before| class(7, before)), [None, Some(10), Some(20), Some(20), Some(40)]);
+        assert_eq!([class(8, 5), class(9, 5), class(6, 5)], [Some(81), Some(90), None]);
+    }
+    let mut proposed = Published::of(std::slice::from_ref(&blocks[1].1));
+    proposed.extend(Published::of(std::slice::from_ref(&blocks[2].1)));
+    let in_memory = [7, 8].map(|contract| proposed.updates[&Fr::from_u64(contract)].1.new_class_id.to_u64());
+    assert_eq!(in_memory, [Some(20), Some(81)], "blocks that L1 does not hold yet have the same order");
 }

@@ -22,6 +22,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::kept::tests::checkpoint;
 use crate::place::Place;
+use crate::proposed::ProposedBlock;
 use crate::record::{StoreBinding, StoredCheckpoint};
 use crate::store::Store;
 use crate::tip::TipState;
@@ -46,7 +47,7 @@ impl Followed {
 
     fn open(chain: Value, directory: TempDir, genesis: &Genesis) -> Self {
         let binding = StoreBinding { chain_id: 1, rollup: Address::ZERO, rollup_version: 1, genesis_archive_root: Fr::ZERO };
-        Self { chain, store: Store::open(directory.path(), &binding, genesis).unwrap(), directory }
+        Self { chain, store: Store::open(directory.path(), &binding, genesis, crate::DEFAULT_CACHE_BYTES).unwrap(), directory }
     }
 
     fn reopen(self) -> Self {
@@ -82,6 +83,7 @@ impl Followed {
             versioned_blob_hashes: commitments.iter().map(BlobCommitment::versioned_hash).collect(),
             commitments,
             parent,
+            executed: Proposed::default(),
             state: self.store.state().tip().unwrap(),
         };
         Some((verification, blobs(list(&published["blocks"]).iter().flat_map(|block| frs(&block["blobFields"])).collect())))
@@ -178,10 +180,24 @@ fn blocks_logs_and_contracts_outlive_their_checkpoints() {
     let (blocks, store) = (followed.follow(), &followed.store);
     let (published, last) = (followed.contracts(&blocks), store.last_checkpoint().unwrap().unwrap().number);
     assert!(!published.contains(&0), "{published:?}");
-    store.prune_history(last).and_then(|()| store.prune(last)).unwrap();
+    while !store.prune_history(last).unwrap() {}
+    store.prune(last).unwrap();
     assert!(blocks.iter().all(|block| followed.holds(block)));
     assert_eq!(store.checkpoint(blocks[0].record.checkpoint).unwrap(), None);
     assert_eq!((followed.contracts(&blocks), store.history_from().unwrap()), (published, last));
+}
+
+#[test]
+fn the_trees_of_a_block_that_was_executed_here_are_used_again_and_those_of_another_block_are_not() {
+    let followed = Followed::begin("official-local-network");
+    let (verification, blobs) = followed.next().unwrap();
+    let first = |executed| Verification { executed, ..verification.clone() }.verify(Some(&blobs)).unwrap().blocks.remove(0);
+    let block = first(Proposed::default());
+    for (hash, is_reused) in [(block.record.hash, true), (Fr::ZERO, false)] {
+        let (record, mut executed) = (StoredBlock { hash, ..block.record.clone() }, Proposed::default());
+        executed.push(ProposedBlock { record, effects: block.effects.clone(), state: Arc::clone(&block.state) });
+        assert_eq!(Arc::ptr_eq(&first(executed).state, &block.state), is_reused);
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
+mod hostile;
 mod limits;
 mod proposer;
 mod provider;
@@ -168,6 +169,8 @@ async fn what_cannot_be_verified_stops_the_archiver_until_l1_drops_it() {
     for (manner, expected) in [
         (Manner::WithTransaction, "block 1 of checkpoint 1 is wrong: the note hash tree is "),
         (Manner::WrongHeaders, "is wrong: the hash of its block headers is "),
+        (Manner::WithArchive(B256::repeat_byte(0xff)), "cannot be read, and cannot be invalidated either: archive"),
+        (Manner::WithArchive(Genesis::default().archive().root.to_word()), "is wrong: the archive after it is "),
     ] {
         let published = proposer.publish(manner).await;
         let view = archiver.view("a fault", |view| view.fault.is_some()).await;

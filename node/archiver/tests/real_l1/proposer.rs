@@ -6,7 +6,7 @@ use alloy::consensus::BlobTransactionSidecar;
 use alloy::eips::Encodable2718;
 use alloy::eips::eip4844::Blob as WireBlob;
 use alloy::network::{EthereumWallet, NetworkTransactionBuilder, TransactionBuilder, TransactionBuilder4844};
-use alloy::primitives::{Address, keccak256};
+use alloy::primitives::{Address, B256, keccak256};
 use alloy::rpc::types::TransactionRequest;
 use alloy::signers::SignerSync;
 use alloy::signers::local::PrivateKeySigner;
@@ -20,7 +20,7 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::multicall::{BundledCall, encode_aggregate3};
-use ollin_protocol::propose::{ProposeArgs, ProposeCall};
+use ollin_protocol::propose::{ProposeArgs, ProposeCall, RawProposeCall};
 use ollin_protocol::signature::{RawSignature, Signature, eip191};
 use ollin_protocol::units::{SigningRoot, Slot};
 
@@ -31,6 +31,10 @@ pub(crate) enum Manner {
     Honest,
     /// Calling the rollup itself.
     Direct,
+    /// Through a contract that assembles the call, which is then not in the calldata.
+    Assembled,
+    /// With this word as its archive root. L1 takes any.
+    WithArchive(B256),
     /// With a transaction in its blobs that is not in its trees.
     WithTransaction,
     /// With a hash of block headers that is not theirs. L1 cannot see that.
@@ -63,6 +67,7 @@ pub(crate) fn l1_config(dev: &DevL1) -> L1Config {
     let info = dev.info();
     L1Config {
         rpc_urls: vec![info.rpc_url.clone()],
+        trace_urls: Vec::new(),
         consensus_urls: Vec::new(),
         blob_file_store_urls: vec![info.blob_url.clone()],
         registry: info.registry,
@@ -103,15 +108,22 @@ impl Proposer<'_> {
             }
             Manner::WrongHeaders => header.block_headers_hash = Fr::from_u64(7),
             Manner::WrongFee => header.gas_fees.fee_per_l2_gas += 1,
-            Manner::Honest | Manner::Direct | Manner::OneAttestation | Manner::WrongAttestations => {}
+            Manner::Honest
+            | Manner::Direct
+            | Manner::Assembled
+            | Manner::WithArchive(_)
+            | Manner::OneAttestation
+            | Manner::WrongAttestations => {}
         }
         let args = ProposeArgs { archive: built.last_block.archive.root, fee_asset_price_modifier: 0, header };
         let call = self.sign(manner, args, &committee, proposer, blob::encode_blob_input(&commitments).unwrap());
         let calldata = if manner == Manner::Direct {
             call.encode()
+        } else if manner == Manner::Assembled {
+            call.encode().into_iter().map(|byte| !byte).collect()
         } else {
             let invalidation = self.archiver.view().borrow().invalidation().map(Invalidation::encode);
-            let calls = invalidation.into_iter().chain([call.encode()]);
+            let calls = invalidation.into_iter().chain([encode(&call, manner)]);
             let bundled = |calldata| BundledCall { target: self.l1.contracts().rollup, allow_failure: true, calldata };
             encode_aggregate3(&calls.map(bundled).collect::<Vec<_>>())
         };
@@ -125,7 +137,7 @@ impl Proposer<'_> {
             let (calldata, blobs, built, slot) = self.bundle(manner).await;
             // The first one is a replica's, if there is one.
             let publisher = self.dev.info().publisher_keys.last().unwrap();
-            if manner != Manner::Direct {
+            if ![Manner::Direct, Manner::Assembled].contains(&manner) {
                 let timestamp = self.l1.schedule().slot_start(slot);
                 let simulated = self.l1.simulate_bundle(publisher.address, &calldata, timestamp).await;
                 let head = self.l1.head().await.unwrap();
@@ -137,7 +149,13 @@ impl Proposer<'_> {
                 assert!((100_000..1_000_000).contains(&simulated.gas), "{simulated:?}");
             }
             let contracts = self.l1.contracts();
-            let to = if manner == Manner::Direct { contracts.rollup } else { contracts.multicall };
+            let to = if manner == Manner::Assembled {
+                self.dev.install_inverter().await.unwrap()
+            } else if manner == Manner::Direct {
+                contracts.rollup
+            } else {
+                contracts.multicall
+            };
             let raw = self.transaction(publisher, to, calldata, &blobs).await;
             let hash = self.l1.send_raw(&raw).await.unwrap();
             let receipt = until("the receipt", Duration::from_secs(10), async || self.l1.receipt(hash).await.unwrap()).await;
@@ -205,7 +223,14 @@ impl Proposer<'_> {
         proposer: Address,
         blob_input: Vec<u8>,
     ) -> ProposeCall {
-        let root = args.attestation_root();
+        let unsigned = ProposeCall {
+            args,
+            attestations: Default::default(),
+            signers: Vec::new(),
+            signature: Default::default(),
+            blob_input,
+        };
+        let root = RawProposeCall::decode(&encode(&unsigned, manner)).unwrap().attestation_root();
         let entry = |member: &Address| {
             if manner == Manner::OneAttestation && *member != proposer {
                 return CommitteeEntry::Unsigned(*member);
@@ -224,7 +249,7 @@ impl Proposer<'_> {
         let message = attestations_and_signers_message(&attestations, &signers);
         let signature = self.signature(proposer, &eip191(keccak256(message)));
         let signature = RawSignature::from_packed65(&signature.to_packed65());
-        ProposeCall { args, attestations, signers, signature, blob_input }
+        ProposeCall { attestations, signers, signature, ..unsigned }
     }
 
     fn signature(&self, attester: Address, root: &SigningRoot) -> Signature {
@@ -250,6 +275,14 @@ impl Proposer<'_> {
         request.set_blob_sidecar(sidecar.into());
         request.build(&EthereumWallet::from(signer(publisher))).await.unwrap().encoded_2718()
     }
+}
+
+fn encode(call: &ProposeCall, manner: Manner) -> Vec<u8> {
+    let mut calldata = call.encode();
+    if let Manner::WithArchive(word) = manner {
+        calldata[4..36].copy_from_slice(word.as_slice());
+    }
+    calldata
 }
 
 fn signer(account: &Account) -> PrivateKeySigner {

@@ -21,6 +21,8 @@ pub(crate) enum Limit {
     LogsFrom(u64),
     /// It has no index of transactions.
     NoIndex,
+    /// It has neither the debug nor the trace API.
+    NoTraces,
     /// It answers this method with this JSON, as another client would.
     Answers(&'static str, &'static str),
 }
@@ -76,6 +78,7 @@ fn impose(limit: Limit, call: &mut Value) -> Option<(u16, Value)> {
     let block = |key: &str| u64::from_str_radix(&call["params"][0][key].as_str().unwrap()[2..], 16).unwrap();
     match (limit, call["method"].as_str()?) {
         (Limit::NoSimulation, "eth_simulateV1") => Some((200, refusal(-32601, "the method eth_simulateV1 does not exist"))),
+        (Limit::NoTraces, "trace_transaction" | "debug_traceTransaction") => Some((200, refusal(-32601, "no such method"))),
         (Limit::NoIndex, "eth_getTransactionByHash") => Some((200, json!({"result": null}))),
         (Limit::Range { blocks, code, status }, "eth_getLogs") if block("toBlock") - block("fromBlock") >= blocks => {
             Some((status, refusal(code, "too many blocks")))

@@ -73,15 +73,24 @@ impl ContractClass {
         if contract_address != CONTRACT_CLASS_REGISTRY || fields.first() != Some(&published) {
             return Ok(None);
         }
-        let field = |index: usize| fields.get(index).copied().unwrap_or_default();
-        let [id, version, artifact_hash, private_functions_root, length] = [1, 2, 3, 4, 5].map(field);
-        let packed_bytecode = read_bytecode(fields.get(HEAD_FIELDS..).unwrap_or_default(), length)?;
-        let class = Self { id, artifact_hash, private_functions_root, packed_bytecode };
+        let class = Self::from_checked_log(fields)?;
+        let (id, version) = (class.id, fields.get(2).copied().unwrap_or_default());
         let computed = class.compute_id()?;
         if computed != id {
             return Err(ContractClassError::Id { claimed: id, computed });
         }
         if version == VERSION { Ok(Some(class)) } else { Err(ContractClassError::Version(version)) }
+    }
+
+    /// Reads a log that [`Self::from_log`] has accepted before. It does not hash the code again, which takes up to 1,000 permutations.
+    ///
+    /// # Errors
+    /// [`ContractClassError::BytecodeTooLong`].
+    pub fn from_checked_log(fields: &[Fr]) -> Result<Self, ContractClassError> {
+        let field = |index: usize| fields.get(index).copied().unwrap_or_default();
+        let [id, artifact_hash, private_functions_root, length] = [1, 3, 4, 5].map(field);
+        let packed_bytecode = read_bytecode(fields.get(HEAD_FIELDS..).unwrap_or_default(), length)?;
+        Ok(Self { id, artifact_hash, private_functions_root, packed_bytecode })
     }
 
     /// The id that the class has by its contents.

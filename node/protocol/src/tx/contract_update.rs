@@ -1,6 +1,6 @@
 //! Upgrades: a contract's class changes at a time that was announced.
 
-use crate::blob::PublicLog;
+use crate::blob::{PublicLog, TxEffect};
 use crate::field::Fr;
 
 /// Address of the protocol contract that publishes instances. Source: npm @aztec/constants 4.1.2.
@@ -32,6 +32,16 @@ impl ContractUpdate {
             return None;
         }
         Some(Self { address, previous_class_id, new_class_id, timestamp: timestamp.to_u64()? })
+    }
+
+    /// Returns the announcements of one block, each with its rank, which is its position among them.
+    ///
+    /// The announcement that counts for a contract is that of the latest timestamp, then of the highest rank, then of the latest block.
+    /// Blocks of one checkpoint share their timestamp, so it is not always the one that was made last. Official nodes order them so.
+    ///
+    /// Source: npm @aztec/archiver 4.1.2, `src/store/contract_instance_store.ts`, `src/store/kv_archiver_store.ts`.
+    pub fn ranked(block: &[TxEffect]) -> impl Iterator<Item = (u32, Self)> {
+        (0..).zip(block.iter().flat_map(|effect| &effect.public_logs).filter_map(Self::from_log))
     }
 
     /// The contract's class at a time, where this is the latest announcement; `None` for the original one.

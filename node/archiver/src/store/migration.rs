@@ -1,0 +1,62 @@
+//! Brings a store of an earlier schema up to date. A step may be interrupted, and then runs again at the next start.
+//!
+//! | Schema | Change |
+//! |---|---|
+//! | 3 | blocks, effects and the world state |
+//! | 4 | announced upgrades are kept in the order of official nodes; the root of an invalid checkpoint may be any 32 bytes |
+
+use std::collections::BTreeSet;
+
+use ollin_protocol::tx::ContractUpdate;
+use rocksdb::{IteratorMode, PrefixRange, ReadOptions, WriteBatch};
+
+use super::contract::{update_key, update_rows};
+use super::{SCHEMA_KEY, Store, Table, key};
+use crate::error::ArchiverError;
+use crate::place::Place;
+
+/// The schema that this release writes. Raising it needs a step in [`Store::migrate`].
+pub(super) const SCHEMA: u32 = 4;
+/// The first schema that held anything that L1 does not keep.
+pub(super) const OLDEST_MIGRATED: u32 = 3;
+
+impl Store {
+    pub(super) fn migrate(&self, schema: u32) -> Result<(), ArchiverError> {
+        if schema == 3 {
+            tracing::info!(path = %self.path.display(), "the archive is migrated from schema 3 to 4");
+            self.rank_updates()?;
+        }
+        Ok(())
+    }
+
+    /// Writes the announcements of upgrades again from their blocks. The old rows go with the last batch, which also raises the schema.
+    fn rank_updates(&self) -> Result<(), ArchiverError> {
+        let (old, mut options, mut done) = (Table::UPDATE_OF_SCHEMA_3, ReadOptions::default(), BTreeSet::new());
+        options.set_iterate_range(PrefixRange(key(old, &[])));
+        // An interrupted migration may have left rows of blocks that the earlier release has unwound since.
+        let mut batch = WriteBatch::default();
+        batch.delete_range(key(Table::UPDATE, &[]), Table::UPDATE.end());
+        self.write(batch)?;
+        for row in self.db.iterator_opt(IteratorMode::Start, options) {
+            let (old_key, value) = row.map_err(|source| self.failed(source))?;
+            let place = Place::of_key(&old_key).ok_or_else(|| self.corrupt("the key of an upgrade".to_owned()))?;
+            if done.contains(&place.block) {
+                continue;
+            }
+            let mut batch = WriteBatch::default();
+            if let Some(block) = self.block(place.block)? {
+                update_rows(&block, &self.required_effects(&block)?).for_each(|(key, value)| batch.put(key, value));
+                done.insert(place.block);
+            } else {
+                // An earlier release has deleted the block. Its number stands in for its time, and sorts before every real one.
+                let update: ContractUpdate = self.decode(&value, "contract update")?;
+                batch.put(update_key(update.address, (place.block.get(), place.index.into()), place.block), value);
+            }
+            self.write(batch)?;
+        }
+        let mut batch = WriteBatch::default();
+        batch.delete_range(key(old, &[]), old.end());
+        self.put(&mut batch, key(Table::META, SCHEMA_KEY), &4_u32)?;
+        self.write(batch)
+    }
+}

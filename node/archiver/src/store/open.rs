@@ -1,0 +1,149 @@
+//! Opening the store. L1 drops blobs after 18 days, so an archive may hold the only copy of its blocks, and is never deleted.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use nix::sys::resource::{Resource, getrlimit};
+use ollin_protocol::genesis::Genesis;
+use ollin_protocol::units::BlockNumber;
+use ollin_world_state::{OpenError, ReadError, WorldState, column_families, table_options};
+use parking_lot::RwLock;
+use rocksdb::{ColumnFamilyDescriptor, DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME, Options, WriteBatch};
+
+use super::migration::{OLDEST_MIGRATED, SCHEMA};
+use super::{BINDING_KEY, SCHEMA_KEY, Store, Table, key};
+use crate::error::ArchiverError;
+use crate::record::StoreBinding;
+
+/// Default memory for what is read from the archive, indexes and filters included.
+pub const DEFAULT_CACHE_BYTES: usize = 64 << 20;
+
+/// Most table files that stay open, which is some 250 GB. A read of any other file has to open it first.
+const MAX_OPEN_FILES: u64 = 4096;
+
+impl Store {
+    /// Opens or creates the store of one rollup, and migrates one of an earlier schema.
+    pub(crate) fn open(
+        path: &Path,
+        binding: &StoreBinding,
+        genesis: &Genesis,
+        cache_bytes: usize,
+    ) -> Result<Self, ArchiverError> {
+        // Before the database is opened for writing, which would add column families to a store that another release must still read.
+        let schema = usable_schema(path)?;
+        let (tables, mut options) = (table_options(cache_bytes), options());
+        options.set_block_based_table_factory(&tables);
+        let own = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options.clone());
+        let db = DB::open_cf_descriptors(&options, path, column_families(&tables).into_iter().chain([own]));
+        let db = Arc::new(db.map_err(|source| ArchiverError::Store { path: path.to_owned(), source })?);
+        let state = WorldState::open(Arc::clone(&db), genesis).map_err(|error| unopened(path, error))?;
+        let store = Self { db, state, genesis: genesis.clone(), path: path.to_owned(), proposed: RwLock::default() };
+        match schema {
+            Some(schema) => store.check_binding(binding).and_then(|()| store.migrate(schema))?,
+            None => store.bind(binding)?,
+        }
+        let (recorded, applied) = (store.last_checkpoint()?.map(|last| last.block()).unwrap_or_default(), store.height()?);
+        if recorded != applied {
+            return Err(store.corrupt(format!("checkpoints up to block {recorded}, the state up to block {applied}")));
+        }
+        store.complete_index()?;
+        if applied > BlockNumber::new(0) && store.block(BlockNumber::new(1))?.is_none() {
+            let path = path.display();
+            tracing::warn!(%path, "an earlier release deleted old blocks: wallets miss their notes until this store is removed and read anew, which needs a source of their blobs");
+        }
+        Ok(store)
+    }
+
+    /// Writes which rollup a new store is for.
+    fn bind(&self, binding: &StoreBinding) -> Result<(), ArchiverError> {
+        let mut batch = WriteBatch::default();
+        self.put(&mut batch, key(Table::META, BINDING_KEY), binding)?;
+        self.put(&mut batch, key(Table::META, SCHEMA_KEY), &SCHEMA)?;
+        self.write(batch)
+    }
+
+    fn check_binding(&self, binding: &StoreBinding) -> Result<(), ArchiverError> {
+        let differs = |what, found: String, expected: String| {
+            if found == expected {
+                Ok(())
+            } else {
+                Err(ArchiverError::OtherRollup { path: self.path.clone(), what, found, expected })
+            }
+        };
+        let found: StoreBinding = self.require(&key(Table::META, BINDING_KEY), "binding")?;
+        differs("L1 chain id", found.chain_id.to_string(), binding.chain_id.to_string())?;
+        differs("rollup", found.rollup.to_string(), binding.rollup.to_string())?;
+        differs("rollup version", found.rollup_version.to_string(), binding.rollup_version.to_string())?;
+        differs("genesis archive root", found.genesis_archive_root.to_string(), binding.genesis_archive_root.to_string())
+    }
+}
+
+/// Renames a store to `NAME.aside-SECONDS` beside it, and returns that path. Where `path` is a link, its target is renamed and made again.
+pub(crate) fn move_aside(path: &Path) -> Result<PathBuf, ArchiverError> {
+    let rename = || {
+        let directory = path.canonicalize()?;
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let names = (now..u64::MAX).map(|second| directory.with_added_extension(format!("aside-{second}")));
+        let aside = names.take(1000).find(|name| !name.exists()).ok_or(std::io::ErrorKind::AlreadyExists)?;
+        std::fs::rename(&directory, &aside)?;
+        std::fs::create_dir(&directory).map(|()| aside)
+    };
+    rename().map_err(|source| ArchiverError::NotMoved { path: path.to_owned(), source })
+}
+
+/// Reads the schema of a store without changing a file. Returns `None` where there is no store yet.
+fn usable_schema(path: &Path) -> Result<Option<u32>, ArchiverError> {
+    let corrupt = |what: &str| ArchiverError::Corrupt { path: path.to_owned(), what: what.to_owned() };
+    if !path.join("CURRENT").exists() {
+        // RocksDB would begin a new database here, and delete the tables as belonging to none.
+        let mut files = std::fs::read_dir(path).into_iter().flatten().flatten();
+        let has_tables = files.any(|file| file.path().extension().is_some_and(|extension| extension == "sst"));
+        return if has_tables { Err(corrupt("its file CURRENT is missing")) } else { Ok(None) };
+    }
+    let stored = DB::open_for_read_only(&options(), path, false).and_then(|db| db.get(key(Table::META, SCHEMA_KEY)));
+    let Some(stored) = stored.map_err(|source| ArchiverError::Store { path: path.to_owned(), source })? else { return Ok(None) };
+    match postcard::from_bytes(&stored).map_err(|_| corrupt("its schema is no number"))? {
+        schema @ OLDEST_MIGRATED..=SCHEMA => Ok(Some(schema)),
+        schema @ ..OLDEST_MIGRATED => Err(ArchiverError::WithoutBlocks { path: path.to_owned(), schema }),
+        found => Err(ArchiverError::Newer { path: path.to_owned(), what: "schema", found, newest: SCHEMA }),
+    }
+}
+
+fn options() -> Options {
+    let mut options = Options::default();
+    options.create_if_missing(true);
+    options.create_missing_column_families(true);
+    // The signing log and the connections need descriptors too.
+    let allowed = getrlimit(Resource::RLIMIT_NOFILE).map_or(1024, |(soft, _)| soft) / 4;
+    options.set_max_open_files(i32::try_from(allowed.min(MAX_OPEN_FILES)).expect("it is at most 4096"));
+    // RocksDB divides that number among the shards, and a shard that is full closes files although others have room.
+    options.set_table_cache_num_shard_bits(0);
+    options.set_keep_log_file_num(2);
+    // Its statistics, every ten minutes, would let RocksDB's own log grow as long as the process lives.
+    options.set_stats_dump_period_sec(0);
+    options.set_write_buffer_size(4 << 20);
+    options.set_compression_type(DBCompressionType::Lz4);
+    // A family that is seldom written would hold on to every log since.
+    options.set_max_total_wal_size(16 << 20);
+    options
+}
+
+fn unopened(path: &Path, error: OpenError) -> ArchiverError {
+    let path = path.to_owned();
+    match error {
+        OpenError::Genesis { found, expected } => ArchiverError::OtherRollup {
+            path,
+            what: "genesis archive root",
+            found: found.to_string(),
+            expected: expected.to_string(),
+        },
+        OpenError::Format { found, expected } if found > expected => {
+            ArchiverError::Newer { path, what: "a world state of format", found: found.into(), newest: expected.into() }
+        }
+        OpenError::Read(ReadError::Database(source)) => ArchiverError::Store { path, source },
+        OpenError::Family(_) | OpenError::Format { .. } | OpenError::Read(_) => {
+            ArchiverError::Corrupt { path, what: error.to_string() }
+        }
+    }
+}

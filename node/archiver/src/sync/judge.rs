@@ -1,0 +1,155 @@
+//! What becomes of one checkpoint: it is verified and stored, or skipped as invalid, or has a fault.
+
+use ollin_l1::CheckpointProposed;
+use ollin_protocol::blob::{Blob, decode_blob_input};
+use ollin_protocol::chain::CheckpointInputs;
+use ollin_protocol::invalidation::Invalidation;
+use ollin_protocol::propose::ProposeCall;
+use ollin_protocol::units::{Epoch, Slot};
+use tokio::task::spawn_blocking;
+
+use super::Synchronizer;
+use crate::error::SyncError;
+use crate::fault::Fault;
+use crate::published::{Attested, Published};
+use crate::record::{InvalidCheckpoint, StoredCheckpoint};
+use crate::tip::TipState;
+use crate::verification::{Unverified, Verification, Verified};
+
+impl Synchronizer {
+    /// Stores a checkpoint or skips it. Returns the fault of one that can be neither stored nor skipped.
+    pub(super) async fn judge(&mut self, event: &CheckpointProposed, published: Published) -> Result<Option<Fault>, SyncError> {
+        let checkpoint = event.checkpoint;
+        match published {
+            _ if checkpoint <= self.tip.checkpoint => {}
+            _ if self.tip.checkpoint.next() != Some(checkpoint) => self.skip_descendant(event)?,
+            Published::Unreadable(fault) => return Ok(Some(fault)),
+            Published::Unattested { slot, reason, invalidation } => {
+                tracing::warn!(%checkpoint, %slot, fault = reason, "checkpoint skipped: its attestations are not valid");
+                self.remember_invalid(event, Some(slot), reason, invalidation)?;
+            }
+            Published::Attested(attested) => return self.take(event, *attested).await,
+        }
+        Ok(None)
+    }
+
+    /// Applies the checkpoint to our state, compares, stores.
+    async fn take(&mut self, event: &CheckpointProposed, attested: Attested) -> Result<Option<Fault>, SyncError> {
+        let Attested { call, block, blobs, .. } = attested;
+        let (checkpoint, slot, is_guess) = (event.checkpoint, call.args.header.slot, blobs.is_none());
+        let mut verified = self.verify(event, &call, blobs.transpose()?).await?;
+        if is_guess && verified.is_err() {
+            let blobs = self.l1.blobs(&block, &event.versioned_blob_hashes).await?;
+            verified = self.verify(event, &call, Some(blobs)).await?;
+        }
+        let Verified { built, blocks } = match verified {
+            Ok(verified) => verified,
+            Err(fault) => return Ok(Some(fault)),
+        };
+        let stored = StoredCheckpoint {
+            number: checkpoint,
+            header: built.header,
+            archive: built.last_block.archive,
+            first_block: self.tip.block.saturating_add(1),
+            block_header: built.last_block.header,
+            block_hash: built.last_block.hash,
+            out_hash: built.out_hash,
+            fee_asset_price_modifier: call.args.fee_asset_price_modifier,
+            attestations: call.attestations,
+            signers: call.signers,
+            l1_block: block.number,
+            l1_block_hash: block.hash,
+            l1_timestamp: block.timestamp,
+            transaction: event.transaction,
+            state: built.state,
+        };
+        let transactions: usize = blocks.iter().map(|block| block.effects.len()).sum();
+        let stored = self.blocking(move |store| store.insert_checkpoint(&stored, &blocks).map(|()| stored)).await?;
+        self.advance(&stored, self.schedule.epoch_of(slot));
+        tracing::info!(%checkpoint, %slot, l1_block = %block.number, block_hash = %stored.block_hash, transactions, "checkpoint verified");
+        Ok(None)
+    }
+
+    async fn verify(
+        &self,
+        event: &CheckpointProposed,
+        call: &ProposeCall,
+        blobs: Option<Vec<Blob>>,
+    ) -> Result<Result<Verified, Fault>, SyncError> {
+        let (checkpoint, header, constants) = (event.checkpoint, &call.args.header, self.l1.constants());
+        let inputs = CheckpointInputs {
+            chain_id: constants.chain_id,
+            rollup_version: constants.rollup_version,
+            checkpoint,
+            first_block: self.tip.block.saturating_add(1),
+            slot: header.slot,
+            timestamp: self.schedule.slot_start(header.slot),
+            coinbase: header.coinbase,
+            fee_recipient: header.fee_recipient,
+            gas_fees: header.gas_fees,
+            mana_limit: None,
+            messages: self.store.messages_of(checkpoint)?,
+            previous_out_hashes: self.tip.previous_out_hashes(self.schedule.epoch_of(header.slot)),
+        };
+        let verification = Verification {
+            inputs,
+            args: call.args,
+            versioned_blob_hashes: event.versioned_blob_hashes.clone(),
+            commitments: decode_blob_input(&call.blob_input).unwrap_or_default(),
+            parent: self.tip.chain.clone(),
+            executed: self.store.proposed(),
+            state: self.store.state().tip().map_err(|error| self.store.unread(error))?,
+        };
+        // Not on the runtime's threads, which the log's heartbeats share.
+        let verified = spawn_blocking(move || verification.verify(blobs.as_deref())).await;
+        match verified.map_err(|_| SyncError::Interrupted)? {
+            Ok(verified) => Ok(Ok(verified)),
+            Err(Unverified::Fault(fault)) => Ok(Err(fault)),
+            Err(Unverified::State(error)) => Err(self.store.unread(error).into()),
+        }
+    }
+
+    fn advance(&mut self, stored: &StoredCheckpoint, epoch: Epoch) {
+        let mut epoch_out_hashes = self.tip.previous_out_hashes(epoch);
+        epoch_out_hashes.push(stored.out_hash);
+        self.tip = TipState {
+            checkpoint: stored.number,
+            block: stored.block(),
+            slot: Some(stored.slot()),
+            chain: stored.state.clone(),
+            epoch_out_hashes,
+            epoch: Some(epoch),
+        };
+        self.obstacle = None;
+    }
+
+    /// A checkpoint that does not follow ours stands on one that was skipped, or logs are missing.
+    fn skip_descendant(&self, event: &CheckpointProposed) -> Result<(), SyncError> {
+        let skipped = self.store.invalid_checkpoints()?;
+        let Some(ancestor) = skipped.iter().find(|invalid| invalid.number < event.checkpoint) else {
+            return Err(SyncError::CheckpointsMissing { expected: event.checkpoint, found: self.tip.checkpoint });
+        };
+        let reason = format!("stands on checkpoint {}, which is invalid", ancestor.number);
+        self.remember_invalid(event, None, reason, None)
+    }
+
+    fn remember_invalid(
+        &self,
+        event: &CheckpointProposed,
+        slot: Option<Slot>,
+        reason: String,
+        invalidation: Option<Invalidation>,
+    ) -> Result<(), SyncError> {
+        metrics::counter!("ollin_archiver_invalid_checkpoints_total").increment(1);
+        self.store.insert_invalid(&InvalidCheckpoint {
+            number: event.checkpoint,
+            archive: event.archive.0,
+            slot,
+            reason,
+            invalidation,
+            l1_block: event.l1_block,
+            transaction: event.transaction,
+        })?;
+        Ok(())
+    }
+}

@@ -1,0 +1,85 @@
+//! Checkpoints that L1 takes and that are hard to read.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use alloy::primitives::B256;
+use ollin_archiver::keys_at_work;
+use ollin_dev_l1::{Profile, Prover};
+use ollin_l1::{L1, L1Config};
+use ollin_protocol::units::CheckpointNumber;
+
+use crate::proposer::{Manner, Proposer, l1_config, until};
+use crate::provider::{KEY, Limit, in_front_of};
+use crate::{Running, dev_l1};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proposal_that_a_contract_assembled_is_read_from_any_endpoint_that_traces() {
+    let dev = dev_l1(Profile::Demo, Prover::Off).await;
+    let (direct, config) = (&dev.info().rpc_url, l1_config(&dev));
+    let (untraced, _) = in_front_of(direct, Limit::NoTraces).await;
+    let (geth, debug_account) =
+        in_front_of(direct, Limit::Answers("trace_transaction", r#"{"error":{"code":-32601,"message":"no"}}"#)).await;
+    let l1 = L1::connect(config.clone()).await.unwrap();
+    let with_debug_host = L1::connect(L1Config { rpc_urls: vec![untraced], trace_urls: vec![geth], ..config }).await.unwrap();
+    debug_account.is_spent.store(true, std::sync::atomic::Ordering::Relaxed);
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (archiver, waiting) =
+        (Running::start(directories[0].path(), &l1), Running::start(directories[1].path(), &with_debug_host));
+    archiver.at_checkpoint(0).await;
+
+    let published =
+        Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None }.publish(Manner::Assembled).await;
+    assert_eq!(archiver.at_checkpoint(1).await.tip.chain, published.built.state);
+    let keys: BTreeSet<_> = dev.info().validators.iter().map(|one| one.address).collect();
+    assert_eq!(keys_at_work(&l1, &keys, published.slot).await.unwrap().events.len(), 1, "its signatures are seen too");
+
+    let fault = waiting.view("a fault", |view| view.fault.is_some()).await.fault.clone().unwrap();
+    assert!(fault.contains("ETHEREUM_DEBUG_HOSTS") && fault.contains("no such method") && !fault.contains(KEY), "{fault}");
+    assert!(with_debug_host.endpoints()[0].healthy, "a missing trace is no failure of the endpoint");
+    debug_account.is_spent.store(false, std::sync::atomic::Ordering::Relaxed);
+    assert_eq!(waiting.at_checkpoint(1).await.tip.chain, published.built.state);
+    archiver.stop().await;
+    waiting.stop().await;
+    dev.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "waits for three prunes: about two and a half minutes"]
+async fn a_checkpoint_that_nobody_can_invalidate_is_waited_out_whatever_root_it_claims() {
+    const PRUNED: Duration = Duration::from_secs(120);
+    let dev = dev_l1(Profile::Prune, Prover::Off).await;
+    let l1 = L1::connect(l1_config(&dev)).await.unwrap();
+    let [own, absent, fresh] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let (archiver, away) = (Running::start(own.path(), &l1), Running::start(absent.path(), &l1));
+    let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
+    let view = || archiver.handle.view().borrow().clone();
+    let pruned = async || {
+        let is_pruned = || view().fault.is_none() && view().tip.checkpoint == CheckpointNumber::new(0);
+        until("a prune", PRUNED, async || is_pruned().then_some(())).await;
+    };
+    archiver.at_checkpoint(0).await;
+    let root = proposer.publish(Manner::Honest).await.built.last_block.archive.root;
+    archiver.at_checkpoint(1).await;
+    away.at_checkpoint(1).await;
+    away.stop().await;
+    pruned().await;
+
+    // It copies the root of the pruned checkpoint, which one archiver still holds.
+    proposer.publish(Manner::WithArchive(root.to_word())).await;
+    let away = Running::start(absent.path(), &l1);
+    for running in [&archiver, &away] {
+        assert_eq!(running.view("a fault", |view| view.fault.is_some()).await.tip.checkpoint, CheckpointNumber::new(0));
+    }
+    pruned().await;
+    proposer.publish(Manner::WithArchive(B256::repeat_byte(0xff))).await;
+    archiver.view("a fault", |view| view.fault.is_some()).await;
+    pruned().await;
+
+    let honest = proposer.publish(Manner::Honest).await;
+    for running in [Running::start(fresh.path(), &l1), away, archiver] {
+        assert_eq!(running.at_checkpoint(1).await.tip.chain, honest.built.state);
+        running.stop().await;
+    }
+    dev.stop().await;
+}
