@@ -18,7 +18,6 @@ pub struct Program {
     pub(crate) constants: Vec<Value>,
     /// Where each instruction begins in the bytecode.
     pub(crate) offsets: Vec<u32>,
-    bytecode_length: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +44,7 @@ struct Reached {
 impl Program {
     /// Decodes any bytes, in time and memory in proportion to their number.
     pub fn decode(bytecode: &[u8]) -> Self {
-        let mut program = Self { bytecode_length: bytecode.len(), ..Self::default() };
+        let mut program = Self::default();
         let mut reached = Reached { offsets: Vec::new(), places: vec![None; bytecode.len() + 1] };
         reached.place(0);
         while let Some(&offset) = reached.offsets.get(program.instructions.len()) {
@@ -56,11 +55,6 @@ impl Program {
         program.instructions.shrink_to_fit();
         program.constants.shrink_to_fit();
         program
-    }
-
-    /// Bytes that it was decoded from.
-    pub const fn bytecode_length(&self) -> usize {
-        self.bytecode_length
     }
 
     /// Bytes that it takes in memory.

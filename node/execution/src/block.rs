@@ -2,29 +2,26 @@
 //!
 //! Source: npm @aztec/simulator 4.1.2, `src/public/public_processor/public_processor.ts`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::chain::BlockContent;
-use ollin_protocol::field::Fr;
-use ollin_protocol::tx::{Gas, Tx};
+use ollin_protocol::tx::Tx;
 use ollin_protocol::units::BlockNumber;
 use ollin_world_state::{Fork, Published, ReadError, SealError, Sealed};
 
 use crate::invalid::Reasons;
+use crate::least_cost::LeastCost;
 use crate::left::{Failure, Left};
 use crate::phase::{Executed, execute};
-use crate::private::{Private, blob_fields, check_provable};
+use crate::private::{Private, blob_fields};
 use crate::purpose::{Payment, Purpose};
 use crate::room::{MAX_TRANSACTIONS, Room};
 use crate::runtime::Runtime;
 use crate::state::{Conditions, State};
 use crate::validation::validate;
-
-/// Bytes of code that one permutation takes into a class id.
-const CODE_BYTES_PER_HASH: usize = 3 * 31;
 
 /// A block under construction.
 #[derive(Debug)]
@@ -33,17 +30,22 @@ pub struct Block {
     effects: Vec<TxEffect>,
     room: Room,
     taken: Room,
-    /// The classes whose code was run, with its length.
-    classes: BTreeMap<Fr, usize>,
+    /// Roughly how many permutations sealing the block will take.
+    hashes_ahead: usize,
 }
 
 impl Block {
     /// Begins the block in `fork`, which must have the checkpoint's messages from L1: public calls read them. It may take a whole
     /// checkpoint.
     pub fn new(fork: Fork, conditions: Conditions, runtime: Arc<Runtime>) -> Self {
-        let (room, state) =
-            (Room::of_checkpoint(conditions.mana_limit), State { fork, published: Arc::default(), conditions, runtime });
-        Self { state, effects: Vec::new(), room, taken: Room::default(), classes: BTreeMap::new() }
+        let state = State { fork, published: Arc::default(), new_instances: BTreeSet::new(), conditions, runtime };
+        Self {
+            state,
+            effects: Vec::new(),
+            room: Room::of_checkpoint(conditions.mana_limit),
+            taken: Room::default(),
+            hashes_ahead: 0,
+        }
     }
 
     /// With the contracts of the blocks before it that are not on disk.
@@ -56,6 +58,21 @@ impl Block {
     /// From now on the block, with what it holds already, keeps to `room` too.
     pub fn confine(&mut self, room: Room) {
         self.room = self.room.min(room);
+    }
+
+    /// Returns the most that the block may take.
+    pub const fn room(&self) -> Room {
+        self.room
+    }
+
+    /// Returns what its transactions have taken.
+    pub const fn taken(&self) -> Room {
+        self.taken
+    }
+
+    /// Tells whether a transaction of that cost may still fit, if the block keeps to `share`.
+    pub fn may_fit(&self, cost: LeastCost, share: Room) -> bool {
+        self.taken_with(cost.gas, share).is_ok()
     }
 
     /// Its number.
@@ -76,7 +93,7 @@ impl Block {
     /// # Errors
     /// [`Left`].
     pub fn simulate(&self, tx: &Tx) -> Result<Executed, Left> {
-        execute(&self.state, tx, Private::of(tx)?, Purpose::Block(None))
+        execute(&self.state, tx, Private::of(tx)?, Purpose::Repeat(None))
     }
 
     /// The same for a wallet: with debug logs, and with a look at the nullifiers that no revert could take back.
@@ -93,21 +110,21 @@ impl Block {
         execute(&self.state, tx, private, Purpose::Preview(payment))
     }
 
-    /// Adds a transaction as a proposer does: only if there is room for all the gas that it allows itself, and if its public calls end
-    /// before the deadline. It refuses a function broadcast, which [`Self::add`] executes.
+    /// Adds a transaction as a proposer does: only if the block then keeps to `share` too, and if the public calls end before the
+    /// deadline. What counts is the gas that was used, because wallets' default limits are far above it.
+    ///
+    /// Unlike [`Self::add`], it refuses a function broadcast, and a contract whose class no prover would accept.
     ///
     /// # Errors
     /// [`Left`].
-    pub fn offer(&mut self, tx: &Tx, deadline: Option<Instant>) -> Result<(), Left> {
-        let allowed = tx.data.constants.gas_settings.gas_limits;
-        self.taken_with(allowed, 0)?;
+    pub fn offer(&mut self, tx: &Tx, share: Room, deadline: Option<Instant>) -> Result<(), Left> {
         let private = self.admit(tx)?;
-        check_provable(tx)?;
-        self.taken_with(allowed, private.fields)?;
-        self.push(execute(&self.state, tx, private, Purpose::Block(deadline))?)
+        private.check_provable()?;
+        self.taken_with(Room { fields: private.fields, ..LeastCost::of(tx).gas }, share)?;
+        self.push(execute(&self.state, tx, private, Purpose::Build(deadline))?, share)
     }
 
-    /// Adds a transaction as whoever repeats the block does: by the gas that it has used. Its form must have been checked.
+    /// Adds a transaction as whoever repeats the block does. Its form must have been checked.
     ///
     /// # Errors
     /// [`Left`].
@@ -120,20 +137,16 @@ impl Block {
     /// # Errors
     /// [`Left`].
     pub fn add_before(&mut self, tx: &Tx, deadline: Option<Instant>) -> Result<(), Left> {
-        let purpose = Purpose::Block(deadline);
+        let purpose = Purpose::Repeat(deadline);
         if purpose.is_overdue() {
             return Err(Left::NoTime);
         }
-        self.push(execute(&self.state, tx, self.admit(tx)?, purpose)?)
+        self.push(execute(&self.state, tx, self.admit(tx)?, purpose)?, Room::UNLIMITED)
     }
 
-    /// Roughly how many permutations the block costs that a proposer's clock has not seen: nothing is hashed before it is sealed, and
-    /// whoever repeats it may have to check code that was cached here.
-    pub fn hashes_ahead(&self) -> usize {
-        // A nullifier or a slot changes the path of an old leaf, of which some 16 levels are shared with no other.
-        let paths = |effect: &TxEffect| effect.nullifiers.len() + effect.public_data_writes.len();
-        let in_trees = self.effects.iter().map(|effect| 14 + 2 * effect.note_hashes.len() + 18 * paths(effect));
-        in_trees.sum::<usize>() + self.taken.fields + self.classes.values().sum::<usize>() / CODE_BYTES_PER_HASH
+    /// Returns roughly how many permutations the block will still cost. Nothing is hashed before it is sealed.
+    pub const fn hashes_ahead(&self) -> usize {
+        self.hashes_ahead
     }
 
     /// Hashes the trees.
@@ -150,23 +163,27 @@ impl Block {
         if reasons.is_empty() { Ok(Private::of(tx)?) } else { Err(Left::Invalid(reasons)) }
     }
 
-    fn push(&mut self, executed: Executed) -> Result<(), Left> {
-        let gas = Gas { da_gas: executed.total_gas.da_gas, l2_gas: executed.billed_gas.l2_gas };
-        let taken = self.taken_with(gas, blob_fields(&executed.effect)?)?;
-        self.state.fork.apply(&executed.effect)?;
-        if !executed.published.is_empty() {
-            Arc::make_mut(&mut self.state.published).extend(executed.published);
+    fn push(&mut self, executed: Executed, share: Room) -> Result<(), Left> {
+        let Executed { effect, billed_gas, total_gas, published, .. } = executed;
+        let fields = blob_fields(&effect)?;
+        let taken = self.taken_with(Room { mana: billed_gas.l2_gas.into(), da_gas: total_gas.da_gas.into(), fields }, share)?;
+        self.state.fork.apply(&effect)?;
+        if !published.is_empty() {
+            self.state.new_instances.extend(published.instances.keys());
+            Arc::make_mut(&mut self.state.published).extend(published);
         }
-        self.classes.extend(executed.classes);
-        self.effects.push(executed.effect);
+        // A nullifier or a slot changes the path of an old leaf, of which some 16 levels are shared with no other.
+        let paths = effect.nullifiers.len() + effect.public_data_writes.len();
+        self.hashes_ahead += 14 + 2 * effect.note_hashes.len() + 18 * paths + fields;
+        self.effects.push(effect);
         self.taken = taken;
         Ok(())
     }
 
-    /// What the block takes with one more transaction, if it has room for that.
-    fn taken_with(&self, gas: Gas, fields: usize) -> Result<Room, Left> {
-        let taken = self.taken.plus(Room { mana: gas.l2_gas.into(), da_gas: gas.da_gas.into(), fields });
-        let fits = self.effects.len() < MAX_TRANSACTIONS && taken.min(self.room) == taken;
+    /// Returns what the block takes with one more transaction, if that fits its room and `share`.
+    fn taken_with(&self, more: Room, share: Room) -> Result<Room, Left> {
+        let taken = self.taken.plus(more);
+        let fits = self.effects.len() < MAX_TRANSACTIONS && taken.min(self.room).min(share) == taken;
         if fits { Ok(taken) } else { Err(Left::NoRoom) }
     }
 }

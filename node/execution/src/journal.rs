@@ -15,7 +15,7 @@ use crate::invalid::Invalid;
 use crate::left::{Failure, Left};
 use crate::private::{Half, message_hash};
 use crate::purpose::Purpose;
-use crate::state::State;
+use crate::state::{State, stored_class};
 use crate::{protocol_contract, silo};
 
 /// Slots that contracts may write (`MAX_PUBLIC_DATA_UPDATE_REQUESTS_PER_TX`).
@@ -40,7 +40,7 @@ pub(crate) struct Journal<'a> {
     logs: Vec<PublicLog>,
     log_fields: usize,
     /// By class id. No revert takes one back: a prover has to hash its code all the same.
-    pub(crate) programs: BTreeMap<Fr, Arc<Program>>,
+    programs: BTreeMap<Fr, Arc<Program>>,
     /// The last nullifier that was refused as a duplicate, as its sender gave it.
     pub(crate) duplicate: Option<Fr>,
 }
@@ -213,11 +213,19 @@ impl Host for Journal<'_> {
         if !self.has_nullifier(silo::deployment_nullifier(address))? {
             return Ok(None);
         }
-        let instance = match self.halves.iter().find_map(|half| half.published.instances.get(&address)) {
-            Some(own) => *own,
-            None => self.state.instance(address)?.ok_or(Failure::Unpublished(address))?,
+        let (instance, class_id) = match self.halves.iter().find_map(|half| half.published.instances.get(&address)) {
+            Some(own) => (*own, own.original_class_id),
+            None => {
+                let instance = self.state.instance(address)?.ok_or(Failure::Unpublished(address))?;
+                (instance, self.state.current_class(&instance)?)
+            }
         };
-        let class_id = self.state.current_class(&instance)?;
+        // One transaction without a proof would have its whole epoch pruned. Official validators attest it all the same, and so do we.
+        if matches!(self.purpose, Purpose::Build(_))
+            && stored_class(&instance, self.state.conditions.timestamp, |slot| self.read(slot))? != class_id
+        {
+            return Err(Failure::DisputedClass(address).into());
+        }
         Ok(Some(Instance { deployer: instance.deployer, class_id, initialization_hash: instance.initialization_hash }))
     }
 

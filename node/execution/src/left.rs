@@ -43,6 +43,11 @@ pub enum Failure {
     /// Only the want of proofs lets a deployment's nullifier, instance and class come apart.
     #[error("It uses contract {0}, whose instance or class was never published")]
     Unpublished(Fr),
+    /// Nodes take a contract's class from the registry's announcements, and provers check it against the registry's storage.
+    #[error(
+        "It uses contract {0}, for which the registry has announced another class than it stores, so that no proof can be made"
+    )]
+    DisputedClass(Fr),
 }
 
 impl From<Invalid> for Left {

@@ -2,7 +2,6 @@
 //!
 //! Source: npm @aztec/simulator 4.1.2, `src/public/public_tx_simulator`.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use ollin_avm::{Cause, Context, DebugLog, End, Globals, Host, Outcome, Trap};
@@ -43,8 +42,6 @@ pub struct Executed {
     /// The first revert, if the effect's code tells of one.
     pub revert: Option<Revert>,
     pub(crate) published: Published,
-    /// The classes whose code was run, with its length.
-    pub(crate) classes: BTreeMap<Fr, usize>,
 }
 
 /// Why a phase was taken back.
@@ -81,13 +78,12 @@ pub(crate) fn execute(state: &State, tx: &Tx, private: Private, purpose: Purpose
     let total_gas = less(billed_gas, teardown_gas_left);
     // The kernels' count holds the whole limit of the teardown.
     let public_gas = less(billed_gas, less(tx.data.gas_used, teardown_gas));
-    let classes = journal.programs.iter().map(|(id, program)| (*id, program.bytecode_length())).collect();
     let effect = journal.finish(revert_code, billed_gas.fee(&prices))?;
     let mut published = private.non_revertible.published;
     if revert_code == 0 {
         published.extend(private.revertible.published);
     }
-    Ok(Executed { effect, billed_gas, total_gas, public_gas, teardown_gas, calls, application, revert, published, classes })
+    Ok(Executed { effect, billed_gas, total_gas, public_gas, teardown_gas, calls, application, revert, published })
 }
 
 impl<'a> Phases<'a> {

@@ -39,18 +39,25 @@ pub(crate) struct Half {
 /// # Errors
 /// [`Invalid::Unprovable`], [`Invalid::FunctionBroadcast`].
 pub fn check_provable(tx: &Tx) -> Result<(), Invalid> {
-    let Private { non_revertible, revertible, .. } = Private::of(tx)?;
-    // An official archiver stops for good at a log of the registry that it cannot read, and only publications are checked here. So we put
-    // no broadcast into a block, although we execute one that another proposer has.
-    let is_broadcast = |log: &ContractClassLog| {
-        log.contract_address == CONTRACT_CLASS_REGISTRY
-            && matches!(ContractClass::from_log(log.contract_address, &log.fields), Ok(None))
-    };
-    let mut class_logs = [&non_revertible, &revertible].into_iter().flat_map(|half| &half.effect.contract_class_logs);
-    if class_logs.any(is_broadcast) { Err(Invalid::FunctionBroadcast) } else { Ok(()) }
+    Private::of(tx)?.check_provable()
 }
 
 impl Private {
+    /// An official archiver stops for good at a log of the registry that it cannot read, and only publications are checked here. So we put
+    /// no broadcast into a block, although we execute one that another proposer has.
+    pub(crate) fn check_provable(&self) -> Result<(), Invalid> {
+        let has_broadcast = |half: &Half| {
+            let of_registry =
+                half.effect.contract_class_logs.iter().filter(|log| log.contract_address == CONTRACT_CLASS_REGISTRY);
+            of_registry.count() > half.published.classes.len()
+        };
+        if has_broadcast(&self.non_revertible) || has_broadcast(&self.revertible) {
+            Err(Invalid::FunctionBroadcast)
+        } else {
+            Ok(())
+        }
+    }
+
     pub(crate) fn of(tx: &Tx) -> Result<Self, Invalid> {
         let (spent, mut class_logs) = (spent_gas(tx)?, tx.contract_class_logs.iter());
         let mut half = |effects| Half::of(effects, &mut class_logs, &tx.data.constants);
@@ -131,7 +138,7 @@ pub(crate) const fn less(gas: Gas, by: Gas) -> Gas {
 }
 
 /// The kernels' count without what they have set aside for a teardown. That it covers the teardown's limit is all that bounds it.
-fn spent_gas(tx: &Tx) -> Result<Gas, Invalid> {
+pub(crate) fn spent_gas(tx: &Tx) -> Result<Gas, Invalid> {
     let (settings, counted) = (&tx.data.constants.gas_settings, tx.data.gas_used);
     let has_teardown = matches!(&tx.data.end, KernelEnd::Public(part) if !part.teardown.is_empty());
     let spent = if has_teardown { less(counted, settings.teardown_gas_limits) } else { counted };

@@ -7,8 +7,10 @@ const DEBUG_CELLS: usize = 125_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// A block, whose proposer may have a deadline.
-    Block(Option<Instant>),
+    /// A block that is built here, with the deadline for this transaction.
+    Build(Option<Instant>),
+    /// A block that is repeated, with its deadline.
+    Repeat(Option<Instant>),
     /// A wallet's question what would happen.
     Preview(Payment),
 }
@@ -24,7 +26,7 @@ pub enum Payment {
 
 impl Purpose {
     pub(crate) fn is_overdue(self) -> bool {
-        matches!(self, Self::Block(Some(deadline)) if Instant::now() >= deadline)
+        matches!(self, Self::Build(Some(deadline)) | Self::Repeat(Some(deadline)) if Instant::now() >= deadline)
     }
 
     pub(crate) fn waives_payment(self) -> bool {
@@ -33,7 +35,7 @@ impl Purpose {
 
     pub(crate) const fn debug_cells(self) -> usize {
         match self {
-            Self::Block(_) => 0,
+            Self::Build(_) | Self::Repeat(_) => 0,
             Self::Preview(_) => DEBUG_CELLS,
         }
     }

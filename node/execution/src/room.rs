@@ -32,6 +32,9 @@ impl Room {
         Self { mana: mana_limit, da_gas: MAX_GAS.da_gas.into(), fields: MAX_FIELDS }
     }
 
+    /// No limit at all.
+    pub const UNLIMITED: Self = Self { mana: u128::MAX, da_gas: u128::MAX, fields: usize::MAX };
+
     /// What a block leaves for the next one. It follows from what the blobs hold, so that it needs no execution.
     #[must_use]
     pub fn after(self, effects: &[TxEffect], mana: u64) -> Self {
@@ -50,11 +53,31 @@ impl Room {
         Self { mana: part(self.mana), da_gas: part(self.da_gas), fields: self.fields }
     }
 
-    pub(crate) fn plus(self, more: Self) -> Self {
-        Self { mana: self.mana + more.mana, da_gas: self.da_gas + more.da_gas, fields: self.fields + more.fields }
+    /// Returns a part of the gas and of the blob fields.
+    #[must_use]
+    pub fn percent(self, percent: u8) -> Self {
+        Self { fields: self.fields.saturating_mul(percent.into()) / 100, ..self.share(1, percent.into()) }
     }
 
-    pub(crate) fn min(self, other: Self) -> Self {
+    /// Returns the sum in each dimension.
+    #[must_use]
+    pub fn plus(self, more: Self) -> Self {
+        Self {
+            mana: self.mana.saturating_add(more.mana),
+            da_gas: self.da_gas.saturating_add(more.da_gas),
+            fields: self.fields.saturating_add(more.fields),
+        }
+    }
+
+    /// Returns the larger value in each dimension.
+    #[must_use]
+    pub fn max(self, other: Self) -> Self {
+        Self { mana: self.mana.max(other.mana), da_gas: self.da_gas.max(other.da_gas), fields: self.fields.max(other.fields) }
+    }
+
+    /// Returns the smaller value in each dimension.
+    #[must_use]
+    pub fn min(self, other: Self) -> Self {
         Self { mana: self.mana.min(other.mana), da_gas: self.da_gas.min(other.da_gas), fields: self.fields.min(other.fields) }
     }
 }

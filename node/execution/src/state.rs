@@ -1,5 +1,6 @@
 //! What the next transaction of a block finds.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ollin_avm::Program;
@@ -23,6 +24,8 @@ pub(crate) struct State {
     pub(crate) fork: Fork,
     /// By this block and by those before it that are not on disk.
     pub(crate) published: Arc<Published>,
+    /// The addresses of the instances that this block has published.
+    pub(crate) new_instances: BTreeSet<Fr>,
     pub(crate) conditions: Conditions,
     pub(crate) runtime: Arc<Runtime>,
 }
@@ -39,20 +42,35 @@ impl State {
         }
     }
 
-    /// The class of a contract at the block's time. An upgrade has a delay, so that no write of the running transaction changes it.
+    /// Returns the class that a contract runs in this block. As on official nodes, it follows from the announcements of earlier blocks.
     ///
-    /// Source: npm @aztec/stdlib 4.1.2, `src/delayed_public_mutable`.
+    /// Source: npm @aztec/simulator 4.1.2, `src/public/public_db_sources.ts`; npm @aztec/archiver 4.1.2, `src/store/contract_instance_store.ts`.
     pub(crate) fn current_class(&self, instance: &ContractInstance) -> Result<Fr, ReadError> {
-        let entry = silo::map_slot(UPGRADES, instance.address);
-        let read =
-            |offset| self.fork.public_data(public_data_slot(INSTANCE_REGISTRY, [entry, Fr::from_u64(offset)].into_iter().sum()));
-        if read(3)?.is_zero() {
+        if self.new_instances.contains(&instance.address) {
             return Ok(instance.original_class_id);
         }
-        let changes_at: u32 = read(0)?.to_u256().wrapping_to();
-        let class_id = read(if self.conditions.timestamp < changes_at.into() { 1 } else { 2 })?;
-        Ok(if class_id.is_zero() { instance.original_class_id } else { class_id })
+        let update = match self.published.updates.get(&instance.address) {
+            Some((_, update)) => Some(*update),
+            None => self.runtime.contracts.update(instance.address, self.conditions.block)?,
+        };
+        Ok(update.and_then(|update| update.class_at(self.conditions.timestamp)).unwrap_or(instance.original_class_id))
     }
+}
+
+/// Returns the class that the registry's storage gives a contract at `timestamp`. `read` reads a slot of the public data tree.
+///
+/// It can differ from the announced one: the storage has only 32 bits for the time of change.
+///
+/// Source: npm @aztec/stdlib 4.1.2, `src/delayed_public_mutable`.
+pub(crate) fn stored_class<E>(instance: &ContractInstance, timestamp: u64, read: impl Fn(Fr) -> Result<Fr, E>) -> Result<Fr, E> {
+    let entry = silo::map_slot(UPGRADES, instance.address);
+    let read = |offset| read(public_data_slot(INSTANCE_REGISTRY, [entry, Fr::from_u64(offset)].into_iter().sum()));
+    if read(3)?.is_zero() {
+        return Ok(instance.original_class_id);
+    }
+    let changes_at: u32 = read(0)?.to_u256().wrapping_to();
+    let class_id = read(if timestamp < changes_at.into() { 1 } else { 2 })?;
+    Ok(if class_id.is_zero() { instance.original_class_id } else { class_id })
 }
 
 /// The block that a transaction is judged for.

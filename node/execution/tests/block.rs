@@ -68,7 +68,7 @@ fn the_transactions_of_an_official_network_have_its_effects_and_roots() {
         let (mut block, mut effects) = (on(fork, conditions), Vec::new());
         for entry in list(&expected["txs"]) {
             let body = list(&bodies).iter().find(|body| body["name"] == entry["name"]).unwrap();
-            block.offer(&Tx::from_bytes(&spelled_out(&body["bytes"])).unwrap(), None).unwrap();
+            block.offer(&Tx::from_bytes(&spelled_out(&body["bytes"])).unwrap(), Room::UNLIMITED, None).unwrap();
             effects.push(spelled_out(&entry["effect"]));
         }
         let (content, sealed) = block.seal().unwrap();
@@ -84,7 +84,7 @@ fn the_transactions_of_an_official_network_have_its_effects_and_roots() {
 fn what_is_left_out_says_why_and_leaves_no_trace() {
     let ((mut block, _one), (mut clean, _other)) = (begin(CONDITIONS), begin(CONDITIONS));
     let first = test_transaction(7, 0);
-    block.offer(&first, None).and_then(|()| clean.add(&first)).unwrap();
+    block.offer(&first, Room::UNLIMITED, None).and_then(|()| clean.add(&first)).unwrap();
     let of_registry = ContractClassLogHash { value: Fr::from_u64(1), length: 1, contract_address: CONTRACT_CLASS_REGISTRY };
     let mut broadcast = changed(1, |tx| end(tx).contract_class_logs = Padded::new(vec![of_registry]).unwrap());
     broadcast.contract_class_logs.push(Padded::default());
@@ -105,34 +105,38 @@ fn what_is_left_out_says_why_and_leaves_no_trace() {
         (changed(1, |tx| end(tx).private_logs = logs(1, 17)), "not as long as it says"),
     ];
     for (tx, words) in cases {
-        let left = block.offer(&tx, None).unwrap_err().to_string();
+        let left = block.offer(&tx, Room::UNLIMITED, None).unwrap_err().to_string();
         assert!(left.contains(words), "{left}");
     }
     let in_time = changed(1, |tx| tx.expiry = Expiry::new(1_000));
-    block.offer(&in_time, None).and_then(|()| clean.add(&in_time)).unwrap();
+    block.offer(&in_time, Room::UNLIMITED, None).and_then(|()| clean.add(&in_time)).unwrap();
     assert_eq!(block.seal().unwrap().0, clean.seal().unwrap().0);
 }
 
 #[test]
-fn a_proposer_goes_by_the_gas_that_is_allowed_and_whoever_repeats_by_the_gas_that_is_used() {
+fn a_block_goes_by_the_gas_that_is_used_and_not_by_the_limits() {
     let (mut block, _database) = begin(Conditions { mana_limit: 1_200_000, ..CONDITIONS });
     let generous = |seed| changed(seed, |tx| tx.constants.gas_settings.gas_limits.l2_gas = 1_000_000);
-    block.offer(&generous(1), None).unwrap();
-    assert!(matches!(block.offer(&generous(2), None), Err(Left::NoRoom)));
-    block.add(&generous(2)).unwrap();
+    block.offer(&generous(1), Room::UNLIMITED, None).unwrap();
+    assert!(matches!(block.offer(&generous(2), Room::of_checkpoint(1_000_000), None), Err(Left::NoRoom)));
+    block.offer(&generous(2), Room::UNLIMITED, None).unwrap();
     assert!(matches!(block.add(&generous(3)), Err(Left::NoRoom)));
 }
 
 #[test]
 fn a_block_ends_where_the_blobs_do_whatever_gas_its_transactions_admit_to() {
     let (mut block, _database) = begin(CONDITIONS);
-    let taken =
-        (0..30).filter(|seed| block.offer(&changed(*seed, |tx| end(tx).private_logs = logs(64, 16)), None).is_ok()).count();
+    let taken = (0..30)
+        .filter(|seed| block.offer(&changed(*seed, |tx| end(tx).private_logs = logs(64, 16)), Room::UNLIMITED, None).is_ok())
+        .count();
     assert_eq!(taken, 22, "1,098 fields each");
     // 412 fields are left, of which 10 go to all but the logs.
-    assert!(matches!(block.offer(&changed(30, |tx| end(tx).private_logs = logs(31, 12)), None), Err(Left::NoRoom)));
-    block.offer(&changed(31, |tx| end(tx).private_logs = logs(39, 9)), None).unwrap();
-    block.offer(&changed(32, |tx| end(tx).private_logs = logs(1, 1)), None).unwrap();
+    assert!(matches!(
+        block.offer(&changed(30, |tx| end(tx).private_logs = logs(31, 12)), Room::UNLIMITED, None),
+        Err(Left::NoRoom)
+    ));
+    block.offer(&changed(31, |tx| end(tx).private_logs = logs(39, 9)), Room::UNLIMITED, None).unwrap();
+    block.offer(&changed(32, |tx| end(tx).private_logs = logs(1, 1)), Room::UNLIMITED, None).unwrap();
     let inputs = CheckpointInputs {
         checkpoint: CheckpointNumber::new(1),
         first_block: BlockNumber::new(1),
@@ -152,7 +156,8 @@ fn a_later_block_has_what_the_earlier_ones_have_left_of_blobs_and_mana() {
     };
     let mut builder = CheckpointBuilder::begin(&ChainState::genesis(), inputs).unwrap();
     let (mut first, _database) = begin(CONDITIONS);
-    (0..22).for_each(|seed| first.offer(&changed(seed, |tx| end(tx).private_logs = logs(64, 16)), None).unwrap());
+    (0..22)
+        .for_each(|seed| first.offer(&changed(seed, |tx| end(tx).private_logs = logs(64, 16)), Room::UNLIMITED, None).unwrap());
     let (content, sealed) = first.seal().unwrap();
     let closed = sealed.close(builder.add(&content).unwrap().hash).unwrap();
     let second = |mana_limit| {

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use ollin_avm::{Assembler, End, Halt, Limit, Opcode, Tag};
 use ollin_dev_l1::Funded;
 use ollin_execution::{
-    AllowList, Block, Conditions, Failure, Invalid, Left, Payment, Published, Runtime, check_provable, deployment_nullifier,
+    AllowList, Block, Conditions, Failure, Invalid, Left, Payment, Published, Room, Runtime, check_provable, deployment_nullifier,
 };
 use ollin_protocol::field::Fr;
 use ollin_protocol::hash::{poseidon2_hash_bytes, poseidon2_hash_with_separator};
-use ollin_protocol::tx::{CONTRACT_CLASS_REGISTRY, ContractClass, ContractClassLogHash, ContractUpdate, PrivateLog, Tx};
+use ollin_protocol::tx::{CONTRACT_CLASS_REGISTRY, ContractClass, ContractClassLogHash, PrivateLog, Tx};
 use ollin_world_state::Fork;
 
 use crate::database::Database;
@@ -111,17 +111,41 @@ fn a_publication_that_was_reverted_is_gone_although_its_code_is_cached() {
     assert_eq!(logs, [(0, 0), (1, 1)]);
 }
 
-#[test]
-fn an_upgrade_takes_effect_at_the_second_that_the_registry_announces() {
+/// Has the first of two contracts, which return 1 and 2, announce an upgrade to the other's class, after it has set its delay.
+fn upgraded(delay: u64) -> (Chain, Fr, Arc<Published>) {
     let (mut chain, [contract, _]) = Chain::with([constant(1), constant(2)], "");
-    let update = Call { sender: contract, ..call(Fr::from_u64(2), &[selector("update((Field))"), class_of(101)]) };
+    let ask = |function, argument| Call { sender: contract, ..call(Fr::from_u64(2), &[selector(function), argument]) };
+    let calls = [ask("set_update_delay(u64)", Fr::from_u64(delay)), ask("update((Field))", class_of(101))];
     let class_nullifier = poseidon2_hash_with_separator(&[CONTRACT_CLASS_REGISTRY, class_of(101)], 57_496_191);
     chain.fork.insert_nullifier(class_nullifier).unwrap();
-    let effect = chain.block(CONDITIONS).simulate(&transaction(1, &[], &[update], None)).unwrap().effect;
+    let effect = chain.block(CONDITIONS).simulate(&transaction(1, &[], &calls, None)).unwrap().effect;
     chain.fork.apply(&effect).unwrap();
-    let announced = ContractUpdate::from_log(&effect.public_logs[0]).unwrap().timestamp;
-    let at = |timestamp| answer(&chain.block(Conditions { timestamp, ..CONDITIONS }), contract);
-    assert_eq!([announced - 1, announced].map(at), [1, 2]);
+    (chain, contract, Arc::new(Published::of(&[effect])))
+}
+
+#[test]
+fn an_upgrade_takes_effect_at_the_second_that_the_registry_announces() {
+    // The registry keeps only 32 bits of a delay.
+    for (asked, delay) in [(100_000, 100_000), ((1 << 32) + 24, 24)] {
+        let (chain, contract, published) = upgraded(asked);
+        let announced = published.updates[&contract].1.timestamp;
+        assert_eq!(announced, CONDITIONS.timestamp + delay);
+        for (timestamp, expected) in [(announced - 1, 1), (announced, 2), (announced + 1, 2)] {
+            let mut block = chain.block(Conditions { timestamp, ..CONDITIONS }).knowing(Arc::clone(&published));
+            assert_eq!(answer(&block, contract), expected);
+            block.offer(&calling(2, contract), Room::UNLIMITED, None).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_contract_whose_stored_time_of_change_has_wrapped_runs_its_announced_class_and_enters_no_block_of_ours() {
+    let (chain, contract, published) = upgraded(u32::MAX.into());
+    let mut block = chain.block(CONDITIONS).knowing(published);
+    assert_eq!(answer(&block, contract), 1);
+    let left = block.offer(&calling(2, contract), Room::UNLIMITED, None).unwrap_err();
+    assert!(matches!(left, Left::Failed(Failure::DisputedClass(address)) if address == contract), "{left}");
+    block.add(&calling(2, contract)).unwrap();
 }
 
 #[test]
@@ -138,7 +162,7 @@ fn fee_juice_that_the_setup_claims_pays_for_the_transaction() {
     for short in [claiming(NOBODY, enough - 1), claiming(ONE, enough)] {
         assert_eq!(block.validate(&short).unwrap().all(), [Invalid::Balance]);
     }
-    block.offer(&claiming(NOBODY, enough), None).unwrap();
+    block.offer(&claiming(NOBODY, enough), Room::UNLIMITED, None).unwrap();
     let effect = block.seal().unwrap().0.effects.remove(0);
     assert_eq!(effect.public_data_writes.iter().map(|write| write.value).chain([effect.transaction_fee]).sum::<Fr>(), limit);
 }
@@ -172,8 +196,8 @@ fn a_deadline_inside_a_transaction_takes_back_that_one_alone() {
     let slow = endless(Assembler::default().op(Opcode::Sstore, &[1, 1]), |code| code.op(Opcode::Poseidon2, &[1, 1]));
     let (chain, [quick, slow]) = Chain::with([constant(1), slow], "");
     let (mut built, mut repeated, late) = (chain.block(CONDITIONS), chain.block(CONDITIONS), calling(2, slow));
-    built.offer(&calling(1, quick), None).unwrap();
-    assert!(matches!(built.offer(&late, Some(Instant::now() + Duration::from_millis(5))), Err(Left::NoTime)));
+    built.offer(&calling(1, quick), Room::UNLIMITED, None).unwrap();
+    assert!(matches!(built.offer(&late, Room::UNLIMITED, Some(Instant::now() + Duration::from_millis(5))), Err(Left::NoTime)));
     repeated.add(&calling(1, quick)).unwrap();
     assert_eq!(built.seal().unwrap().0, repeated.seal().unwrap().0);
 }
