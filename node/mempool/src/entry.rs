@@ -1,10 +1,13 @@
 //! What the pool's rules need to know of a transaction. Its body, a thousand times larger, stays on disk.
 
-use ollin_execution::claimed_fee_juice;
+use ollin_execution::{LeastCost, claimed_fee_juice};
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{Expiry, Tx, TxHash};
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
+
+/// The priority fee and the hash of a transaction.
+pub(crate) type Priority = (u128, TxHash);
 
 /// One transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +30,9 @@ pub(crate) struct Entry {
     /// The fee juice that it brings its payer from L1. Stored behind the rest, where records without it end.
     #[serde(skip)]
     pub(crate) claimed: Fr,
+    /// Not stored: it is read from the body at a start.
+    #[serde(skip)]
+    pub(crate) cost: LeastCost,
 }
 
 impl Entry {
@@ -45,6 +51,7 @@ impl Entry {
             bytes: tx.size(),
             received_ms,
             claimed: claimed_fee_juice(tx),
+            cost: LeastCost::of(tx),
         }
     }
 
@@ -58,7 +65,7 @@ impl Entry {
     }
 
     /// The greater comes first. The hash makes the order the same on every replica.
-    pub(crate) const fn priority(&self) -> (u128, TxHash) {
+    pub(crate) const fn priority(&self) -> Priority {
         (self.priority_fee, self.hash)
     }
 }

@@ -78,6 +78,8 @@ async fn answer(mempool: &Mempool, from: ReplicaId, request: Request) -> Result<
             mempool.await_anchor(&tx).await;
             Ok(POOL.encode(&take(mempool, tx).await?))
         }
+        // A replica that has lost L1 still counts as pending what the others have long mined.
+        Request::Pending if !mempool.pool().is_current() => Ok(POOL.encode(&Vec::<TxHash>::new())),
         Request::Pending => mempool.blocking(|pool| Ok(POOL.encode(&pool.pending()))).await,
         Request::Bodies(hashes) => {
             let read = move |pool: &Pool| {
@@ -123,7 +125,17 @@ async fn compare_with(mempool: &Mempool, replica: ReplicaId, tried: &mut BTreeSe
     let mut lacking: Vec<TxHash> = mempool.ask(replica, &Request::Pending).await.unwrap_or_default();
     lacking.truncate(MAX_PENDING);
     lacking.retain(|hash| !tried.contains(hash) && !mempool.pool().index.read().has_admitted(*hash));
-    let mut fetched = pin!(mempool.fetch(replica, lacking));
+    // A replica of an earlier release, or one that is a block behind, lists mined transactions too.
+    let split = move |pool: &Pool| {
+        let (mut mined, mut unknown) = (Vec::new(), Vec::new());
+        for hash in lacking {
+            if pool.archiver.block_of(hash)?.is_some() { mined.push(hash) } else { unknown.push(hash) }
+        }
+        Ok((mined, unknown))
+    };
+    let (mined, unknown) = mempool.blocking(split).await?;
+    tried.extend(mined);
+    let mut fetched = pin!(mempool.fetch(replica, unknown));
     while let Some(tx) = fetched.next().await {
         tried.insert(tx.hash);
         take(mempool, tx).await?;

@@ -2,18 +2,19 @@
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/mem_pools/tx_pool_v2`.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use alloy_primitives::U256;
-use ollin_execution::{AllowList, MAX_TRANSACTIONS, ValidatorLimits};
+use ollin_execution::{AllowList, LeastCost, MAX_TRANSACTIONS, ValidatorLimits};
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::{BlockNumber, Slot};
 
 use crate::entry::Entry;
 use crate::error::Refusal;
+use crate::pending::{Pending, Totals};
+use crate::suspects::Suspects;
 
 /// The most that [`PoolConfig::max_pending`] can be.
 pub const MAX_PENDING: usize = 16_384;
@@ -62,6 +63,21 @@ pub enum Standing {
     Unknown,
 }
 
+/// A pending transaction, with what a proposer needs to know before it reads the body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Candidate {
+    /// The transaction's hash.
+    pub hash: TxHash,
+    /// The account that pays its fee.
+    pub payer: Fr,
+    /// The cost of its private part.
+    pub cost: LeastCost,
+    /// Whether it has public calls, and a transaction of the same payer has lately failed in a block without paying.
+    pub has_failed_payer: bool,
+    /// Whether its public calls were lately run for a block that then had no time or room for it.
+    pub was_taken_back: bool,
+}
+
 /// Who brings a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
@@ -87,13 +103,19 @@ pub(crate) enum Change {
 /// The entries of a pool.
 #[derive(Debug, Default)]
 pub(crate) struct Index {
-    pending: BTreeMap<TxHash, Entry>,
+    pending: Pending,
     mined: BTreeMap<TxHash, (BlockNumber, Entry)>,
     /// Fetched for a block of that slot, which L1 does not hold yet. These count against no limit of the pool.
     held: BTreeMap<TxHash, (Slot, Entry)>,
     /// Named in a draft or in a proposal of that slot.
     protected: BTreeMap<TxHash, Slot>,
     dropped: VecDeque<(TxHash, String)>,
+    /// Payers of which a transaction with public calls has failed in a block.
+    failed_payers: Suspects<Fr>,
+    /// Transactions whose public calls were run for a block of ours, and then left out for want of time or room.
+    taken_back: Suspects<TxHash>,
+    /// The slot that is open on L1.
+    slot: Slot,
 }
 
 impl Default for PoolConfig {
@@ -123,43 +145,89 @@ impl PoolConfig {
 impl Index {
     /// What it takes to admit a valid transaction whose payer owns `balance`.
     pub(crate) fn admit(&self, new: Entry, source: Source, balance: Fr, config: &PoolConfig) -> Result<Vec<Change>, Refusal> {
-        let (spent, offered): (BTreeSet<&Fr>, _) = (new.nullifiers.iter().collect(), new.priority_fee);
-        let mut out = BTreeMap::new();
-        for rival in self.pending.values().filter(|old| old.nullifiers.iter().any(|nullifier| spent.contains(nullifier))) {
+        let (offered, mut out) = (new.priority_fee, BTreeMap::new());
+        for rival in new.nullifiers.iter().flat_map(|nullifier| self.pending.spending(*nullifier)) {
             if self.is_protected(rival.hash) {
                 return Err(Refusal::Drafted(rival.hash));
             }
             config.outbids(&new, rival, source).map_err(|required| Refusal::Conflict { rival: rival.hash, required, offered })?;
             out.insert(rival.hash, format!("Replaced by tx {}", new.hash));
         }
-        let of_payer = self.pending.values().filter(|old| old.payer == new.payer && !out.contains_key(&old.hash));
-        for (hash, refusal) in self.uncovered(of_payer.chain([&new]).collect(), balance) {
+        for (hash, refusal) in self.uncovered_with(&new, &out, balance) {
             if hash == new.hash {
                 return Err(refusal);
             }
             out.insert(hash, refusal.to_string());
         }
-        let waiting = self.pending.values().filter(|old| !out.contains_key(&old.hash) && !self.is_protected(old.hash));
-        if waiting.clone().count() >= config.max_pending
-            && let Some(worst) = waiting.min_by_key(|old| old.priority())
-        {
-            config.outbids(&new, worst, source).map_err(|required| Refusal::Full { required, offered })?;
-            out.insert(worst.hash, "The pool is full of txs with a higher priority fee".to_owned());
-        }
+        out.extend(self.make_room(&new, source, &out, config)?);
         Ok(out.into_iter().map(|(hash, reason)| Change::Dropped(hash, reason)).chain([Change::Pending(new)]).collect())
     }
 
-    /// Those of one payer that `balance` does not cover, when the better ones are paid first.
-    pub(crate) fn uncovered(&self, mut entries: Vec<&Entry>, balance: Fr) -> Vec<(TxHash, Refusal)> {
-        entries.sort_by_cached_key(|entry| Reverse((self.is_protected(entry.hash), entry.priority())));
-        let mut left: U256 = balance.to_u256();
-        let mut uncovered = Vec::new();
-        for entry in entries {
-            let (available, required) = (left.saturating_add(entry.claimed.to_u256()), entry.fee_limit.to_u256());
-            if required <= available || self.is_protected(entry.hash) {
-                left = available.saturating_sub(required);
-            } else {
-                uncovered.push((entry.hash, Refusal::Balance { payer: entry.payer, left: available, required }));
+    /// Returns the transaction that has to go, with the reason, if the pool is full although `leaving` go.
+    fn make_room(
+        &self,
+        new: &Entry,
+        source: Source,
+        leaving: &BTreeMap<TxHash, String>,
+        config: &PoolConfig,
+    ) -> Result<Option<(TxHash, String)>, Refusal> {
+        let staying = self.pending.len().saturating_sub(leaving.len());
+        let drafted = || self.protected.keys().filter(|hash| self.is_pending(**hash)).count();
+        if staying < config.max_pending || staying.saturating_sub(drafted()) < config.max_pending {
+            return Ok(None);
+        }
+        let may_go = |old: &&Entry| !leaving.contains_key(&old.hash) && !self.is_protected(old.hash);
+        // A transaction that fails never pays the priority fee that it offers, so that fee must neither win nor keep a place.
+        let mut of_failed_payers = self.failed_payers.all().flat_map(|payer| self.pending.of_payer(payer)).filter(may_go);
+        let worst = match (self.has_failed_payer(new), of_failed_payers.find(|old| old.cost.has_public_calls)) {
+            (false, Some(old)) => {
+                return Ok(Some((old.hash, "The pool is full, and a tx of its fee payer has failed unpaid".to_owned())));
+            }
+            (false, None) => self.pending.worst_first().find(may_go),
+            (true, None) => return Err(Refusal::FailedPayer(new.payer)),
+            (true, old) => old,
+        };
+        let Some(worst) = worst else { return Ok(None) };
+        config.outbids(new, worst, source).map_err(|required| Refusal::Full { required, offered: new.priority_fee })?;
+        Ok(Some((worst.hash, "The pool is full of txs with a higher priority fee".to_owned())))
+    }
+
+    /// Returns the transactions of a payer that `balance` does not cover, when the better ones are paid first.
+    pub(crate) fn uncovered(&self, payer: Fr, balance: Fr) -> Vec<(TxHash, Refusal)> {
+        self.uncovered_among(self.pending.of_payer(payer), self.pending.totals(payer), balance)
+    }
+
+    /// Does the same as [`Self::uncovered`] for the payer of `new`, as if `new` had come and `leaving` had gone.
+    fn uncovered_with(&self, new: &Entry, leaving: &BTreeMap<TxHash, String>, balance: Fr) -> Vec<(TxHash, Refusal)> {
+        let left = leaving.keys().filter_map(|hash| self.pending.get(*hash)).filter(|old| old.payer == new.payer);
+        let totals = left.fold(self.pending.totals(new.payer), Totals::minus).plus(new);
+        let staying = || self.pending.of_payer(new.payer).filter(|old| !leaving.contains_key(&old.hash));
+        let is_worse = |old: &&Entry| old.priority() < new.priority();
+        self.uncovered_among(staying().take_while(is_worse).chain([new]).chain(staying().skip_while(is_worse)), totals, balance)
+    }
+
+    /// Looks only at the worst entries, until the balance covers all the rest. Drafted transactions are always paid first.
+    fn uncovered_among<'a>(
+        &self,
+        worst_first: impl Iterator<Item = &'a Entry>,
+        mut totals: Totals,
+        balance: Fr,
+    ) -> Vec<(TxHash, Refusal)> {
+        let (balance, mut doubtful): (U256, _) = (balance.to_u256(), Vec::new());
+        for entry in worst_first.filter(|entry| !self.is_protected(entry.hash)) {
+            if totals.fee_limits <= balance {
+                break;
+            }
+            totals = totals.minus(entry);
+            doubtful.push(entry);
+        }
+        let (mut left, mut uncovered) = (balance.saturating_add(totals.claims).saturating_sub(totals.fee_limits), Vec::new());
+        for entry in doubtful.into_iter().rev() {
+            let Totals { fee_limits: required, claims } = Totals::of(entry);
+            let available = left.saturating_add(claims);
+            match available.checked_sub(required) {
+                Some(rest) => left = rest,
+                None => uncovered.push((entry.hash, Refusal::Balance { payer: entry.payer, left: available, required })),
             }
         }
         uncovered
@@ -177,7 +245,7 @@ impl Index {
         match change {
             Change::Pending(entry) => {
                 self.remove(entry.hash);
-                self.pending.insert(entry.hash, entry);
+                self.pending.insert(entry);
             }
             Change::Held(entry, slot) => drop(self.held.insert(entry.hash, (slot, entry))),
             Change::Mined(hash, block) => {
@@ -215,6 +283,24 @@ impl Index {
     /// Drafts of earlier slots can no longer land.
     pub(crate) fn begin_slot(&mut self, slot: Slot) {
         self.protected.retain(|_, drafted| *drafted >= slot);
+        self.failed_payers.expire(slot);
+        self.taken_back.expire(slot);
+        self.slot = slot;
+    }
+
+    /// Notes that a pending transaction has failed in a block. Only public calls can have made that expensive.
+    pub(crate) fn note_failed(&mut self, hash: TxHash) {
+        if let Some(entry) = self.pending.get(hash).filter(|entry| entry.cost.has_public_calls) {
+            self.failed_payers.note(entry.payer, self.slot);
+        }
+    }
+
+    pub(crate) fn note_taken_back(&mut self, hash: TxHash) {
+        self.taken_back.note(hash, self.slot);
+    }
+
+    fn has_failed_payer(&self, entry: &Entry) -> bool {
+        entry.cost.has_public_calls && self.failed_payers.contains(entry.payer)
     }
 
     pub(crate) fn is_protected(&self, hash: TxHash) -> bool {
@@ -222,7 +308,7 @@ impl Index {
     }
 
     pub(crate) fn is_pending(&self, hash: TxHash) -> bool {
-        self.pending.contains_key(&hash)
+        self.pending.get(hash).is_some()
     }
 
     /// Tells whether the transaction has passed admission, or is on the chain.
@@ -242,31 +328,41 @@ impl Index {
         dropped.map_or(Standing::Unknown, |(_, reason)| Standing::Dropped(reason.clone()))
     }
 
-    pub(crate) fn pending(&self) -> impl Iterator<Item = &Entry> {
-        self.pending.values()
+    pub(crate) const fn pending(&self) -> &Pending {
+        &self.pending
     }
 
-    pub(crate) fn mined(&self) -> impl Iterator<Item = &Entry> {
-        self.mined.values().map(|(_, entry)| entry)
+    /// Returns the transactions that were mined in blocks after `block`.
+    pub(crate) fn mined_after(&self, block: BlockNumber) -> impl Iterator<Item = &Entry> {
+        self.mined.values().filter(move |(mined_in, _)| *mined_in > block).map(|(_, entry)| entry)
     }
 
-    /// Those that wait and are `wanted`, the best first.
-    pub(crate) fn best(&self, wanted: impl Fn(&Entry) -> bool) -> Vec<TxHash> {
-        let mut best: Vec<_> = self.pending().filter(|entry| wanted(entry)).map(Entry::priority).collect();
-        best.sort_unstable();
-        best.into_iter().rev().map(|(_, hash)| hash).collect()
+    /// Returns the hashes of the pending transactions, the best first.
+    pub(crate) fn best(&self) -> Vec<TxHash> {
+        self.pending.worst_first().rev().map(|entry| entry.hash).collect()
+    }
+
+    /// Returns the pending transactions that are `wanted`, the best first.
+    pub(crate) fn candidates(&self, wanted: impl Fn(&Entry) -> bool) -> impl Iterator<Item = Candidate> {
+        self.pending.worst_first().rev().filter(move |entry| wanted(entry)).map(|entry| Candidate {
+            hash: entry.hash,
+            payer: entry.payer,
+            cost: entry.cost,
+            has_failed_payer: self.has_failed_payer(entry),
+            was_taken_back: self.taken_back.contains(entry.hash),
+        })
     }
 
     pub(crate) fn summary(&self) -> PoolSummary {
         PoolSummary {
             pending: self.pending.len(),
-            bytes: self.pending().map(|entry| entry.bytes).sum(),
-            oldest_received_ms: self.pending().map(|entry| entry.received_ms).min(),
+            bytes: self.pending.all().map(|entry| entry.bytes).sum(),
+            oldest_received_ms: self.pending.all().map(|entry| entry.received_ms).min(),
         }
     }
 
     fn remove(&mut self, hash: TxHash) -> Option<Entry> {
-        self.pending.remove(&hash).or_else(|| Some(self.mined.remove(&hash)?.1)).or_else(|| Some(self.held.remove(&hash)?.1))
+        self.pending.remove(hash).or_else(|| Some(self.mined.remove(&hash)?.1)).or_else(|| Some(self.held.remove(&hash)?.1))
     }
 }
 

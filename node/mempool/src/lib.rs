@@ -17,18 +17,21 @@
 mod entry;
 mod error;
 mod exchange;
+mod follow;
 mod form;
 mod held;
 mod index;
 mod mempool;
 mod message;
+mod pending;
 mod pool;
 mod store;
+mod suspects;
 
 pub use error::{PoolError, Refusal};
 pub use exchange::Exchange;
 pub use form::{BadBody, CheckedTx};
-pub use index::{MAX_PENDING, PoolConfig, PoolSummary, Standing};
+pub use index::{Candidate, MAX_PENDING, PoolConfig, PoolSummary, Standing};
 pub use mempool::Mempool;
 pub use ollin_execution::{AllowList, ValidatorLimits};
 pub use pool::Pool;

@@ -1,25 +1,24 @@
 //! This replica's pool: index and store, kept in step with each other and with the chain.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ollin_archiver::{ArchiverHandle, Latest, Proposed};
-use ollin_execution::{Block, Conditions, Invalid, Reasons, Runtime, ValidatorLimits, check_provable};
+use ollin_execution::{Block, Conditions, Invalid, LeastCost, Reasons, Runtime, ValidatorLimits, check_provable};
 use ollin_l1::L1;
-use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::Slot;
-use ollin_world_state::{Tree, View};
+use ollin_world_state::View;
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 
 use crate::entry::Entry;
 use crate::error::{PoolError, Refusal};
+use crate::follow::Followed;
 use crate::form::{BadBody, CheckedTx, Form};
-use crate::index::{Change, Index, PoolConfig, PoolSummary, Source, Standing};
+use crate::index::{Candidate, Change, Index, PoolConfig, PoolSummary, Source, Standing};
 use crate::store::Store;
 
 /// The pool. What reads bodies or changes it blocks; the rest is answered from memory.
@@ -28,8 +27,8 @@ pub struct Pool {
     /// Wallets, replicas, the sequencer and the chain all change it. One at a time decides and writes to the disk while others read on;
     /// readers wait only while the result is applied.
     pub(crate) index: RwLock<Index>,
-    /// The hash of the tip and the slot that it was last brought in line with. Taken under `index`.
-    followed: Mutex<Option<(Fr, Slot)>>,
+    /// Taken under `index`.
+    pub(crate) followed: Mutex<Option<Followed>>,
     store: Store,
     config: PoolConfig,
     runtime: Arc<Runtime>,
@@ -48,11 +47,11 @@ pub(crate) enum Taken {
 pub(crate) type Writer<'a> = RwLockUpgradableReadGuard<'a, Index>;
 
 /// The chain that the next block will stand on.
-struct Present {
-    state: View,
-    proposed: Proposed,
-    slot: Slot,
-    conditions: Conditions,
+pub(crate) struct Present {
+    pub(crate) state: View,
+    pub(crate) proposed: Proposed,
+    pub(crate) slot: Slot,
+    pub(crate) conditions: Conditions,
 }
 
 impl Pool {
@@ -64,10 +63,15 @@ impl Pool {
         let form = Form { chain_id: l1.constants().chain_id, rollup_version: l1.constants().rollup_version };
         let (store, entries) = Store::open(directory, form)?;
         let mut index = Index::default();
-        for entry in entries {
-            let hash = entry.hash;
+        for mut entry in entries {
+            let (hash, block) = (entry.hash, archiver.block_of(entry.hash)?);
+            if block.is_none()
+                && let Some(tx) = store.body(hash).and_then(|bytes| Tx::from_bytes(&bytes).ok())
+            {
+                entry.cost = LeastCost::of(&tx);
+            }
             index.apply(Change::Pending(entry));
-            if let Some(block) = archiver.block_of(hash)? {
+            if let Some(block) = block {
                 index.apply(Change::Mined(hash, block));
             }
         }
@@ -127,15 +131,15 @@ impl Pool {
 
     /// All that wait, the best first.
     pub fn pending(&self) -> Vec<TxHash> {
-        self.index.read().best(|_| true)
+        self.index.read().best()
     }
 
-    /// Those that have waited long enough for a block and pay its price of L2 gas, the best first.
-    pub fn eligible(&self, fee_per_l2_gas: u128) -> Vec<TxHash> {
+    /// Returns up to `limit` transactions that have waited long enough for a block and pay its price of L2 gas, the best first.
+    pub fn eligible(&self, fee_per_l2_gas: u128, limit: usize) -> Vec<Candidate> {
         let now = now_ms();
         // Either way: a clock that was set back must not hold them up.
         let has_waited = |entry: &Entry| u128::from(now.abs_diff(entry.received_ms)) >= self.config.min_age.as_millis();
-        self.index.read().best(|entry| entry.max_fee >= fee_per_l2_gas && has_waited(entry))
+        self.index.read().candidates(|entry| entry.max_fee >= fee_per_l2_gas && has_waited(entry)).take(limit).collect()
     }
 
     /// A body. One that is damaged on disk is dropped, so that the other replicas are asked for it.
@@ -161,50 +165,10 @@ impl Pool {
         let mut index = self.index.upgradable_read();
         index.with_upgraded(|index| transactions.iter().for_each(|tx| index.protect(tx.hash, slot)));
         let new: Vec<&Tx> = transactions.iter().filter(|tx| !index.holds(tx.hash)).collect();
+        if let Some(followed) = self.followed.lock().as_mut() {
+            new.iter().for_each(|tx| followed.note_pending(tx.hash, None));
+        }
         self.change(&mut index, new.iter().map(|tx| Change::Pending(Entry::of(tx, now_ms()))).collect(), &new)
-    }
-
-    /// Brings the pool in line with the chain: what was mined, what came back, what can no longer be mined.
-    ///
-    /// # Errors
-    /// [`PoolError`]; the next call does what is left.
-    pub fn follow(&self) -> Result<(), PoolError> {
-        let slot = self.follow_admitted()?;
-        self.follow_held(slot)
-    }
-
-    /// Follows the chain with the pending and the mined transactions, and returns the slot that is open on L1.
-    fn follow_admitted(&self) -> Result<Slot, PoolError> {
-        let (mut index, mut followed) = (self.index.upgradable_read(), self.followed.lock());
-        let present = self.present(GasFees::default())?;
-        let now = (present.state.leaf_node(Tree::Archive, present.state.block().get())?, present.slot);
-        if *followed == Some(now) {
-            return Ok(present.slot);
-        }
-        let is_extension = match followed.take() {
-            Some((tip, _)) => present.state.find(Tree::Archive, tip)?.is_some(),
-            None => false,
-        };
-        let mut changes = Vec::new();
-        for entry in index.pending().chain(index.mined().filter(|_| !is_extension)) {
-            let back = || (!index.is_pending(entry.hash)).then(|| self.back_from_block(entry));
-            changes.extend(self.fate(entry, &present)?.or_else(back));
-        }
-        self.change(&mut index, changes, &[])?;
-        index.with_upgraded(|index| index.begin_slot(present.slot));
-        let finalized = self.archiver.view().borrow().tips.finalized.block;
-        let changes = [unpayable(&index, &present.state)?, index.settled(finalized)].concat();
-        self.change(&mut index, changes, &[])?;
-        *followed = Some(now);
-        Ok(present.slot)
-    }
-
-    /// Decides on a transaction whose block is gone. One that was only fetched for a stranger's block has not passed admission.
-    fn back_from_block(&self, entry: &Entry) -> Change {
-        match self.bytes(entry.hash).and_then(|bytes| check_provable(&Tx::from_bytes(&bytes).ok()?).err()) {
-            Some(reason) => Change::Dropped(entry.hash, reason.to_string()),
-            None => Change::Pending(entry.clone()),
-        }
     }
 
     /// Tells whether a transaction waits for a block.
@@ -255,14 +219,26 @@ impl Pool {
         }
         let balance = present.state.public_data(fee_juice_balance_slot(tx.data.fee_payer))?;
         match index.admit(Entry::of(tx, now_ms()), source, balance, &self.config) {
-            Ok(changes) => self.change(&mut index, changes, &[tx]).map(|()| Ok(Taken::New)),
+            Ok(changes) => {
+                if let Some(followed) = self.followed.lock().as_mut() {
+                    followed.note_pending(tx.hash, Some(&present.state));
+                }
+                self.change(&mut index, changes, &[tx]).map(|()| Ok(Taken::New))
+            }
             Err(refusal) => Ok(Err(refusal)),
         }
     }
 
-    /// Drops what failed in a block.
+    /// Remembers transactions whose public calls were run for a block that then had no time or room for them.
+    pub fn note_taken_back(&self, hashes: &[TxHash]) {
+        let mut index = self.index.write();
+        hashes.iter().for_each(|hash| index.note_taken_back(*hash));
+    }
+
+    /// Drops what failed in a block, and remembers the payers.
     pub(crate) fn fail(&self, failed: Vec<(TxHash, String)>) -> Result<(), PoolError> {
         let mut index = self.index.upgradable_read();
+        index.with_upgraded(|index| failed.iter().for_each(|(hash, _)| index.note_failed(*hash)));
         let waiting = failed.into_iter().filter(|(hash, _)| index.is_pending(*hash) && !index.is_protected(*hash));
         let changes = waiting.map(|(hash, reason)| Change::Dropped(hash, reason)).collect();
         self.change(&mut index, changes, &[])
@@ -277,34 +253,8 @@ impl Pool {
         Ok(if reasons.is_empty() && !fits { Invalid::GasLimitTooHigh.into() } else { reasons })
     }
 
-    /// What the chain has made of a transaction; `None` if it can still be mined.
-    fn fate(&self, entry: &Entry, present: &Present) -> Result<Option<Change>, PoolError> {
-        let dropped = |reason: Invalid| Ok(Some(Change::Dropped(entry.hash, reason.to_string())));
-        // By the blocks of `present`: one may have gone since, and the transaction would meet its own nullifiers.
-        if let Some(place) = present.proposed.place_of(entry.hash) {
-            return Ok(Some(Change::Mined(entry.hash, place.block)));
-        }
-        if let Some(block) = self.archiver.block_of(entry.hash)? {
-            // A block that came meanwhile is the next call's, which then knows whether it is still there.
-            return Ok((block <= present.state.block()).then_some(Change::Mined(entry.hash, block)));
-        }
-        if present.conditions.has_expired(entry.expiry) {
-            return dropped(Invalid::Expired);
-        }
-        // While its slot lasts, a block that a reorg took is published again.
-        if present.slot > entry.anchor_slot && present.state.find(Tree::Archive, entry.anchor)?.is_none() {
-            return dropped(Invalid::UnknownAnchor);
-        }
-        for nullifier in &entry.nullifiers {
-            if present.state.find(Tree::Nullifier, *nullifier)?.is_some() {
-                return dropped(Invalid::ExistingNullifier);
-            }
-        }
-        Ok(None)
-    }
-
     /// By L1's time and not by the clock, so that all replicas judge alike.
-    fn present(&self, gas_fees: GasFees) -> Result<Present, PoolError> {
+    pub(crate) fn present(&self, gas_fees: GasFees) -> Result<Present, PoolError> {
         let head = self.archiver.view().borrow().synced_at.ok_or(PoolError::NotSynced)?;
         let (schedule, Latest { state, proposed }) = (self.l1.schedule(), self.archiver.latest()?);
         let slot = schedule.slot_of_next_block(head.timestamp).unwrap_or_default();
@@ -328,20 +278,6 @@ impl Pool {
         index.with_upgraded(|index| changes.into_iter().for_each(|change| index.apply(change)));
         Ok(())
     }
-}
-
-/// Drops what the payers can no longer pay.
-fn unpayable(index: &Index, state: &View) -> Result<Vec<Change>, PoolError> {
-    let mut by_payer: BTreeMap<Fr, Vec<&Entry>> = BTreeMap::new();
-    for entry in index.pending() {
-        by_payer.entry(entry.payer).or_default().push(entry);
-    }
-    let mut changes = Vec::new();
-    for (payer, entries) in by_payer {
-        let uncovered = index.uncovered(entries, state.public_data(fee_juice_balance_slot(payer))?);
-        changes.extend(uncovered.into_iter().map(|(hash, refusal)| Change::Dropped(hash, refusal.to_string())));
-    }
-    Ok(changes)
 }
 
 pub(crate) fn now_ms() -> u64 {

@@ -88,7 +88,9 @@ impl Store {
 fn options() -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
-    options.set_max_open_files(64);
+    options.set_max_open_files(128);
+    // RocksDB divides that number among the shards, and a shard that is full closes files although others have room.
+    options.set_table_cache_num_shard_bits(0);
     options.set_keep_log_file_num(2);
     options.set_stats_dump_period_sec(0);
     options.set_write_buffer_size(8 << 20);
@@ -97,6 +99,7 @@ fn options() -> Options {
     // A body is read once or twice.
     let mut blocks = BlockBasedOptions::default();
     blocks.disable_cache();
+    blocks.set_bloom_filter(10.0, false);
     options.set_block_based_table_factory(&blocks);
     options
 }
@@ -146,6 +149,10 @@ mod tests {
         (store, tx)
     }
 
+    fn stored(tx: &Tx) -> Entry {
+        Entry { cost: Default::default(), ..Entry::of(tx, 5) }
+    }
+
     fn damage(store: &Store, key: &[u8]) {
         let mut value = store.db.get(key).unwrap().unwrap();
         value[40] ^= 1;
@@ -157,7 +164,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let (_, tx) = filled(directory.path());
         let (store, entries) = Store::open(directory.path(), FORM).unwrap();
-        assert_eq!((entries, store.body(tx.hash)), (vec![Entry::of(&tx, 5)], Some(tx.to_bytes())));
+        assert_eq!((entries, store.body(tx.hash)), (vec![stored(&tx)], Some(tx.to_bytes())));
         drop(store);
         let (store, entries) = Store::open(directory.path(), Form { rollup_version: 8, ..FORM }).unwrap();
         assert_eq!((entries, store.body(tx.hash)), (Vec::new(), None));
@@ -169,7 +176,7 @@ mod tests {
         let held = Change::Held(Entry::of(&tx, 5), ollin_protocol::units::Slot::new(9));
         Store::open(directory.path(), FORM).unwrap().0.write(&[held], &[&tx]).unwrap();
         let (store, pending) = Store::open(directory.path(), FORM).unwrap();
-        assert_eq!((pending, store.held().unwrap()), (Vec::new(), vec![Entry::of(&tx, 5)]));
+        assert_eq!((pending, store.held().unwrap()), (Vec::new(), vec![stored(&tx)]));
         store.write(&[Change::Settled(tx.hash)], &[]).unwrap();
         assert_eq!((store.held().unwrap(), store.body(tx.hash)), (Vec::new(), None));
     }

@@ -44,7 +44,7 @@ fn a_wallet_replaces_by_a_tenth_more_and_a_replica_by_priority() {
     assert_eq!(index.standing(hash(1)), Standing::Dropped(format!("Replaced by tx {}", hash(3))));
     assert!(add(&mut index, rival(2, 110), Source::Replica).is_err());
     add(&mut index, rival(4, 110), Source::Replica).unwrap();
-    assert_eq!(index.best(|_| true), [hash(4)]);
+    assert_eq!(index.best(), [hash(4)]);
     assert!(add(&mut pool([rival(1, 0)]), rival(2, 0), Source::Wallet).is_err(), "at least 1 more");
 }
 
@@ -53,13 +53,13 @@ fn a_full_pool_and_an_empty_purse_drop_the_worst() {
     let mut index = pool((1..=5).map(|number| entry(number, 10)));
     assert_eq!(add(&mut index, entry(6, 10), Source::Wallet), Err(Refusal::Full { required: 11, offered: 10 }));
     add(&mut index, entry(0, 11), Source::Wallet).unwrap();
-    assert_eq!(index.best(|_| true), [0, 5, 4, 3, 2].map(hash));
+    assert_eq!(index.best(), [0, 5, 4, 3, 2].map(hash));
 
     let of_one = |number, fee| Entry { payer: Fr::ZERO, ..entry(number, fee) };
     let mut index = pool((1..=3).map(|number| of_one(number, 10)));
     assert!(matches!(add(&mut index, of_one(4, 9), Source::Wallet), Err(Refusal::Balance { .. })));
     add(&mut index, of_one(4, 11), Source::Wallet).unwrap();
-    assert_eq!(index.best(|_| true), [4, 3, 2].map(hash));
+    assert_eq!(index.best(), [4, 3, 2].map(hash));
 }
 
 #[test]
@@ -100,10 +100,10 @@ fn pools_that_compare_come_to_hold_the_same_whatever_wallets_sent_to_whom() {
             drop(add(&mut pools[random.random_range(0..3)], sent, Source::Wallet));
         }
         for (from, to) in [(0, 1), (1, 2), (2, 0), (1, 0), (2, 1), (0, 2)].repeat(5) {
-            let lacking: Vec<Entry> = pools[from].pending().filter(|entry| !pools[to].holds(entry.hash)).cloned().collect();
+            let lacking: Vec<Entry> = pools[from].pending().all().filter(|entry| !pools[to].holds(entry.hash)).cloned().collect();
             lacking.into_iter().for_each(|entry| drop(add(&mut pools[to], entry, Source::Replica)));
         }
-        let [first, second, third] = pools.map(|pool| pool.best(|_| true));
+        let [first, second, third] = pools.map(|pool| pool.best());
         assert!(first == second && second == third && (1..=ROOM).contains(&first.len()), "seed {seed}");
     }
 }
@@ -122,10 +122,53 @@ fn claimed_fee_juice_pays_for_its_own_transaction_and_for_worse_ones() {
 fn a_held_transaction_is_served_but_neither_waits_nor_takes_room() {
     let (mut index, slot) = (pool((1..=5).map(|number| entry(number, 1))), Slot::new(9));
     index.apply(Change::Held(entry(6, 100), slot));
-    assert_eq!((index.standing(hash(6)), index.best(|_| true).len(), index.summary().pending), (Standing::Held, ROOM, ROOM));
+    assert_eq!((index.standing(hash(6)), index.best().len(), index.summary().pending), (Standing::Held, ROOM, ROOM));
     assert_eq!([slot, Slot::new(10)].map(|slot| index.room_to_hold(slot)), [MAX_TRANSACTIONS - 1, MAX_TRANSACTIONS]);
     index.protect(hash(6), Slot::new(10));
     assert_eq!(index.held().collect::<Vec<_>>(), [(hash(6), Slot::new(10))], "the next proposer lists it too");
     index.apply(Change::Mined(hash(6), BlockNumber::new(1)));
     assert_eq!((index.held().count(), index.has_admitted(hash(6))), (0, true));
+}
+
+#[test]
+fn the_transactions_that_a_balance_does_not_cover_are_those_of_a_walk_from_the_best_one() {
+    for seed in 0..500 {
+        let (mut random, mut index) = (StdRng::seed_from_u64(seed), Index::default());
+        for number in 0..12 {
+            let [fee_limit, claimed] =
+                [6, if number % 4 == 0 { 9 } else { 1 }].map(|bound| Fr::from_u64(random.random_range(0..bound)));
+            index.apply(Change::Pending(Entry {
+                payer: Fr::ZERO,
+                fee_limit,
+                claimed,
+                ..entry(number, random.random_range(0..5))
+            }));
+        }
+        index.apply(Change::Settled(hash(random.random_range(0..12))));
+        let balance: u64 = random.random_range(0..35);
+        let mut left = balance;
+        let walked = index.pending().worst_first().rev().filter(|entry| {
+            let rest = (left + entry.claimed.to_u64().unwrap()).checked_sub(entry.fee_limit.to_u64().unwrap());
+            left = rest.unwrap_or(left);
+            rest.is_none()
+        });
+        let found = index.uncovered(Fr::ZERO, Fr::from_u64(balance)).into_iter().map(|(hash, _)| hash);
+        assert_eq!(found.collect::<Vec<_>>(), walked.map(|entry| entry.hash).collect::<Vec<_>>(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_payer_that_has_failed_unpaid_cannot_keep_the_pool_full_with_fees_that_it_never_pays() {
+    let mut cost = LeastCost::default();
+    cost.has_public_calls = true;
+    let hostile = |number| Entry { payer: Fr::ZERO, fee_limit: Fr::ZERO, cost, ..entry(number, 1_000) };
+    let mut index = pool((1..=5).map(hostile));
+    assert!(matches!(add(&mut index, entry(10, 0), Source::Wallet), Err(Refusal::Full { .. })));
+    index.note_failed(hash(1));
+    assert!(index.candidates(|_| true).all(|candidate| candidate.has_failed_payer));
+    (10..14).for_each(|number| add(&mut index, entry(number, 0), Source::Wallet).unwrap());
+    add(&mut index, Entry { payer: Fr::ZERO, ..entry(14, 0) }, Source::Wallet).expect("a private one cannot fail");
+    assert_eq!(add(&mut index, hostile(6), Source::Wallet), Err(Refusal::FailedPayer(Fr::ZERO)));
+    index.begin_slot(Slot::new(100));
+    add(&mut index, hostile(6), Source::Wallet).unwrap();
 }

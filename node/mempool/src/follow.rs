@@ -1,0 +1,222 @@
+//! Keeps the pool in line with the chain: what was mined, what came back, and what can no longer be mined.
+//!
+//! Only the transactions that new or lost blocks touch are judged again. All of them are judged after a start, a reorg on L1, or a long gap.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ollin_archiver::Proposed;
+use ollin_execution::{Invalid, check_provable};
+use ollin_protocol::blob::TxEffect;
+use ollin_protocol::field::Fr;
+use ollin_protocol::genesis::fee_juice_balance_slot;
+use ollin_protocol::header::GasFees;
+use ollin_protocol::tx::{Tx, TxHash};
+use ollin_protocol::units::{BlockNumber, Slot};
+use ollin_world_state::{ReadError, Tree, View};
+
+use crate::entry::Entry;
+use crate::error::PoolError;
+use crate::index::{Change, Index};
+use crate::pool::{Pool, Present};
+
+/// Most new blocks whose effects are read. After a longer gap it is cheaper to judge every transaction.
+const MAX_NEW_BLOCKS: u64 = 64;
+
+/// The chain with which the pool was last brought in line.
+#[derive(Debug)]
+pub(crate) struct Followed {
+    tip: BlockId,
+    /// The last block of it that L1 held.
+    base: BlockId,
+    /// The blocks after `base`.
+    proposed: Proposed,
+    slot: Slot,
+    /// Transactions that have become pending without being judged at this tip.
+    unjudged: BTreeSet<TxHash>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct BlockId {
+    number: BlockNumber,
+    hash: Fr,
+}
+
+/// What has to be judged again.
+#[derive(Debug, Default)]
+struct Touched {
+    transactions: BTreeSet<TxHash>,
+    /// Slots of the public data tree, among which are the balances that may have changed.
+    slots: BTreeSet<Fr>,
+    /// The last block that the followed chain and the present one are known to share.
+    common: BlockNumber,
+}
+
+impl Followed {
+    fn of(present: &Present) -> Result<Self, ReadError> {
+        let tip = present.state.block();
+        let base = present.proposed.blocks().next().map_or(tip, |first| first.record.number().saturating_sub(1));
+        let (tip, base) = (BlockId::of(&present.state, tip)?, BlockId::of(&present.state, base)?);
+        Ok(Self { tip, base, proposed: present.proposed.clone(), slot: present.slot, unjudged: BTreeSet::new() })
+    }
+
+    /// Notes that a transaction has become pending. `judged_on` is the state that has validated it, if any has.
+    pub(crate) fn note_pending(&mut self, hash: TxHash, judged_on: Option<&View>) {
+        if judged_on.is_none_or(|state| BlockId::of(state, state.block()).ok() != Some(self.tip)) {
+            self.unjudged.insert(hash);
+        }
+    }
+}
+
+impl BlockId {
+    fn of(state: &View, number: BlockNumber) -> Result<Self, ReadError> {
+        Ok(Self { number, hash: state.leaf_node(Tree::Archive, number.get())? })
+    }
+
+    fn is_in(self, state: &View) -> Result<bool, ReadError> {
+        Ok(Self::of(state, self.number)? == self)
+    }
+}
+
+impl Touched {
+    fn everything(index: &Index) -> Self {
+        let (transactions, slots) = (index.pending().all().map(|entry| entry.hash), index.pending().balance_slots().keys());
+        Self { transactions: transactions.collect(), slots: slots.copied().collect(), common: BlockNumber::new(0) }
+    }
+
+    fn add(&mut self, effects: &[TxEffect], index: &Index) {
+        for effect in effects {
+            let rivals = effect.nullifiers.iter().flat_map(|nullifier| index.pending().spending(*nullifier));
+            self.transactions.extend(rivals.map(|entry| entry.hash).chain([TxHash::new(effect.tx_hash)]));
+            self.slots.extend(effect.public_data_writes.iter().map(|write| write.leaf_slot));
+        }
+    }
+}
+
+impl Pool {
+    /// Brings the pool in line with the chain.
+    ///
+    /// # Errors
+    /// [`PoolError`]; the next call does what is left.
+    pub fn follow(&self) -> Result<(), PoolError> {
+        let slot = self.follow_admitted()?;
+        self.follow_held(slot)
+    }
+
+    /// Follows the chain with the pending and the mined transactions, and returns the slot that is open on L1.
+    fn follow_admitted(&self) -> Result<Slot, PoolError> {
+        let (mut index, mut followed) = (self.index.upgradable_read(), self.followed.lock());
+        let present = self.present(GasFees::default())?;
+        let now = Followed::of(&present)?;
+        if followed.as_ref().is_some_and(|before| (before.tip, before.slot) == (now.tip, now.slot)) {
+            return Ok(present.slot);
+        }
+        // It is taken out, so that everything is judged after an error.
+        let touched = followed.take().map(|before| self.touched_since(before, &index, &present)).transpose()?.flatten();
+        let Touched { transactions, mut slots, common } = touched.unwrap_or_else(|| Touched::everything(&index));
+
+        let mut changes = Vec::new();
+        for entry in transactions.into_iter().filter_map(|hash| index.pending().get(hash)) {
+            changes.extend(self.fate(entry, &present)?);
+        }
+        let mut returning_payers = BTreeSet::new();
+        for entry in index.mined_after(common) {
+            changes.push(self.fate(entry, &present)?.unwrap_or_else(|| {
+                returning_payers.insert(entry.payer);
+                self.back_from_block(entry)
+            }));
+        }
+        self.change(&mut index, changes, &[])?;
+        index.with_upgraded(|index| index.begin_slot(present.slot));
+
+        slots.extend(returning_payers.into_iter().map(fee_juice_balance_slot));
+        let finalized = self.archiver.view().borrow().tips.finalized.block;
+        let changes = [unpayable(&index, &slots, &present.state)?, index.settled(finalized)].concat();
+        self.change(&mut index, changes, &[])?;
+        *followed = Some(now);
+        Ok(present.slot)
+    }
+
+    /// Finds what the chain may have changed since `before`. Returns `None` if that cannot be told from a few blocks.
+    fn touched_since(&self, before: Followed, index: &Index, present: &Present) -> Result<Option<Touched>, PoolError> {
+        let (state, mut touched) = (&present.state, Touched { transactions: before.unjudged, ..Touched::default() });
+        if before.tip.is_in(state)? {
+            touched.common = before.tip.number;
+        } else if before.base.is_in(state)? {
+            touched.common = before.base.number;
+            before.proposed.blocks().for_each(|lost| touched.add(&lost.effects, index));
+        } else {
+            return Ok(None);
+        }
+        if state.block() > touched.common.saturating_add(MAX_NEW_BLOCKS) {
+            return Ok(None);
+        }
+        for number in (touched.common.get()..state.block().get()).map(|parent| BlockNumber::new(parent + 1)) {
+            // The archiver may have gone on to another chain since `present` was read.
+            let Some(block) = self.archiver.block(number)? else { return Ok(None) };
+            let is_present = BlockId { number, hash: block.hash }.is_in(state)?;
+            let Some(effects) = self.archiver.effects(&block)?.filter(|_| is_present) else { return Ok(None) };
+            touched.add(&effects, index);
+        }
+        // An anchor of an earlier slot was there last time, and is not among the proposed blocks that may have been lost.
+        let oldest_doubtful =
+            before.proposed.last().map_or(before.slot, |last| last.record.header.global_variables.slot.min(before.slot));
+        let mut has_anchor = BTreeMap::new();
+        for entry in index.pending().all() {
+            let is_doubtful = entry.anchor_slot >= oldest_doubtful;
+            if is_doubtful && !has_anchor.contains_key(&entry.anchor) {
+                has_anchor.insert(entry.anchor, state.find(Tree::Archive, entry.anchor)?.is_some());
+            }
+            if present.conditions.has_expired(entry.expiry) || is_doubtful && has_anchor.get(&entry.anchor) == Some(&false) {
+                touched.transactions.insert(entry.hash);
+            }
+        }
+        Ok(Some(touched))
+    }
+
+    /// What the chain has made of a transaction; `None` if it can still be mined.
+    fn fate(&self, entry: &Entry, present: &Present) -> Result<Option<Change>, PoolError> {
+        let dropped = |reason: Invalid| Ok(Some(Change::Dropped(entry.hash, reason.to_string())));
+        // By the blocks of `present`: one may have gone since, and the transaction would meet its own nullifiers.
+        if let Some(place) = present.proposed.place_of(entry.hash) {
+            return Ok(Some(Change::Mined(entry.hash, place.block)));
+        }
+        if let Some(block) = self.archiver.block_of(entry.hash)? {
+            // A block that came meanwhile is the next call's, which then knows whether it is still there.
+            return Ok((block <= present.state.block()).then_some(Change::Mined(entry.hash, block)));
+        }
+        if present.conditions.has_expired(entry.expiry) {
+            return dropped(Invalid::Expired);
+        }
+        // While its slot lasts, a block that a reorg took is published again.
+        if present.slot > entry.anchor_slot && present.state.find(Tree::Archive, entry.anchor)?.is_none() {
+            return dropped(Invalid::UnknownAnchor);
+        }
+        for nullifier in &entry.nullifiers {
+            if present.state.find(Tree::Nullifier, *nullifier)?.is_some() {
+                return dropped(Invalid::ExistingNullifier);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Decides on a transaction whose block is gone. One that was only fetched for a stranger's block has not passed admission.
+    fn back_from_block(&self, entry: &Entry) -> Change {
+        let Some(tx) = self.bytes(entry.hash).and_then(|bytes| Tx::from_bytes(&bytes).ok()) else {
+            return Change::Pending(entry.clone());
+        };
+        match check_provable(&tx) {
+            Ok(()) => Change::Pending(Entry::of(&tx, entry.received_ms)),
+            Err(reason) => Change::Dropped(entry.hash, reason.to_string()),
+        }
+    }
+}
+
+/// Drops what the payers whose balances lie in `slots` can no longer pay.
+fn unpayable(index: &Index, slots: &BTreeSet<Fr>, state: &View) -> Result<Vec<Change>, PoolError> {
+    let mut changes = Vec::new();
+    for (slot, payer) in slots.iter().filter_map(|slot| index.pending().balance_slots().get_key_value(slot)) {
+        let uncovered = index.uncovered(*payer, state.public_data(*slot)?);
+        changes.extend(uncovered.into_iter().map(|(hash, refusal)| Change::Dropped(hash, refusal.to_string())));
+    }
+    Ok(changes)
+}
