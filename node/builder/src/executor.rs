@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use alloy_primitives::B256;
 use ollin_archiver::{ArchiverHandle, Durability};
 use ollin_execution::{Block, Left, ValidatorLimits};
-use ollin_mempool::Mempool;
+use ollin_mempool::{Candidate, Mempool};
 use ollin_protocol::blob::{BlobCommitment, decode_blob_input};
 use ollin_protocol::chain::{BlockContent, ChainError};
 use ollin_protocol::field::Fr;
@@ -155,7 +155,8 @@ impl Executor {
 
     /// Whether as many transactions wait as a block needs, whatever gas will cost.
     pub fn has_enough(&self, earlier: &Claims, budget: &Budget) -> bool {
-        budget.least == 0 || self.waiting(&earlier.blocks, 0).len() >= budget.least
+        budget.least == 0
+            || self.waiting(&earlier.blocks, 0, budget.least.saturating_add(earlier.transactions())).len() >= budget.least
     }
 
     /// Whether no other full replica was heard a moment ago.
@@ -259,17 +260,22 @@ impl Executor {
         Ok(Source::Bodies(self.mempool.bodies(&hashes).await?))
     }
 
-    /// The best first. The pool may not have heard yet of the blocks that were just claimed.
-    fn waiting(&self, earlier: &[BlockPayload], fee_per_l2_gas: u128) -> Vec<TxHash> {
+    /// Returns the pool's best `limit` transactions without those of `earlier`, of which the pool may not have heard yet.
+    fn waiting(&self, earlier: &[BlockPayload], fee_per_l2_gas: u128, limit: usize) -> Vec<Candidate> {
         let taken: BTreeSet<_> = earlier.iter().flat_map(|block| &block.tx_hashes).collect();
-        self.mempool.pool().eligible(fee_per_l2_gas).into_iter().filter(|hash| !taken.contains(&hash.get())).collect()
+        self.mempool
+            .pool()
+            .eligible(fee_per_l2_gas, limit)
+            .into_iter()
+            .filter(|candidate| !taken.contains(&candidate.hash.get()))
+            .collect()
     }
 
     fn fill(&self, earlier: &Progress, budget: &Budget, fee_per_l2_gas: u128) -> Result<Made, Unavailable> {
-        let pool = self.mempool.pool();
+        let (started, pool) = (Instant::now(), self.mempool.pool());
         // What the parent holds must not be tried again, and fail.
         let best = match pool.follow() {
-            Ok(()) => self.waiting(earlier.blocks(), fee_per_l2_gas),
+            Ok(()) => self.waiting(earlier.blocks(), fee_per_l2_gas, usize::MAX),
             // A pool that fails must not cost the slot.
             Err(error) if budget.least == 0 => {
                 tracing::warn!(slot = %earlier.slot, %error, "the block stays empty");
@@ -277,10 +283,11 @@ impl Executor {
             }
             Err(error) => return Err(error.into()),
         };
-        let (started, mut block) = (Instant::now(), earlier.next_block(pool.runtime()));
+        let mut block = earlier.next_block(pool.runtime());
         block.confine(pool.limits().room());
         let filled = fill(&mut block, best, |hash| pool.body(hash), budget).map_err(SealError::from)?;
         let is_enough = filled.is_enough(budget);
+        pool.note_taken_back(&filled.taken_back);
         self.mempool.fail(filled.failed);
         if !is_enough {
             return Err(Unavailable::TooFewTransactions);

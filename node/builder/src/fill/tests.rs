@@ -7,18 +7,20 @@ mod made;
 
 use ollin_avm::{Assembler, Opcode, Tag};
 use ollin_dev_l1::{Funded, test_transaction};
-use ollin_execution::{AllowList, Published, Room, Runtime, deployment_nullifier};
-use ollin_protocol::field::Fr;
-use ollin_protocol::genesis::GenesisSettings;
+use ollin_execution::{AllowList, LeastCost, Published, Room, Runtime, deployment_nullifier};
+use ollin_protocol::genesis::fee_juice_balance_slot;
+use ollin_protocol::tx::{Gas, KernelEnd, PrivateLog, SideEffects};
 
 use self::database::Database;
-use self::made::{CONDITIONS, VERSION, call, deploy, endless, transaction};
+use self::made::{CONDITIONS, VERSION, call, deploy, endless, padded, transaction};
 use super::*;
 
 /// The first contract: it hashes until its gas is gone.
 const HASHER: Fr = Fr::from_u64(100);
-/// The second: it writes one slot more than a transaction may beside its fee's.
+/// The second: it hashes for a while, and then writes one slot more than a transaction may beside its fee's.
 const WRITER: Fr = Fr::from_u64(101);
+/// The third: it returns at once.
+const QUICK: Fr = Fr::from_u64(102);
 
 fn roomy() -> Budget {
     Budget { least: 1, most: usize::MAX, share: Room::of_checkpoint(CONDITIONS.mana_limit), time: Duration::from_secs(3_600) }
@@ -26,6 +28,17 @@ fn roomy() -> Budget {
 
 fn calling(seed: u64, contract: Fr) -> Tx {
     transaction(seed, &[], &[call(contract, &[])], None)
+}
+
+/// Gives a transaction a payer that no other has.
+fn with_own_payer(mut tx: Tx) -> Tx {
+    tx.data.fee_payer = tx.hash.get();
+    tx
+}
+
+fn side_effects(tx: &mut Tx) -> &mut SideEffects {
+    let KernelEnd::Rollup(end) = &mut tx.data.end else { panic!("it has public calls") };
+    end
 }
 
 fn transfer(seed: u64) -> Tx {
@@ -38,16 +51,27 @@ fn transfer(seed: u64) -> Tx {
 fn filled(offered: &[Tx], budget: &Budget) -> (Vec<usize>, Vec<usize>) {
     let (database, mut contracts) = (Database::begin(&Funded::TestAccounts.genesis()), Published::default());
     let hashing = endless(&Assembler::default(), |code| code.op(Opcode::Poseidon2, &[0, 0]));
-    let writing =
-        made::returning(|code| (1..=63).fold(code, |code, slot| code.set(1, Tag::Field, slot).op(Opcode::Sstore, &[1, 1])));
+    let writing = made::returning(|code| {
+        (1..=63).fold((0..2_000).fold(code, |code, _| code.op(Opcode::Poseidon2, &[8, 8])), |code, slot| {
+            code.set(1, Tag::Field, slot).op(Opcode::Sstore, &[1, 1])
+        })
+    });
     let mut fork = database.state().fork().unwrap();
-    for code in [hashing, writing] {
+    for code in [hashing, writing, made::returning(|code| code)] {
         fork.insert_nullifier(deployment_nullifier(deploy(&mut contracts, &code))).unwrap();
     }
+    offered.iter().for_each(|tx| fork.write_public_data(fee_juice_balance_slot(tx.data.fee_payer), Fr::from_u128(u128::MAX)));
     fork.end_transaction();
     let mut block = Block::new(fork, CONDITIONS, Runtime::new(contracts, AllowList::default()));
     let place = |hash: TxHash| offered.iter().position(|tx| tx.hash == hash).unwrap();
-    let best = offered.iter().map(|tx| tx.hash).collect();
+    let candidate = |tx: &Tx| Candidate {
+        hash: tx.hash,
+        payer: tx.data.fee_payer,
+        cost: LeastCost::of(tx),
+        has_failed_payer: false,
+        was_taken_back: false,
+    };
+    let best = offered.iter().map(candidate).collect();
     let filled = fill(&mut block, best, |hash| Some(offered[place(hash)].clone()), budget).unwrap();
     (filled.included.iter().map(|tx| place(tx.hash)).collect(), filled.failed.iter().map(|(hash, _)| place(*hash)).collect())
 }
@@ -69,8 +93,52 @@ fn only_the_first_transaction_may_exceed_the_share_of_its_block() {
 }
 
 #[test]
-fn a_payer_whose_transaction_fails_unpaid_waits_behind_the_others() {
-    let mut others = transfer(2);
-    others.data.fee_payer = GenesisSettings::TEST_ACCOUNTS.addresses().nth(1).unwrap();
-    assert_eq!(filled(&[calling(0, WRITER), transfer(1), others], &roomy()), (vec![2, 1], vec![0]));
+fn the_public_calls_of_a_payer_that_has_failed_unpaid_wait_behind_all_others() {
+    let offered = [calling(0, WRITER), calling(1, QUICK), transfer(2), with_own_payer(calling(3, QUICK))];
+    assert_eq!(filled(&offered, &roomy()), (vec![2, 3, 1], vec![0]));
+}
+
+#[test]
+fn a_transfer_enters_the_block_whatever_expensive_transactions_offer_more() {
+    let with_logs = |seed| {
+        let mut tx = transfer(seed);
+        side_effects(&mut tx).private_logs = padded(vec![PrivateLog { fields: [Fr::from_u64(1); 16], emitted_length: 16 }; 64]);
+        tx
+    };
+    let with_nullifiers = |seed: u64| {
+        let mut tx = transfer(seed);
+        side_effects(&mut tx).nullifiers = padded((0..64).map(|place| Fr::from_u64((seed + 1) << 32 | place)));
+        tx
+    };
+    let short = Budget { time: Duration::from_millis(200), ..roomy() };
+    type Hostile<'a> = &'a dyn Fn(u64) -> Tx;
+    let attacks: [(&str, Budget, Hostile<'_>); 5] = [
+        ("fails unpaid with the transfer's own payer", short, &|seed| calling(seed, WRITER)),
+        ("fails unpaid with a new payer each time", short, &|seed| with_own_payer(calling(seed, WRITER))),
+        ("pays for the slowest instruction", short, &|seed| with_own_payer(calling(seed, HASHER))),
+        ("fills the trees", short, &with_nullifiers),
+        ("fills the blobs", roomy(), &with_logs),
+    ];
+    for (attack, budget, hostile) in attacks {
+        let offered: Vec<Tx> = (0..30).map(hostile).chain([transfer(30)]).collect();
+        let (included, failed) = filled(&offered, &budget);
+        assert!(included.contains(&30), "behind one that {attack}: {included:?}");
+        assert!(included.len() + failed.len() < offered.len(), "one that {attack} does not fill the block");
+    }
+}
+
+#[test]
+fn a_block_takes_as_many_transfers_with_default_limits_as_their_used_gas_allows() {
+    let default = |seed| {
+        let mut tx = transfer(seed);
+        tx.data.constants.gas_settings.gas_limits = Gas { da_gas: 196_608, l2_gas: 6_540_000 };
+        tx
+    };
+    let offered: Vec<Tx> = (0..50).map(default).collect();
+    for sub_slots in [10, 24, 72] {
+        let share = Room::of_checkpoint(CONDITIONS.mana_limit).share(sub_slots, 120);
+        let fitting = CONDITIONS.mana_limit * 120 / 100 / u128::from(sub_slots) / u128::from(offered[0].data.gas_used.l2_gas);
+        let included = filled(&offered, &Budget { share, ..roomy() }).0;
+        assert_eq!(included, (0..usize::try_from(fitting).unwrap()).collect::<Vec<_>>(), "with {sub_slots} sub-slots");
+    }
 }
