@@ -33,6 +33,9 @@ sol! {
     event PrunedPending(uint256 provenCheckpointNumber, uint256 pendingCheckpointNumber);
 }
 
+/// The account from which scenarios send proposals that no node can follow. [`Chain::landed`] leaves them out.
+pub const HOSTILE_PUBLISHER: Address = Address::repeat_byte(0xba);
+
 /// L1 threw away what nobody had proven in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Prune {
@@ -108,7 +111,7 @@ impl Chain {
         let logs = self.logs(first, CheckpointProposed::SIGNATURE_HASH).await?;
         let mut landed = BTreeMap::new();
         for log in logs {
-            let one = self.read(&log).await?;
+            let Some(one) = self.read(&log).await? else { continue };
             let slot = one.slot();
             ensure!(landed.insert(slot, one).is_none(), "two checkpoints on L1 for slot {slot}");
         }
@@ -182,7 +185,7 @@ impl Chain {
         self.rpc.call("eth_getLogs", filter).await
     }
 
-    async fn read(&self, log: &Log) -> Result<Landed> {
+    async fn read(&self, log: &Log) -> Result<Option<Landed>> {
         let event = CheckpointProposed::decode_log(&log.inner).context("CheckpointProposed log")?;
         let l1_block = log.block_number.context("a log without a block")?;
         let hash = log.transaction_hash.context("a log without a transaction")?;
@@ -191,13 +194,17 @@ impl Chain {
             None => self.timestamp(quantity(l1_block)).await?,
         };
         let transaction = self.transaction(hash).await?.context("a log whose transaction is unknown")?;
+        let publisher = serde_json::from_value(transaction.get("from").cloned().unwrap_or_default()).context("sender")?;
+        if publisher == HOSTILE_PUBLISHER {
+            return Ok(None);
+        }
         let input: Bytes = serde_json::from_value(transaction.get("input").cloned().unwrap_or_default()).context("calldata")?;
         let call = propose_call(&input, self.rollup, event.payloadDigest)?;
         // The slot of the block, not of the header: the contract demands that they are equal, and so do we.
         let slot = Slot::new(self.clock.slot_at(timestamp).context("a checkpoint before genesis")?);
         ensure!(call.args.header.slot == slot, "a header of slot {} in a block of slot {slot}", call.args.header.slot);
         let bundle_digest = keccak256(attestations_and_signers_message(&call.attestations, &call.signers));
-        Ok(Landed {
+        Ok(Some(Landed {
             fact: ChainFact {
                 chain_id: self.chain_id,
                 rollup: self.rollup,
@@ -210,9 +217,9 @@ impl Chain {
                 l1_block: L1BlockNumber::new(l1_block),
             },
             signatures: signers(&call, event.payloadDigest).len(),
-            publisher: serde_json::from_value(transaction.get("from").cloned().unwrap_or_default()).context("sender")?,
+            publisher,
             timestamp,
-        })
+        }))
     }
 
     async fn timestamp(&self, block: Value) -> Result<u64> {

@@ -15,6 +15,7 @@ pub mod child;
 pub mod classify;
 pub mod clock;
 pub mod companion_drill;
+pub mod contract;
 pub mod dial;
 pub mod drill;
 pub mod drop_in;

@@ -29,6 +29,12 @@ pub fn made_public(world: &World, setup: &[Call], application: &[Call]) -> Tx {
     Tx { hash: tx.data.tx_hash(), ..tx }
 }
 
+/// Returns the transaction with another priority fee, and with its hash computed again.
+pub fn with_priority_fee(mut tx: Tx, fee_per_l2_gas: u128) -> Tx {
+    tx.data.constants.gas_settings.max_priority_fees_per_gas.fee_per_l2_gas = fee_per_l2_gas;
+    Tx { hash: tx.data.tx_hash(), ..tx }
+}
+
 /// `set_authorized` of the protocol's registry: it writes a slot, and may run in setup.
 pub fn authorization() -> Call {
     call(Fr::from_u64(1), &[0xb839_de91, 7, 1].map(Fr::from_u64))
@@ -77,6 +83,17 @@ pub async fn everywhere(world: &World, hash: TxHash, statuses: &[&str]) -> Resul
         }
     }
     Ok(receipt)
+}
+
+/// Waits until every running replica has a transaction on L1, and returns the slot of its block.
+///
+/// # Errors
+/// When one has not within some slots.
+pub async fn slot_of(world: &World, hash: TxHash) -> Result<u64> {
+    let receipt = everywhere(world, hash, &["checkpointed", "proven", "finalized"]).await?;
+    let running = world.replicas().iter().find(|replica| replica.child().is_some()).context("no replica runs")?;
+    let mut header: Value = running.public().patient().call("node_getBlockHeader", json!([receipt["blockNumber"]])).await?;
+    serde_json::from_value::<Fr>(header["globalVariables"]["slotNumber"].take())?.to_u64().context("a header without a slot")
 }
 
 /// The transactions of each slot, read from L1's blobs and from no replica.

@@ -6,11 +6,14 @@ mod bytecode;
 mod cold_restart;
 mod commands;
 mod companion;
+mod contracts;
 mod dead_endpoint;
 mod duties;
 mod failover;
 mod fee_spike;
 mod follow;
+mod hostile_checkpoints;
+mod hostile_wallets;
 mod input_changed;
 mod latency;
 mod leadership;
@@ -207,14 +210,22 @@ pub enum Name {
     Companion,
     /// Our replicas and an official validator in one committee.
     Peer,
+    /// Contracts are published and upgraded in blocks of ours and of an official validator, and each side attests the other's.
+    Contracts,
+    /// A committee member proposes words that no node can follow, and loses only its own slot.
+    HostileCheckpoints,
+    /// Transfers land within two slots while expensive transactions pay little or nothing.
+    HostileWallets,
 }
 
 impl Name {
     /// The development L1 that it needs. Neighbours with the same share one world.
     fn l1(self) -> (Profile, Prover) {
         match self {
-            Self::Committee | Self::Duties | Self::OfficialNodes | Self::Peer => (Profile::Committee, Prover::Off),
-            Self::Adoption => (Profile::Demo, Prover::Off),
+            Self::Committee | Self::Duties | Self::OfficialNodes | Self::Peer | Self::Contracts | Self::HostileCheckpoints => {
+                (Profile::Committee, Prover::Off)
+            }
+            Self::Adoption | Self::HostileWallets => (Profile::Demo, Prover::Off),
             Self::Prune => (Profile::Prune, Prover::Off),
             Self::Tips => (Profile::Demo, Prover::On),
             Self::Slots
@@ -267,11 +278,17 @@ impl Name {
 
     /// Whether our cluster signs before it begins.
     fn needs_cluster(self) -> bool {
-        !matches!(self, Self::OfficialHistory | Self::Peer)
+        self != Self::OfficialHistory && !self.starts_replicas()
+    }
+
+    /// Tells whether it configures and starts the replicas itself.
+    fn starts_replicas(self) -> bool {
+        matches!(self, Self::Peer | Self::Contracts | Self::HostileCheckpoints)
     }
 
     fn shares_world_with(self, next: Self) -> bool {
-        let is_alone = |name: Self| matches!(name, Self::Rolling | Self::Blocks | Self::Peer) || name.on_site().is_some();
+        let is_alone =
+            |name: Self| matches!(name, Self::Rolling | Self::Blocks) || name.starts_replicas() || name.on_site().is_some();
         self.l1() == next.l1() && self.needs_cluster() == next.needs_cluster() && !is_alone(self) && !is_alone(next)
     }
 
@@ -279,7 +296,7 @@ impl Name {
         let (profile, prover) = self.l1();
         if self == Self::Rolling {
             World::start_with(&rolling::first_release()?, profile, place).await
-        } else if self == Self::Peer {
+        } else if self.starts_replicas() {
             World::unstarted(profile, place).await
         } else if self.needs_cluster() {
             World::start(profile, prover, place).await
@@ -295,12 +312,12 @@ impl Name {
 
     /// Tells whether it is left out of every sample, and played only by name or in the full form.
     pub const fn is_never_sampled(self) -> bool {
-        matches!(self, Self::Blocks)
+        matches!(self, Self::Blocks | Self::Contracts | Self::HostileCheckpoints | Self::HostileWallets)
     }
 
     /// Whether whole official nodes must keep their timetable in it, which they cannot beside a compiler.
     pub const fn needs_idle_machine(self) -> bool {
-        matches!(self, Self::OfficialNodes | Self::OfficialMove | Self::Peer)
+        matches!(self, Self::OfficialNodes | Self::OfficialMove | Self::Peer | Self::Contracts | Self::HostileWallets)
     }
 
     /// How it is played, if it makes its own clusters of replicas that only sign.
@@ -369,6 +386,9 @@ impl Name {
             Self::Rolling => rolling::play(world).await,
             Self::Blocks => blocks::play(world, request).await,
             Self::Peer => peer::play(world, request).await,
+            Self::Contracts => contracts::play(world).await,
+            Self::HostileCheckpoints => hostile_checkpoints::play(world, request).await,
+            Self::HostileWallets => hostile_wallets::play(world).await,
             Self::Tips => tips::play(world).await,
             Self::Ports
             | Self::OfficialSigner

@@ -1,0 +1,98 @@
+//! The fourth member of a committee proposes checkpoints with its own attestation only, each with one word that no node can follow. The
+//! cluster holds the other three keys, and invalidates each of them in its next slot.
+
+mod proposal;
+
+use alloy::primitives::B256;
+use anyhow::{Context, Result, ensure};
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use rand::{Rng, SeedableRng};
+
+use self::proposal::{Hostile, Route, Word};
+use super::{Request, SETTLED};
+use crate::report::Outcome;
+use crate::wait::until;
+use crate::world::World;
+use crate::{agreement, peering};
+
+const OUR_KEYS: usize = 3;
+/// Most slots that are waited for one of a given proposer.
+const MAX_SLOTS_PER_WAIT: u64 = 60;
+
+pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome> {
+    let mut outcome = Outcome::new("hostile-checkpoints", &["proposal", "its slot", "our next slot"]);
+    let keystore = world.keystore_of(OUR_KEYS)?;
+    for id in 1..=3 {
+        let replica = world.replica_mut(id)?;
+        replica.set("KEY_STORE_DIRECTORY", &keystore);
+        replica.start()?;
+    }
+    world.create_cluster().await?;
+    world.settled(SETTLED).await?;
+    world.first_landed().await?;
+
+    let mut random = StdRng::seed_from_u64(request.seed);
+    let mut no_field_element = || B256::from(random.random::<[u8; 32]>()) | B256::right_padding_from(&[0x80]);
+    let mut cases = vec![
+        ("an archive that is no field element", Word::Archive(no_field_element()), Route::Direct),
+        ("its parent's archive", Word::ParentArchive, Route::Direct),
+        ("an archive of zeros", Word::Archive(B256::ZERO), Route::Direct),
+        ("a hash of block headers that is no field element", Word::BlockHeadersHash(no_field_element()), Route::Direct),
+        ("an out hash that is no field element", Word::OutHash(no_field_element()), Route::Direct),
+        ("a fee recipient that is no field element", Word::FeeRecipient(no_field_element()), Route::Direct),
+        ("an archive of ones, in a call that a contract assembles", Word::Archive(B256::repeat_byte(0xff)), Route::Assembled),
+    ];
+    cases.shuffle(&mut random);
+    cases.truncate(request.form.pick(2, cases.len()));
+    for (name, word, route) in cases {
+        let (slot, number) = propose(world, Hostile { word, route, further_key: None }).await?;
+        let ours = next_slot(world, slot + 1, |key| key != stranger_key(world)).await?;
+        let landed = world.landed_or_over(ours).await?;
+        outcome.table.row([name.to_owned(), slot.to_string(), ours.to_string()]);
+        outcome.check(
+            format!("{name}: our next checkpoint takes its number"),
+            landed.is_some_and(|landed| landed.checkpoint() == number),
+        );
+    }
+
+    let height = agreement::height(world).await?;
+    world.kill(1)?;
+    std::fs::remove_dir_all(world.replica(1)?.directory().join("data/archiver"))?;
+    world.restart(1).await?;
+    let caught_up =
+        until("the same height", SETTLED, || async { agreement::height(world).await.ok().filter(|now| *now >= height) }).await;
+    outcome.check("a replica with an empty archive reads past all of them", caught_up.is_ok());
+
+    // Two signatures of four are still too few, and one of them is a foreign signature of a key of ours.
+    let further_key = Some(world.facts().validators[0].private_key);
+    propose(world, Hostile { word: Word::Archive(B256::repeat_byte(0xff)), route: Route::Assembled, further_key }).await?;
+    for replica in world.replicas() {
+        let look = || async { replica.status().await?.warnings.into_iter().find(|warning| warning.code == "frozen") };
+        let frozen = until("a frozen attester", world.clock().slots(3), look).await;
+        outcome.check(format!("replica {} finds a foreign signature of ours in such a proposal", replica.id()), frozen.is_ok());
+    }
+    Ok(outcome)
+}
+
+fn stranger_key(world: &World) -> B256 {
+    world.facts().validators[OUR_KEYS].private_key
+}
+
+/// Proposes in the stranger's next slot, and returns that slot and the checkpoint's number.
+async fn propose(world: &World, hostile: Hostile) -> Result<(u64, u64)> {
+    let slot = next_slot(world, world.clock().slot_now() + 1, |key| key == stranger_key(world)).await?;
+    world.slot_over(slot - 1).await?;
+    Ok((slot, hostile.send(world, slot, stranger_key(world)).await.with_context(|| format!("the proposal of slot {slot}"))?))
+}
+
+/// Returns the first slot from `first` on whose proposer's key is wanted. It waits, because L1 knows proposers only a little ahead.
+async fn next_slot(world: &World, first: u64, is_wanted: impl Fn(B256) -> bool) -> Result<u64> {
+    let mut slot = first;
+    while !is_wanted(peering::proposer(world, slot).await?.1) {
+        ensure!(slot < first + MAX_SLOTS_PER_WAIT, "that proposer has none of {MAX_SLOTS_PER_WAIT} slots");
+        world.slot_over(slot - 1).await?;
+        slot += 1;
+    }
+    Ok(slot)
+}

@@ -1,0 +1,150 @@
+//! A proposal that the rollup takes although it lacks attestations, and holds a word that no honest proposer would choose.
+
+use std::time::Duration;
+
+use alloy::primitives::{Address, B256, Bytes, U256, keccak256};
+use alloy::signers::SignerSync;
+use alloy::signers::local::PrivateKeySigner;
+use alloy::sol_types::SolCall;
+use anyhow::{Result, ensure};
+use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry, attestations_and_signers_message};
+use ollin_protocol::blob::{BlobCommitment, blobs_hash, encode_blob_input};
+use ollin_protocol::field::Fr;
+use ollin_protocol::header::{CheckpointHeader, GasFees};
+use ollin_protocol::propose::{ProposeArgs, ProposeCall, RawProposeCall};
+use ollin_protocol::signature::{RawSignature, Signature, eip191};
+use ollin_protocol::units::{SigningRoot, Slot};
+use serde_json::{Value, json};
+
+use crate::chain::HOSTILE_PUBLISHER;
+use crate::rpc::{Rpc, quantity};
+use crate::wait::until;
+use crate::world::World;
+
+alloy::sol! {
+    function archive() external returns (bytes32);
+    function getPendingCheckpointNumber() external returns (uint64);
+    function getManaMinFeeAt(uint256 timestamp, bool inFeeAsset) external returns (uint128);
+    function getCommitteeAt(uint256 timestamp) external returns (address[]);
+    function getRoot(uint256 checkpoint) external returns (bytes32);
+}
+
+/// The storage slot of the rollup's switch `checkBlob`. Without that check a proposal needs no blob.
+const CHECK_BLOB_SLOT: &str = "0x4";
+
+/// The word that is changed. The rollup checks every other word of a proposal.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Word {
+    Archive(B256),
+    ParentArchive,
+    BlockHeadersHash(B256),
+    OutHash(B256),
+    FeeRecipient(B256),
+}
+
+/// The way by which the call reaches the rollup.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Route {
+    Direct,
+    /// Through a contract that assembles it, so that only a trace shows it.
+    Assembled,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Hostile {
+    pub(super) word: Word,
+    pub(super) route: Route,
+    /// The key of a second member that attests it.
+    pub(super) further_key: Option<B256>,
+}
+
+impl Hostile {
+    /// Sends the proposal in `slot`, which has begun and belongs to `key`. Returns the number that the rollup gave it.
+    pub(super) async fn send(self, world: &World, slot: u64, key: B256) -> Result<u64> {
+        let (l1, rollup) = (Rpc::new(world.facts().rpc_url.as_str())?.patient(), world.facts().rollup);
+        l1.call::<Value>("anvil_setStorageAt", json!([rollup, CHECK_BLOB_SLOT, B256::ZERO])).await?;
+        l1.call::<Value>("anvil_setBalance", json!([HOSTILE_PUBLISHER, U256::from(u128::MAX)])).await?;
+        l1.call::<Value>("anvil_impersonateAccount", json!([HOSTILE_PUBLISHER])).await?;
+        let number = read(&l1, rollup, getPendingCheckpointNumberCall {}).await? + 1;
+        let unsigned = unsigned(world, &l1, slot, number).await?;
+        let committee = read(&l1, rollup, getCommitteeAtCall { timestamp: U256::from(unsigned.args.header.timestamp) }).await?;
+        let calldata = self.encode(&self.sign(unsigned, &committee, key)?);
+        let (to, calldata): (Address, Bytes) = match self.route {
+            Route::Direct => (rollup, calldata.into()),
+            Route::Assembled => (world.l1().install_inverter().await?, calldata.into_iter().map(|byte| !byte).collect()),
+        };
+        let request = json!([{"from": HOSTILE_PUBLISHER, "to": to, "data": calldata, "gas": quantity(3_000_000)}]);
+        let hash: B256 = l1.call("eth_sendTransaction", request).await?;
+        let look = || async { l1.call::<Option<Value>>("eth_getTransactionReceipt", json!([hash])).await.ok()? };
+        let receipt = until("the proposal's receipt", Duration::from_secs(20), look).await?;
+        ensure!(read(&l1, rollup, getPendingCheckpointNumberCall {}).await? == number, "the rollup did not take it: {receipt}");
+        Ok(number)
+    }
+
+    fn sign(self, mut call: ProposeCall, committee: &[Address], key: B256) -> Result<ProposeCall> {
+        let (proposer, root) =
+            (PrivateKeySigner::from_bytes(&key)?, RawProposeCall::decode(&self.encode(&call))?.attestation_root());
+        let further = self.further_key.as_ref().map(PrivateKeySigner::from_bytes).transpose()?;
+        let mut entries = Vec::new();
+        for member in committee {
+            entries.push(match further.iter().chain([&proposer]).find(|signer| signer.address() == *member) {
+                Some(signer) => {
+                    call.signers.push(*member);
+                    CommitteeEntry::Signed(signature(signer, &root)?)
+                }
+                None => CommitteeEntry::Unsigned(*member),
+            });
+        }
+        call.attestations = CommitteeAttestations::pack(&entries);
+        let bundle_root = eip191(keccak256(attestations_and_signers_message(&call.attestations, &call.signers)));
+        call.signature = RawSignature::from_packed65(&signature(&proposer, &bundle_root)?.to_packed65());
+        Ok(call)
+    }
+
+    /// Encodes the call, and overwrites one word of it. The places count from the selector's end.
+    fn encode(self, call: &ProposeCall) -> Vec<u8> {
+        let (place, word) = match self.word {
+            Word::Archive(word) => (0, word),
+            Word::ParentArchive => (0, call.args.header.last_archive_root.to_word()),
+            Word::BlockHeadersHash(word) => (3, word),
+            Word::OutHash(word) => (6, word),
+            Word::FeeRecipient(word) => (10, word),
+        };
+        let mut calldata = call.encode();
+        calldata[4 + 32 * place..][..32].copy_from_slice(word.as_slice());
+        calldata
+    }
+}
+
+/// Returns a call with the values that the rollup requires, and without signatures.
+async fn unsigned(world: &World, l1: &Rpc, slot: u64, number: u64) -> Result<ProposeCall> {
+    let (rollup, timestamp) = (world.facts().rollup, world.clock().slot_start(slot));
+    let fee_per_l2_gas = read(l1, rollup, getManaMinFeeAtCall { timestamp: U256::from(timestamp), inFeeAsset: true }).await?;
+    let header = CheckpointHeader {
+        last_archive_root: read(l1, rollup, archiveCall {}).await?.try_into()?,
+        blobs_hash: blobs_hash(&[BlobCommitment::OF_ZEROS.versioned_hash()]),
+        in_hash: read(l1, world.facts().inbox, getRootCall { checkpoint: U256::from(number) }).await?.try_into()?,
+        slot: Slot::new(slot),
+        timestamp,
+        coinbase: HOSTILE_PUBLISHER,
+        gas_fees: GasFees { fee_per_da_gas: 0, fee_per_l2_gas },
+        ..CheckpointHeader::default()
+    };
+    Ok(ProposeCall {
+        args: ProposeArgs { archive: Fr::from_u64(slot), fee_asset_price_modifier: 0, header },
+        attestations: CommitteeAttestations::default(),
+        signers: Vec::new(),
+        signature: RawSignature::default(),
+        blob_input: encode_blob_input(&[BlobCommitment::OF_ZEROS])?,
+    })
+}
+
+async fn read<C: SolCall>(l1: &Rpc, to: Address, call: C) -> Result<C::Return> {
+    let returned: Bytes = l1.call("eth_call", json!([{"to": to, "data": Bytes::from(call.abi_encode())}, "latest"])).await?;
+    Ok(C::abi_decode_returns(&returned)?)
+}
+
+fn signature(signer: &PrivateKeySigner, root: &SigningRoot) -> Result<Signature> {
+    let signature = signer.sign_hash_sync(root.get())?;
+    Ok(Signature::new(signature.r().into(), signature.s().into(), if signature.v() { 28 } else { 27 })?)
+}

@@ -1,0 +1,135 @@
+//! Ordinary transactions land within two slots, while others with a higher priority fee waste as much time or room as they can.
+
+use anyhow::Result;
+use futures::future::try_join_all;
+use ollin_avm::{Assembler, Opcode, Tag};
+use ollin_protocol::field::Fr;
+use ollin_protocol::hash::sha256_to_field;
+use ollin_protocol::tx::{PrivateLog, Tx};
+
+use super::strike::between_slots;
+use crate::report::Outcome;
+use crate::workload::made::{Call, call, endless, padded, returning};
+use crate::world::World;
+use crate::{contract, traffic};
+
+/// Number of transactions in one attack. Any of the attacks fills several blocks with that many, if it can fill one.
+const HOSTILE: usize = 40;
+const PAYERS: u64 = 10;
+/// Number of the longest classes that one transaction calls.
+const CLASSES: u64 = 18;
+const LONGEST_CODE_BYTES: usize = 92_969;
+
+/// The contracts that the attacks call.
+struct Contracts {
+    /// It hashes for 3.5 million gas and then writes one slot too many, so that it fails and pays nothing.
+    unpaid: Call,
+    /// It hashes until its gas is gone.
+    slow: Call,
+    /// They are as long as a class can be, and return at once.
+    long: Vec<Call>,
+}
+
+pub(super) async fn play(world: &World) -> Result<Outcome> {
+    let mut outcome =
+        Outcome::new("hostile-wallets", &["attack", "slots until private transfers", "until public calls", "left pending"]);
+    let Contracts { unpaid, slow, long } = publish(world).await?;
+    let public = |calls: &[Call]| traffic::made_public(world, &[], calls);
+    let with_nullifiers =
+        || traffic::made(world, |tx| traffic::side_effects(tx).nullifiers = padded((0..64).map(|_| random_field())));
+    let with_logs = || {
+        let log = PrivateLog { fields: [Fr::from_u64(1); 16], emitted_length: 16 };
+        traffic::made(world, |tx| traffic::side_effects(tx).private_logs = padded(vec![log; 64]))
+    };
+    let attacks: [(&str, Vec<Tx>); 6] = [
+        ("long classes", of_own_payers(|| public(&long))),
+        ("blobs filled with logs", of_own_payers(with_logs)),
+        ("64 nullifiers", of_own_payers(with_nullifiers)),
+        ("unpaid", of_own_payers(|| public(std::slice::from_ref(&unpaid)))),
+        ("slowest instruction", of_own_payers(|| public(std::slice::from_ref(&slow)))),
+        ("unpaid, with the transfers' own payer", (0..HOSTILE / 4).map(|_| public(std::slice::from_ref(&unpaid))).collect()),
+    ];
+    for (name, hostile) in attacks {
+        attack(world, name, hostile, &mut outcome).await?;
+    }
+    Ok(outcome)
+}
+
+/// Sends the hostile transactions with a priority fee of 1, and then ordinary ones with none.
+async fn attack(world: &World, name: &str, hostile: Vec<Tx>, outcome: &mut Outcome) -> Result<()> {
+    let node = world.replicas()[0].public();
+    let hostile: Vec<Tx> = hostile.into_iter().map(|tx| traffic::with_priority_fee(tx, 1)).collect();
+    let ordinary = [
+        traffic::made(world, |_| ()),
+        traffic::made(world, |_| ()),
+        traffic::made_public(world, &[], &[traffic::authorization()]),
+    ];
+    between_slots(world).await?;
+    send_all(world, &hostile).await?;
+    send_all(world, &ordinary).await?;
+    let sent_in = world.clock().slot_now();
+    let waited = async |tx: &Tx| anyhow::Ok(traffic::slot_of(world, tx.hash).await?.saturating_sub(sent_in));
+    let (private, public) = (waited(&ordinary[0]).await?.max(waited(&ordinary[1]).await?), waited(&ordinary[2]).await?);
+    let pending: u64 = node.call("node_getPendingTxCount", serde_json::json!([])).await?;
+    outcome.table.row([name.to_owned(), private.to_string(), public.to_string(), pending.to_string()]);
+    outcome.check(format!("{name}: private transfers land within two slots"), private <= 2);
+    outcome.goal(format!("{name}: a quick public call lands within two slots"), public <= 2);
+    Ok(())
+}
+
+async fn publish(world: &World) -> Result<Contracts> {
+    let hashing = |code: &mut Assembler| {
+        let start = code.set(10, Tag::U32, 0).set(11, Tag::U32, 1).set(12, Tag::U32, 8_200).bytecode.len();
+        code.op(Opcode::Poseidon2, &[20, 20]).op(Opcode::Add, &[10, 11, 10]).op(Opcode::Lt, &[10, 12, 13]).with(
+            Opcode::JumpIf,
+            &[13],
+            start,
+        );
+    };
+    let unpaid = returning(|code| {
+        hashing(code);
+        (1..=63).fold(code, |code, slot| code.set(5, Tag::Field, slot).op(Opcode::Sstore, &[5, 5]))
+    });
+    let slow = endless(&Assembler::default(), |code| code.op(Opcode::Poseidon2, &[8, 8]));
+    let long = (0..CLASSES).map(|number| {
+        let mut code = returning(|code| code.set(1, Tag::Field, number));
+        code.resize(LONGEST_CODE_BYTES, 0);
+        code
+    });
+    let deposits: Vec<Call> = (0..PAYERS).map(|number| contract::deposit(payer(number), 10_u128.pow(26))).collect();
+    let (mut transactions, mut calls) = (vec![traffic::made_public(world, &[], &deposits)], Vec::new());
+    for code in [unpaid, slow].into_iter().chain(long) {
+        let (tx, contract) = contract::publication(world, &code)?;
+        transactions.push(tx);
+        calls.push(call(contract.address, &[]));
+    }
+    send_all(world, &transactions).await?;
+    try_join_all(transactions.iter().map(|tx| traffic::slot_of(world, tx.hash))).await?;
+    let long = calls.split_off(2);
+    Ok(Contracts { slow: calls.remove(1), unpaid: calls.remove(0), long })
+}
+
+async fn send_all(world: &World, transactions: &[Tx]) -> Result<()> {
+    for (tx, replica) in transactions.iter().zip(world.replicas().iter().cycle()) {
+        traffic::send(replica.public(), tx).await?;
+    }
+    Ok(())
+}
+
+/// Makes the transactions of one attack, which the attacker's payers pay for in turn. Their hashes are not computed again.
+fn of_own_payers(make: impl Fn() -> Tx) -> Vec<Tx> {
+    let paid = |number| {
+        let mut tx = make();
+        tx.data.fee_payer = payer(number);
+        tx
+    };
+    (0..PAYERS).cycle().take(HOSTILE).map(paid).collect()
+}
+
+fn payer(number: u64) -> Fr {
+    Fr::from_u64(1_000 + number)
+}
+
+fn random_field() -> Fr {
+    sha256_to_field(&rand::random::<[u8; 16]>())
+}
