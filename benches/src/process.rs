@@ -1,5 +1,6 @@
 //! What the system says of a process.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
@@ -27,13 +28,34 @@ pub(crate) fn memory(pid: u32) -> Result<Memory> {
 
 /// Processor time so far, of all its threads.
 pub(crate) fn processor(pid: u32) -> Result<Duration> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // After the name, which may hold anything: the 14th and 15th field are the 12th and 13th here.
-    let (_, rest) = stat.rsplit_once(") ").context("a process's statistics")?;
-    let mut times = rest.split(' ').skip(11).take(2).map(str::parse::<u64>);
-    let mut next = || times.next().context("a process's statistics")?.context("a process's statistics");
-    let ticks = next()? + next()?;
-    Ok(Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND))
+    Ok(Statistics::read(pid)?.own)
+}
+
+/// Returns the processor time of a process and of all its descendants, living or ended.
+pub(crate) fn processor_with_children(pid: u32) -> Result<Duration> {
+    let pids = fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    // A process may end meanwhile.
+    let all: BTreeMap<u32, Statistics> = pids.filter_map(|pid| Some((pid, Statistics::read(pid).ok()?))).collect();
+    let descends =
+        |from: u32| std::iter::successors(Some(from), |pid| Some(all.get(pid)?.parent)).take(all.len()).any(|one| one == pid);
+    Ok(all.iter().filter(|(pid, _)| descends(**pid)).map(|(_, process)| process.own + process.of_ended_children).sum())
+}
+
+struct Statistics {
+    parent: u32,
+    own: Duration,
+    of_ended_children: Duration,
+}
+
+impl Statistics {
+    fn read(pid: u32) -> Result<Self> {
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+        // The name may hold anything, and the third field follows it.
+        let fields: Vec<&str> = stat.rsplit_once(") ").context("a process's statistics")?.1.split(' ').collect();
+        let field = |number: usize| anyhow::Ok(fields.get(number - 3).context("a process's statistics")?.parse::<u64>()?);
+        let time = |user: usize| anyhow::Ok(Duration::from_millis((field(user)? + field(user + 1)?) * 1000 / TICKS_PER_SECOND));
+        Ok(Self { parent: field(4)?.try_into()?, own: time(14)?, of_ended_children: time(16)? })
+    }
 }
 
 /// Bytes that it has caused to be written to disks.

@@ -7,12 +7,14 @@ mod claims;
 mod failover;
 mod footprint;
 mod fsync;
+mod growth;
 mod history;
 mod official_nodes;
 mod round_trips;
 mod slot;
 mod start;
 mod state;
+mod throughput;
 
 use anyhow::Result;
 
@@ -48,6 +50,10 @@ pub(crate) enum Question {
     OfficialNodes,
     /// The time from a proposal to its attestation, beside an official validator.
     Attestations,
+    /// Transfers from `sendTx` to L1, beside an official sequencer.
+    Throughput,
+    /// Admitting, building and reading with a small archive and pool, and with ten times as much.
+    Growth,
 }
 
 impl Question {
@@ -66,6 +72,8 @@ impl Question {
             Self::Avm => avm::answer(setting),
             Self::OfficialNodes => official_nodes::answer(setting),
             Self::Attestations => attestations::answer(setting),
+            Self::Throughput => throughput::answer(setting),
+            Self::Growth => growth::answer(setting),
         }
     }
 }

@@ -1,0 +1,152 @@
+//! What admitting, building and reading cost with a small archive and pool, and with ten times as much in both.
+
+mod made_up;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use futures::{StreamExt, TryStreamExt, stream};
+use ollin_dev_l1::{Profile, test_transaction};
+use ollin_protocol::field::Fr;
+use ollin_protocol::hash::sha256_pair;
+use ollin_protocol::tx::{Padded, Tx};
+use ollin_tests::replica::Replica;
+use ollin_tests::wait::until_every;
+use ollin_tests::world::World;
+use ollin_tests::{contract, traffic};
+use serde_json::{Value, json};
+
+use crate::process::memory;
+use crate::report::{Section, ms, ratio};
+use crate::sample::median;
+use crate::setting::Setting;
+
+/// Megabytes of the archive and pending transactions, in the small and in the large run.
+const SIZES: [(u64, u64); 2] = [(500, 1_000), (5_000, 10_000)];
+/// The replicas that run while the cluster is measured. They are a quorum, and the third would only double the time of filling.
+const RUNNING: [u64; 2] = [1, 2];
+const BLOCK: u64 = 32;
+/// Number of blocks, of admissions and of witnesses whose median is taken.
+const BLOCKS: u64 = 7;
+const ADMISSIONS: u64 = 200;
+const WITNESSES: u64 = 1_000;
+/// The payer of all transfers. One payer for a whole pool is the costliest case for the check of its balance.
+const PAYER: Fr = Fr::from_u64(1_000);
+const SETTLED: Duration = Duration::from_secs(60);
+
+struct Measured {
+    /// Median microseconds of an admission, a block and a witness.
+    times_us: [u64; 3],
+    peak_mib: u64,
+}
+
+pub(super) fn answer(setting: &Setting) -> Result<Section> {
+    // Another question may have installed it.
+    drop(rustls::crypto::ring::default_provider().install_default());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let sizes = SIZES.map(|(megabytes, pending)| (setting.times(megabytes), setting.times(pending)));
+    let (small, large) = (runtime.block_on(measure(setting, sizes[0]))?, runtime.block_on(measure(setting, sizes[1]))?);
+
+    let mut section = Section::new("growth");
+    let [small_head, large_head] = sizes.map(|(megabytes, pending)| format!("{megabytes} MB, {pending} pending"));
+    section.head(["", &small_head, &large_head, "times as much"]);
+    let names = ["admitting a transfer, ms".to_owned(), format!("building a block of {BLOCK}, ms"), "a witness, ms".to_owned()];
+    for (name, (small, large)) in names.into_iter().zip(small.times_us.into_iter().zip(large.times_us)) {
+        section.row([name, ms(small), ms(large), ratio(large, small)]);
+    }
+    let peaks = [small.peak_mib, large.peak_mib];
+    section.row([
+        "peak resident memory of a replica, MiB".to_owned(),
+        peaks[0].to_string(),
+        peaks[1].to_string(),
+        ratio(peaks[1], peaks[0]),
+    ]);
+    Ok(section)
+}
+
+async fn measure(setting: &Setting, (megabytes, pending): (u64, u64)) -> Result<Measured> {
+    let place = setting.at("growth");
+    let mut world = World::unstarted(Profile::Demo, &place).await?;
+    start_with_archive(&mut world, megabytes).await?;
+    let leader = world.acting(None, SETTLED).await?.0;
+    let deposit = traffic::made_public(&world, &[], &[contract::deposit(PAYER, u128::MAX >> 1)]);
+    traffic::slot_of(&world, traffic::send(world.replica(leader)?.public(), &deposit).await?).await?;
+
+    let (leader, template) = (world.replica(leader)?, test_transaction(world.facts().rollup_version, 0));
+    let mut transfers = (1..).map(|number| transfer(&template, number));
+    // Blocks go on taking transfers, so the pool is filled until it holds enough.
+    while let Some(lacking) = pending
+        .checked_sub(leader.public().patient().call("node_getPendingTxCount", json!([])).await?)
+        .filter(|lacking| *lacking > 0)
+    {
+        println!("{megabytes} MB: sending {lacking} transfers");
+        let some = transfers.by_ref().take(usize::try_from(lacking + BLOCK)?);
+        let sends = stream::iter(some).map(|tx| async move { traffic::send(leader.public(), &tx).await.map(drop) });
+        sends.buffer_unordered(4).try_collect::<()>().await?;
+    }
+
+    let (mut admissions, mut witnesses) = (Vec::new(), Vec::new());
+    for tx in transfers.take(usize::try_from(setting.times(ADMISSIONS))?) {
+        admissions.push(timed(traffic::send(leader.public(), &tx)).await?);
+    }
+    for number in 0..setting.times(WITNESSES) {
+        let absent = json!(["latest", sha256_pair(Fr::ZERO, Fr::from_u64(number))]);
+        witnesses.push(timed(leader.public().call::<Value>("node_getLowNullifierMembershipWitness", absent)).await?);
+    }
+    let blocks = next_blocks_us(&world, leader, if setting.smoke { 0 } else { usize::try_from(BLOCKS)? }).await?;
+    let peaks = world.replicas().iter().filter_map(Replica::child).map(|child| Ok(memory(child.pid())?.peak_kib / 1024));
+    let peak_mib = peaks.collect::<Result<Vec<u64>>>()?.into_iter().max().context("no replica runs")?;
+    world.stop().await?;
+    std::fs::remove_dir_all(place)?;
+    Ok(Measured { times_us: [admissions, blocks, witnesses].map(|times| median(times).unwrap_or(0)), peak_mib })
+}
+
+/// Creates the cluster, stops it before any transaction, adds the made-up rows, and starts the [`RUNNING`] replicas again.
+async fn start_with_archive(world: &mut World, megabytes: u64) -> Result<()> {
+    for id in 1..=3 {
+        let replica = world.replica_mut(id)?;
+        replica.set("P2P_MAX_PENDING_TX_COUNT", "16384");
+        replica.set("SEQ_MAX_TX_PER_BLOCK", BLOCK.to_string());
+        replica.start()?;
+    }
+    world.create_cluster().await?;
+    world.first_landed().await?;
+    (1..=3).try_for_each(|id| world.kill(id).map(drop))?;
+    let tables = made_up::write_tables(&world.directory().join("tables"), megabytes)?;
+    for id in RUNNING {
+        tables.add_to(&world.replica(id)?.directory().join("data/archiver"))?;
+        world.replica_mut(id)?.start()?;
+    }
+    Ok(())
+}
+
+/// Returns a transfer with notes and nullifiers of its own. Its hash is left wrong, because a node computes that itself.
+fn transfer(template: &Tx, number: u64) -> Tx {
+    let mut tx = template.clone();
+    let fields = |first: u64, count: u64| {
+        (first..first + count).map(|place| sha256_pair(Fr::from_u64(number), Fr::from_u64(place))).collect()
+    };
+    let effects = traffic::side_effects(&mut tx);
+    effects.nullifiers = Padded::new(fields(0, 3)).unwrap_or_default();
+    effects.note_hashes = Padded::new(fields(3, 2)).unwrap_or_default();
+    tx.data.fee_payer = PAYER;
+    tx
+}
+
+/// Waits for `count` further blocks, and returns what each took from reading the pool to the hashed trees.
+async fn next_blocks_us(world: &World, leader: &Replica, count: usize) -> Result<Vec<u64>> {
+    let all = || -> Vec<u64> {
+        let log = std::fs::read_to_string(leader.log_path()).unwrap_or_default();
+        let took_ms = |line: &str| line.split_once("took_ms=")?.1.split_whitespace().next()?.parse::<u64>().ok();
+        log.lines().filter(|line| line.contains("block executed")).filter_map(took_ms).map(|ms| 1000 * ms).collect()
+    };
+    let before = all().len();
+    let look = || std::future::ready(Some(all().split_off(before)).filter(|new| new.len() >= count));
+    Ok(until_every(Duration::from_secs(1), "further blocks", world.clock().slots(4 * u32::try_from(BLOCKS)?), look).await?)
+}
+
+async fn timed<T>(request: impl Future<Output = Result<T>>) -> Result<u64> {
+    let started = Instant::now();
+    request.await?;
+    Ok(started.elapsed().as_micros().try_into()?)
+}
