@@ -23,10 +23,11 @@ use tokio::task::spawn_blocking;
 use crate::budget::Budget;
 use crate::claims::Claims;
 use crate::error::{ExecutionError, Unavailable};
-use crate::fill::fill;
+use crate::fill::Filler;
 use crate::pace::SubSlot;
 use crate::progress::{Made, Progress};
 use crate::proposal::{AbandonReason, L1Inputs, Proposal, Recipients};
+use crate::suspects::Suspects;
 
 /// Forks of one slot that stay in memory: that of the claimed blocks, and those of drafts on top of it. Any other is made again from the disk.
 const FORKS: usize = 4;
@@ -40,6 +41,8 @@ pub struct Executor {
     forks: Arc<parking_lot::Mutex<VecDeque<Progress>>>,
     /// Held while blocks are repeated: who wants the same ones meanwhile finds their fork afterwards.
     repeating: Arc<Mutex<()>>,
+    /// Held while a block is filled.
+    suspects: Arc<parking_lot::Mutex<Suspects>>,
     last: watch::Sender<Option<ExecutedBlock>>,
 }
 
@@ -135,7 +138,14 @@ impl Executed {
 impl Executor {
     /// An executor on the archiver's state.
     pub fn new(archiver: ArchiverHandle, mempool: Mempool) -> Self {
-        Self { archiver, mempool, forks: Arc::default(), repeating: Arc::default(), last: watch::Sender::default() }
+        Self {
+            archiver,
+            mempool,
+            forks: Arc::default(),
+            repeating: Arc::default(),
+            suspects: Arc::default(),
+            last: watch::Sender::default(),
+        }
     }
 
     /// Returns the archiver on whose state blocks are executed.
@@ -285,9 +295,12 @@ impl Executor {
         };
         let mut block = earlier.next_block(pool.runtime());
         block.confine(pool.limits().room());
-        let filled = fill(&mut block, best, |hash| pool.body(hash), budget).map_err(SealError::from)?;
+        let mut suspects = self.suspects.lock();
+        suspects.begin_slot(earlier.slot);
+        let filled =
+            Filler::new(&mut block, budget, &mut suspects).fill(best, &|hash| pool.body(hash)).map_err(SealError::from)?;
         let is_enough = filled.is_enough(budget);
-        pool.note_taken_back(&filled.taken_back);
+        drop(suspects);
         self.mempool.fail(filled.failed);
         if !is_enough {
             return Err(Unavailable::TooFewTransactions);

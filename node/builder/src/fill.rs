@@ -1,7 +1,7 @@
 //! Fills a block by count, by gas and by measured time.
 //!
 //! Transactions are tried in the order of their priority fees. That order alone would let a few expensive ones keep all others out: data
-//! gas is free, time is not priced at all, and a transaction that fails pays nothing. So the last quarter of a block's time and gas goes
+//! gas is free, time is not priced at all, and a transaction that fails pays nothing. So the last quarter of a block, the *reserve*, goes
 //! first to transactions that cost about as much as a transfer. [`Round`] lists the steps.
 
 use std::collections::BTreeSet;
@@ -14,29 +14,37 @@ use ollin_protocol::tx::{Tx, TxHash};
 use ollin_world_state::ReadError;
 
 use crate::budget::Budget;
+use crate::suspects::Suspects;
 
 /// What a permutation is taken to cost, with the reads around it, on a slow core.
 const HASH: Duration = Duration::from_micros(30);
-/// The part of a block's time and gas that goes first to small transactions.
+/// The reserve's part of a block's time, gas and number of transactions.
 const RESERVE_PERCENT: u8 = 25;
-/// The part of a block's time after which failures end [`Round::ByPriority`], and [`Round::Rest`] too.
-const FAILURE_PERCENT: u8 = 50;
-/// The part of a block's time that the public calls of one transaction get in [`Round::Quick`].
+/// The part of a block's time that may be wasted before [`Round::ByPriority`] takes no more public calls.
+const WASTED_BY_PRIORITY_PERCENT: u8 = 25;
+/// The same for [`Round::Oldest`]. It includes the waste of the first round.
+const WASTED_IN_ALL_PERCENT: u8 = 75;
+/// The part of a block's time that a transaction with public calls gets in the reserve.
 const QUICK_PERCENT: u8 = 2;
+/// The blob fields that such a transaction may take, its public effects included.
+const QUICK_FIELDS: usize = 192;
 
-/// One walk over the transactions that are still waiting, the best first.
+/// Reads the body of a transaction, if it is still there.
+type Bodies<'a> = &'a dyn Fn(TxHash) -> Option<Tx>;
+
+/// One walk over the transactions that are still waiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Round {
-    /// All but the public calls of payers that have failed unpaid, up to the reserve.
+    /// Up to the reserve, all but the public calls of payers that have failed unpaid.
     ByPriority,
-    /// Small transactions without public calls. They cannot fail, and their cost is known.
-    Small,
-    /// Small transactions with public calls, each for a short time, unless they or their payer have wasted time before.
+    /// In the reserve, small transactions without public calls. They cannot fail, and their cost is known.
+    Plain,
+    /// In the reserve, small transactions with public calls, each for a short time, unless their payer has wasted time.
     Quick,
     /// The same for the payers that have wasted time. Many users can share a payer, and one of them must not shut out the others.
     QuickOfSuspects,
-    /// All that are left, in whatever time and gas is left.
-    Rest,
+    /// In whatever is left, all of them, the oldest first. So no stream of newer transactions that fail holds one back for ever.
+    Oldest,
 }
 
 /// What became of the transactions that were tried.
@@ -45,31 +53,31 @@ pub(crate) struct Filled {
     pub(crate) included: Vec<Tx>,
     /// They fit no block, for these reasons.
     pub(crate) failed: Vec<(TxHash, String)>,
-    /// Their public calls were run, and then there was no time or room for them.
-    pub(crate) taken_back: Vec<TxHash>,
     /// One was left out for want of room or time.
     is_full: bool,
 }
 
-struct Filler<'a, F> {
+/// One block while it is being filled.
+pub(crate) struct Filler<'a> {
     block: &'a mut Block,
-    body: F,
     budget: &'a Budget,
+    suspects: &'a mut Suspects,
     started: Instant,
     filled: Filled,
-    /// Time spent on transactions that have failed.
-    failing: Duration,
-    /// Payers of the transactions that have failed in this block.
-    failed_payers: BTreeSet<Fr>,
-    /// Payers whose public calls have taken more than the time of [`Round::Quick`] in this block.
+    /// Whether any transaction was offered. One always is, however little time there is.
+    has_offered: bool,
+    /// Time spent outside the reserve on transactions that have not entered the block.
+    wasted: Duration,
+    /// Payers of which a transaction has run for longer than the reserve allows, in this block.
     slow_payers: BTreeSet<Fr>,
 }
 
-/// The time and the gas that the block may have taken at the end of a round.
+/// The most that the block may have taken at the end of a round.
 #[derive(Clone, Copy, Debug)]
 struct Allowance {
     time: Duration,
     room: Room,
+    transactions: usize,
 }
 
 impl Filled {
@@ -79,52 +87,49 @@ impl Filled {
     }
 }
 
-/// Offers the `waiting` transactions, which come the best first, to the block.
-pub(crate) fn fill(
-    block: &mut Block,
-    mut waiting: Vec<Candidate>,
-    body: impl Fn(TxHash) -> Option<Tx>,
-    budget: &Budget,
-) -> Result<Filled, ReadError> {
-    let mut filler = Filler {
-        block,
-        body,
-        budget,
-        started: Instant::now(),
-        filled: Filled::default(),
-        failing: Duration::ZERO,
-        failed_payers: BTreeSet::new(),
-        slow_payers: BTreeSet::new(),
-    };
-    let whole = Allowance { time: budget.time, room: budget.share.min(filler.block.room()) };
-    waiting = filler.walk(Round::ByPriority, waiting, whole.percent(100 - RESERVE_PERCENT))?;
-    // The first transaction may have overrun the whole block, and the reserve comes on top of it then.
-    let reserve = whole.percent(RESERVE_PERCENT);
-    let with_reserve = Allowance {
-        time: whole.time.max(filler.spent() + reserve.time),
-        room: whole.room.max(filler.block.taken().plus(reserve.room)),
-    };
-    for round in [Round::Small, Round::Quick, Round::QuickOfSuspects] {
-        waiting = filler.walk(round, waiting, with_reserve)?;
+impl<'a> Filler<'a> {
+    pub(crate) fn new(block: &'a mut Block, budget: &'a Budget, suspects: &'a mut Suspects) -> Self {
+        let (filled, slow_payers) = (Filled::default(), BTreeSet::new());
+        Self { block, budget, suspects, started: Instant::now(), filled, has_offered: false, wasted: Duration::ZERO, slow_payers }
     }
-    waiting = filler.walk(Round::Rest, waiting, whole)?;
-    Ok(Filled { is_full: !waiting.is_empty(), ..filler.filled })
-}
 
-impl Allowance {
-    fn percent(self, percent: u8) -> Self {
-        Self { time: percent_of(self.time, percent), room: self.room.percent(percent) }
+    /// Offers the `waiting` transactions, which come the best first, to the block.
+    pub(crate) fn fill(mut self, mut waiting: Vec<Candidate>, bodies: Bodies<'_>) -> Result<Filled, ReadError> {
+        let (time, room, most) = (self.budget.time, self.budget.share.min(self.block.room()), self.budget.most);
+        let before_reserve = Allowance {
+            time: percent_of(time, 100 - RESERVE_PERCENT),
+            room: room.percent(100 - RESERVE_PERCENT),
+            transactions: most - most.saturating_mul(RESERVE_PERCENT.into()) / 100,
+        };
+        waiting = self.walk(Round::ByPriority, waiting, before_reserve, bodies)?;
+        // The first transaction may have overrun the whole block, and the reserve comes on top of it then.
+        let with_reserve = Allowance {
+            time: time.max(self.spent() + percent_of(time, RESERVE_PERCENT)),
+            room: room.max(self.block.taken().plus(room.percent(RESERVE_PERCENT))),
+            transactions: most,
+        };
+        for round in [Round::Plain, Round::Quick, Round::QuickOfSuspects] {
+            waiting = self.walk(round, waiting, with_reserve, bodies)?;
+        }
+        waiting.sort_by_key(|candidate| candidate.received_ms);
+        waiting = self.walk(Round::Oldest, waiting, Allowance { time, room, transactions: most }, bodies)?;
+        Ok(Filled { is_full: !waiting.is_empty(), ..self.filled })
     }
-}
 
-impl<F: Fn(TxHash) -> Option<Tx>> Filler<'_, F> {
     /// Tries the transactions that belong to a round, and returns those that still wait afterwards.
-    fn walk(&mut self, round: Round, waiting: Vec<Candidate>, allowance: Allowance) -> Result<Vec<Candidate>, ReadError> {
+    fn walk(
+        &mut self,
+        round: Round,
+        waiting: Vec<Candidate>,
+        allowance: Allowance,
+        bodies: Bodies<'_>,
+    ) -> Result<Vec<Candidate>, ReadError> {
         let (mut untried, mut still_waiting) = (waiting.into_iter(), Vec::new());
-        while self.goes_on(round, allowance)
-            && let Some(mut candidate) = untried.next()
+        while self.filled.included.len() < allowance.transactions
+            && (self.spent() < allowance.time || !self.has_offered)
+            && let Some(candidate) = untried.next()
         {
-            if !self.belongs(&candidate, round) || !self.settle(&mut candidate, round, allowance)? {
+            if !self.belongs(&candidate, round) || !self.settle(&candidate, round, allowance, bodies)? {
                 still_waiting.push(candidate);
             }
         }
@@ -132,64 +137,81 @@ impl<F: Fn(TxHash) -> Option<Tx>> Filler<'_, F> {
         Ok(still_waiting)
     }
 
-    fn goes_on(&self, round: Round, allowance: Allowance) -> bool {
-        let is_reserve = !matches!(round, Round::ByPriority | Round::Rest);
-        let is_untouched = self.filled.included.is_empty() && self.filled.failed.is_empty() && self.filled.taken_back.is_empty();
-        let has_time =
-            self.spent() < allowance.time && (is_reserve || self.failing <= percent_of(self.budget.time, FAILURE_PERCENT));
-        self.filled.included.len() < self.budget.most && (has_time || is_untouched)
-    }
-
-    fn belongs(&self, candidate: &Candidate, round: Round) -> bool {
-        let Candidate { payer, cost, .. } = *candidate;
-        let has_failed = || candidate.has_failed_payer || cost.has_public_calls && self.failed_payers.contains(&payer);
-        let may_be_quick = cost.is_small && cost.has_public_calls && !candidate.was_taken_back;
+    fn belongs(&self, &Candidate { hash, payer, cost, .. }: &Candidate, round: Round) -> bool {
+        let has_failed = || self.suspects.failed_payers.contains(payer);
+        let may_be_quick = || cost.is_small && cost.has_public_calls && !self.suspects.not_quick.contains(hash);
+        let may_waste = |percent| self.wasted <= percent_of(self.budget.time, percent);
         match round {
-            Round::ByPriority => !has_failed(),
-            Round::Small => cost.is_small && !cost.has_public_calls,
-            Round::Quick => may_be_quick && !has_failed() && !self.slow_payers.contains(&payer),
-            Round::QuickOfSuspects => may_be_quick,
-            Round::Rest => true,
+            Round::ByPriority => !cost.has_public_calls || may_waste(WASTED_BY_PRIORITY_PERCENT) && !has_failed(),
+            Round::Plain => cost.is_plain(),
+            Round::Quick => may_be_quick() && !has_failed() && !self.slow_payers.contains(&payer),
+            Round::QuickOfSuspects => may_be_quick(),
+            Round::Oldest => !cost.has_public_calls || may_waste(WASTED_IN_ALL_PERCENT),
         }
     }
 
     /// Offers one transaction to the block. Returns `false` if it still waits, for want of time or room.
-    fn settle(&mut self, candidate: &mut Candidate, round: Round, allowance: Allowance) -> Result<bool, ReadError> {
-        let (begun, quick_time) = (Instant::now(), percent_of(self.budget.time, QUICK_PERCENT));
-        let time_left = allowance.time.saturating_sub(self.spent());
-        let (room, time) = match round {
-            Round::Quick | Round::QuickOfSuspects => (allowance.room, Some(time_left.min(quick_time))),
-            // Only the checkpoint's gas bounds the first: one that is larger or slower than a whole block would else wait for ever.
-            Round::ByPriority | Round::Rest if self.filled.included.is_empty() => (Room::UNLIMITED, None),
-            Round::ByPriority | Round::Small | Round::Rest => (allowance.room, Some(time_left)),
-        };
+    fn settle(
+        &mut self,
+        candidate: &Candidate,
+        round: Round,
+        allowance: Allowance,
+        bodies: Bodies<'_>,
+    ) -> Result<bool, ReadError> {
+        let (begun, (room, time)) = (Instant::now(), self.limits(round, allowance));
         if !self.block.may_fit(candidate.cost, room) {
             return Ok(false);
         }
-        let Some(tx) = (self.body)(candidate.hash) else { return Ok(true) };
+        let Some(tx) = bodies(candidate.hash) else { return Ok(true) };
         let offered = self.block.offer(&tx, room, time.map(|time| begun + time));
-        if candidate.cost.has_public_calls && begun.elapsed() >= quick_time {
-            self.slow_payers.insert(candidate.payer);
-        }
+        self.note_attempt(candidate, round, offered.as_ref().err(), begun.elapsed());
         match offered {
             Ok(()) => self.filled.included.push(tx),
             Err(Left::Invalid(reasons)) if reasons.is_skipped() => {}
-            Err(left @ (Left::Invalid(_) | Left::Failed(_))) => {
-                self.failing += begun.elapsed();
-                self.failed_payers.extend(candidate.cost.has_public_calls.then_some(candidate.payer));
-                self.filled.failed.push((candidate.hash, left.to_string()));
-            }
-            Err(Left::NoRoom | Left::NoTime) => {
-                // One that was only cut short by the end of a round may well be quick.
-                if candidate.cost.has_public_calls && begun.elapsed() >= quick_time {
-                    candidate.was_taken_back = true;
-                    self.filled.taken_back.push(candidate.hash);
-                }
-                return Ok(false);
-            }
+            Err(left @ (Left::Invalid(_) | Left::Failed(_))) => self.filled.failed.push((candidate.hash, left.to_string())),
+            Err(Left::NoRoom | Left::NoTime) => return Ok(false),
             Err(Left::State(error)) => return Err(error),
         }
         Ok(true)
+    }
+
+    /// Returns the room that the block must keep to with the next transaction, and the time that this transaction has.
+    fn limits(&self, round: Round, allowance: Allowance) -> (Room, Option<Duration>) {
+        let time_left = allowance.time.saturating_sub(self.spent());
+        match round {
+            Round::Quick | Round::QuickOfSuspects => (
+                allowance.room.min(self.block.taken().plus(Room::of_fields(QUICK_FIELDS))),
+                Some(time_left.min(self.quick_time())),
+            ),
+            // Only the checkpoint's gas bounds the first: one that is larger or slower than a whole block would else wait for ever.
+            Round::ByPriority | Round::Oldest if self.filled.included.is_empty() => (Room::UNLIMITED, None),
+            Round::ByPriority | Round::Plain | Round::Oldest => (allowance.room, Some(time_left)),
+        }
+    }
+
+    /// Remembers what an attempt has cost. `left` is the reason why the transaction has not entered the block.
+    fn note_attempt(&mut self, candidate: &Candidate, round: Round, left: Option<&Left>, took: Duration) {
+        let is_in_reserve = !matches!(round, Round::ByPriority | Round::Oldest);
+        self.has_offered = true;
+        if left.is_some() && !is_in_reserve {
+            self.wasted += took;
+        }
+        if !candidate.cost.has_public_calls {
+            return;
+        }
+        let is_slow = took >= self.quick_time();
+        self.slow_payers.extend(is_slow.then_some(candidate.payer));
+        match left {
+            Some(Left::Invalid(_) | Left::Failed(_)) if is_slow => self.suspects.failed_payers.note(candidate.payer),
+            Some(Left::NoRoom) if is_in_reserve => self.suspects.not_quick.note(candidate.hash),
+            // One that the end of a round has cut short at once may well be quick.
+            Some(Left::NoRoom | Left::NoTime) if is_slow => self.suspects.not_quick.note(candidate.hash),
+            Some(_) | None => {}
+        }
+    }
+
+    fn quick_time(&self) -> Duration {
+        percent_of(self.budget.time, QUICK_PERCENT)
     }
 
     /// Returns the time that the block has taken so far, with an estimate for hashing it.

@@ -19,6 +19,7 @@ mod progress;
 pub mod proposal;
 #[cfg(any(test, feature = "sample"))]
 pub mod sample;
+mod suspects;
 
 pub use budget::{BlockPolicy, Budget};
 pub use error::{ExecutionError, Unavailable};

@@ -21,6 +21,11 @@ pub struct LeastCost {
 }
 
 impl LeastCost {
+    /// Tells whether it is small and has no public calls, as a private transfer is. Such a transaction always pays for what it takes.
+    pub const fn is_plain(&self) -> bool {
+        self.is_small && !self.has_public_calls
+    }
+
     /// Reads the cost from a transaction, without hashing anything.
     pub fn of(tx: &Tx) -> Self {
         let halves = match &tx.data.end {

@@ -43,6 +43,8 @@ pub fn check_provable(tx: &Tx) -> Result<(), Invalid> {
 }
 
 impl Private {
+    /// Refuses the broadcast of a single function.
+    ///
     /// An official archiver stops for good at a log of the registry that it cannot read, and only publications are checked here. So we put
     /// no broadcast into a block, although we execute one that another proposer has.
     pub(crate) fn check_provable(&self) -> Result<(), Invalid> {

@@ -35,6 +35,11 @@ impl Room {
     /// No limit at all.
     pub const UNLIMITED: Self = Self { mana: u128::MAX, da_gas: u128::MAX, fields: usize::MAX };
 
+    /// Returns a limit on blob fields alone.
+    pub const fn of_fields(fields: usize) -> Self {
+        Self { fields, ..Self::UNLIMITED }
+    }
+
     /// What a block leaves for the next one. It follows from what the blobs hold, so that it needs no execution.
     #[must_use]
     pub fn after(self, effects: &[TxEffect], mana: u64) -> Self {

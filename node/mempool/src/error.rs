@@ -38,9 +38,6 @@ pub enum Refusal {
         /// The most that this one can cost.
         required: U256,
     },
-    /// The pool is full, and takes no public calls of a payer whose transaction has lately failed without paying.
-    #[error("The pool is full, and a tx of fee payer {0} has lately failed unpaid: send it again later")]
-    FailedPayer(Fr),
     /// The pool is full of better ones.
     #[error("Tx does not meet minimum priority fee. Required: {required}, got: {offered}")]
     Full {

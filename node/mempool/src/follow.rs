@@ -26,7 +26,7 @@ const MAX_NEW_BLOCKS: u64 = 64;
 #[derive(Debug)]
 pub(crate) struct Followed {
     tip: BlockId,
-    /// The last block of it that L1 held.
+    /// The last block of that chain that L1 held.
     base: BlockId,
     /// The blocks after `base`.
     proposed: Proposed,
@@ -118,17 +118,13 @@ impl Pool {
         for entry in transactions.into_iter().filter_map(|hash| index.pending().get(hash)) {
             changes.extend(self.fate(entry, &present)?);
         }
-        let mut returning_payers = BTreeSet::new();
         for entry in index.mined_after(common) {
-            changes.push(self.fate(entry, &present)?.unwrap_or_else(|| {
-                returning_payers.insert(entry.payer);
-                self.back_from_block(entry)
-            }));
+            changes.push(self.fate(entry, &present)?.unwrap_or_else(|| self.back_from_block(entry)));
         }
         self.change(&mut index, changes, &[])?;
         index.with_upgraded(|index| index.begin_slot(present.slot));
 
-        slots.extend(returning_payers.into_iter().map(fee_juice_balance_slot));
+        slots.extend(index.with_upgraded(Index::take_payers_to_check).into_iter().map(fee_juice_balance_slot));
         let finalized = self.archiver.view().borrow().tips.finalized.block;
         let changes = [unpayable(&index, &slots, &present.state)?, index.settled(finalized)].concat();
         self.change(&mut index, changes, &[])?;
@@ -157,7 +153,7 @@ impl Pool {
             let Some(effects) = self.archiver.effects(&block)?.filter(|_| is_present) else { return Ok(None) };
             touched.add(&effects, index);
         }
-        // An anchor of an earlier slot was there last time, and is not among the proposed blocks that may have been lost.
+        // Only an anchor of the slot that was open, or of the blocks that were only proposed, can be missing now.
         let oldest_doubtful =
             before.proposed.last().map_or(before.slot, |last| last.record.header.global_variables.slot.min(before.slot));
         let mut has_anchor = BTreeMap::new();

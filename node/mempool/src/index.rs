@@ -2,7 +2,7 @@
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/mem_pools/tx_pool_v2`.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use alloy_primitives::U256;
@@ -14,13 +14,15 @@ use ollin_protocol::units::{BlockNumber, Slot};
 use crate::entry::Entry;
 use crate::error::Refusal;
 use crate::pending::{Pending, Totals};
-use crate::suspects::Suspects;
 
 /// The most that [`PoolConfig::max_pending`] can be.
 pub const MAX_PENDING: usize = 16_384;
 /// Mined transactions whose bodies are kept, where finality does not come. Official nodes ask for those of two unproven epochs, which
 /// are 4,608 on mainnet, and charge the committee with withholding if any is missing.
 const MAX_MINED: usize = 8_192;
+/// The part of a full pool that small transactions without public calls may keep, whatever others offer. A transaction that fails never
+/// pays the priority fee that it offers, so it could otherwise fill the pool for free.
+const PLAIN_PERCENT: usize = 25;
 /// Dropped transactions whose reasons are remembered.
 const MAX_DROPPED: usize = 4_096;
 
@@ -72,10 +74,8 @@ pub struct Candidate {
     pub payer: Fr,
     /// The cost of its private part.
     pub cost: LeastCost,
-    /// Whether it has public calls, and a transaction of the same payer has lately failed in a block without paying.
-    pub has_failed_payer: bool,
-    /// Whether its public calls were lately run for a block that then had no time or room for it.
-    pub was_taken_back: bool,
+    /// The time of its arrival, in milliseconds since the Unix epoch.
+    pub received_ms: u64,
 }
 
 /// Who brings a transaction.
@@ -110,12 +110,8 @@ pub(crate) struct Index {
     /// Named in a draft or in a proposal of that slot.
     protected: BTreeMap<TxHash, Slot>,
     dropped: VecDeque<(TxHash, String)>,
-    /// Payers of which a transaction with public calls has failed in a block.
-    failed_payers: Suspects<Fr>,
-    /// Transactions whose public calls were run for a block of ours, and then left out for want of time or room.
-    taken_back: Suspects<TxHash>,
-    /// The slot that is open on L1.
-    slot: Slot,
+    /// Payers whose balance may have ceased to cover their transactions, although it has not changed.
+    payers_to_check: BTreeSet<Fr>,
 }
 
 impl Default for PoolConfig {
@@ -177,15 +173,13 @@ impl Index {
             return Ok(None);
         }
         let may_go = |old: &&Entry| !leaving.contains_key(&old.hash) && !self.is_protected(old.hash);
-        // A transaction that fails never pays the priority fee that it offers, so that fee must neither win nor keep a place.
-        let mut of_failed_payers = self.failed_payers.all().flat_map(|payer| self.pending.of_payer(payer)).filter(may_go);
-        let worst = match (self.has_failed_payer(new), of_failed_payers.find(|old| old.cost.has_public_calls)) {
-            (false, Some(old)) => {
-                return Ok(Some((old.hash, "The pool is full, and a tx of its fee payer has failed unpaid".to_owned())));
+        let (plain, reserved) = (self.pending.plain_count(), config.max_pending * PLAIN_PERCENT / 100);
+        let worst = match self.pending.not_plain().find(may_go) {
+            Some(old) if new.cost.is_plain() && plain < reserved => {
+                return Ok(Some((old.hash, "The pool is full, and keeps a part of its room for small private txs".to_owned())));
             }
-            (false, None) => self.pending.worst_first().find(may_go),
-            (true, None) => return Err(Refusal::FailedPayer(new.payer)),
-            (true, old) => old,
+            Some(old) if !new.cost.is_plain() && plain <= reserved => Some(old),
+            Some(_) | None => self.pending.worst_first().find(may_go),
         };
         let Some(worst) = worst else { return Ok(None) };
         config.outbids(new, worst, source).map_err(|required| Refusal::Full { required, offered: new.priority_fee })?;
@@ -244,7 +238,10 @@ impl Index {
     pub(crate) fn apply(&mut self, change: Change) {
         match change {
             Change::Pending(entry) => {
-                self.remove(entry.hash);
+                // One that comes back from a lost block was not admitted against the present balance.
+                if self.remove(entry.hash).is_some() {
+                    self.payers_to_check.insert(entry.payer);
+                }
                 self.pending.insert(entry);
             }
             Change::Held(entry, slot) => drop(self.held.insert(entry.hash, (slot, entry))),
@@ -282,25 +279,13 @@ impl Index {
 
     /// Drafts of earlier slots can no longer land.
     pub(crate) fn begin_slot(&mut self, slot: Slot) {
-        self.protected.retain(|_, drafted| *drafted >= slot);
-        self.failed_payers.expire(slot);
-        self.taken_back.expire(slot);
-        self.slot = slot;
+        let released = self.protected.extract_if(.., |_, drafted| *drafted < slot);
+        self.payers_to_check.extend(released.filter_map(|(hash, _)| Some(self.pending.get(hash)?.payer)));
     }
 
-    /// Notes that a pending transaction has failed in a block. Only public calls can have made that expensive.
-    pub(crate) fn note_failed(&mut self, hash: TxHash) {
-        if let Some(entry) = self.pending.get(hash).filter(|entry| entry.cost.has_public_calls) {
-            self.failed_payers.note(entry.payer, self.slot);
-        }
-    }
-
-    pub(crate) fn note_taken_back(&mut self, hash: TxHash) {
-        self.taken_back.note(hash, self.slot);
-    }
-
-    fn has_failed_payer(&self, entry: &Entry) -> bool {
-        entry.cost.has_public_calls && self.failed_payers.contains(entry.payer)
+    /// Returns the payers whose transactions have changed since the last call in a way that their balance may not cover.
+    pub(crate) fn take_payers_to_check(&mut self) -> BTreeSet<Fr> {
+        std::mem::take(&mut self.payers_to_check)
     }
 
     pub(crate) fn is_protected(&self, hash: TxHash) -> bool {
@@ -348,8 +333,7 @@ impl Index {
             hash: entry.hash,
             payer: entry.payer,
             cost: entry.cost,
-            has_failed_payer: self.has_failed_payer(entry),
-            was_taken_back: self.taken_back.contains(entry.hash),
+            received_ms: entry.received_ms,
         })
     }
 
@@ -362,7 +346,10 @@ impl Index {
     }
 
     fn remove(&mut self, hash: TxHash) -> Option<Entry> {
-        self.pending.remove(hash).or_else(|| Some(self.mined.remove(&hash)?.1)).or_else(|| Some(self.held.remove(&hash)?.1))
+        let pending = self.pending.remove(hash);
+        // Its claim from L1 may have paid for others.
+        self.payers_to_check.extend(pending.iter().filter(|entry| !entry.claimed.is_zero()).map(|entry| entry.payer));
+        pending.or_else(|| Some(self.mined.remove(&hash)?.1)).or_else(|| Some(self.held.remove(&hash)?.1))
     }
 }
 

@@ -26,7 +26,6 @@ mod message;
 mod pending;
 mod pool;
 mod store;
-mod suspects;
 
 pub use error::{PoolError, Refusal};
 pub use exchange::Exchange;

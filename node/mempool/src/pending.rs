@@ -14,6 +14,8 @@ use crate::entry::{Entry, Priority};
 pub(crate) struct Pending {
     entries: BTreeMap<TxHash, Entry>,
     by_priority: BTreeSet<Priority>,
+    /// The priorities of those that are not [plain](ollin_execution::LeastCost::is_plain).
+    not_plain: BTreeSet<Priority>,
     /// A nullifier has several transactions only while one of them is in a draft.
     by_nullifier: BTreeSet<(Fr, TxHash)>,
     payers: BTreeMap<Fr, Payer>,
@@ -57,6 +59,7 @@ impl Pending {
     /// Adds an entry whose hash is not there.
     pub(crate) fn insert(&mut self, entry: Entry) {
         self.by_priority.insert(entry.priority());
+        self.not_plain.extend((!entry.cost.is_plain()).then(|| entry.priority()));
         self.by_nullifier.extend(entry.nullifiers.iter().map(|nullifier| (*nullifier, entry.hash)));
         let payer = self.payers.entry(entry.payer).or_insert_with(|| Payer {
             balance_slot: fee_juice_balance_slot(entry.payer),
@@ -72,6 +75,7 @@ impl Pending {
     pub(crate) fn remove(&mut self, hash: TxHash) -> Option<Entry> {
         let entry = self.entries.remove(&hash)?;
         self.by_priority.remove(&entry.priority());
+        self.not_plain.remove(&entry.priority());
         for nullifier in &entry.nullifiers {
             self.by_nullifier.remove(&(*nullifier, hash));
         }
@@ -100,6 +104,15 @@ impl Pending {
 
     pub(crate) fn worst_first(&self) -> impl DoubleEndedIterator<Item = &Entry> {
         self.by_priority.iter().filter_map(|(_, hash)| self.get(*hash))
+    }
+
+    pub(crate) fn plain_count(&self) -> usize {
+        self.len() - self.not_plain.len()
+    }
+
+    /// Returns the entries that are large or have public calls, the worst first.
+    pub(crate) fn not_plain(&self) -> impl Iterator<Item = &Entry> {
+        self.not_plain.iter().filter_map(|(_, hash)| self.get(*hash))
     }
 
     /// Returns the entries that emit a nullifier.

@@ -27,7 +27,7 @@ pub struct Pool {
     /// Wallets, replicas, the sequencer and the chain all change it. One at a time decides and writes to the disk while others read on;
     /// readers wait only while the result is applied.
     pub(crate) index: RwLock<Index>,
-    /// Taken under `index`.
+    /// The chain that the pool was last brought in line with. Lock `index` first.
     pub(crate) followed: Mutex<Option<Followed>>,
     store: Store,
     config: PoolConfig,
@@ -229,16 +229,9 @@ impl Pool {
         }
     }
 
-    /// Remembers transactions whose public calls were run for a block that then had no time or room for them.
-    pub fn note_taken_back(&self, hashes: &[TxHash]) {
-        let mut index = self.index.write();
-        hashes.iter().for_each(|hash| index.note_taken_back(*hash));
-    }
-
-    /// Drops what failed in a block, and remembers the payers.
+    /// Drops what failed in a block.
     pub(crate) fn fail(&self, failed: Vec<(TxHash, String)>) -> Result<(), PoolError> {
         let mut index = self.index.upgradable_read();
-        index.with_upgraded(|index| failed.iter().for_each(|(hash, _)| index.note_failed(*hash)));
         let waiting = failed.into_iter().filter(|(hash, _)| index.is_pending(*hash) && !index.is_protected(*hash));
         let changes = waiting.map(|(hash, reason)| Change::Dropped(hash, reason)).collect();
         self.change(&mut index, changes, &[])

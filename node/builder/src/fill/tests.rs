@@ -49,6 +49,11 @@ fn transfer(seed: u64) -> Tx {
 
 /// The places in `offered` of those that were included, and of those that failed.
 fn filled(offered: &[Tx], budget: &Budget) -> (Vec<usize>, Vec<usize>) {
+    filled_with(offered, budget, &mut Suspects::default())
+}
+
+/// Does the same with a memory of earlier blocks. The last of `offered` has the lowest priority, and has waited longest.
+fn filled_with(offered: &[Tx], budget: &Budget, suspects: &mut Suspects) -> (Vec<usize>, Vec<usize>) {
     let (database, mut contracts) = (Database::begin(&Funded::TestAccounts.genesis()), Published::default());
     let hashing = endless(&Assembler::default(), |code| code.op(Opcode::Poseidon2, &[0, 0]));
     let writing = made::returning(|code| {
@@ -68,11 +73,10 @@ fn filled(offered: &[Tx], budget: &Budget) -> (Vec<usize>, Vec<usize>) {
         hash: tx.hash,
         payer: tx.data.fee_payer,
         cost: LeastCost::of(tx),
-        has_failed_payer: false,
-        was_taken_back: false,
+        received_ms: (offered.len() - place(tx.hash)) as u64,
     };
     let best = offered.iter().map(candidate).collect();
-    let filled = fill(&mut block, best, |hash| Some(offered[place(hash)].clone()), budget).unwrap();
+    let filled = Filler::new(&mut block, budget, suspects).fill(best, &|hash| Some(offered[place(hash)].clone())).unwrap();
     (filled.included.iter().map(|tx| place(tx.hash)).collect(), filled.failed.iter().map(|(hash, _)| place(*hash)).collect())
 }
 
@@ -93,9 +97,25 @@ fn only_the_first_transaction_may_exceed_the_share_of_its_block() {
 }
 
 #[test]
-fn the_public_calls_of_a_payer_that_has_failed_unpaid_wait_behind_all_others() {
-    let offered = [calling(0, WRITER), calling(1, QUICK), transfer(2), with_own_payer(calling(3, QUICK))];
-    assert_eq!(filled(&offered, &roomy()), (vec![2, 3, 1], vec![0]));
+fn the_public_calls_of_a_payer_that_has_failed_unpaid_wait_behind_all_others_in_later_blocks() {
+    let (mut suspects, instant) = (Suspects::default(), Budget { time: Duration::from_millis(1), ..roomy() });
+    let offered = [calling(1, QUICK), transfer(2), with_own_payer(calling(3, QUICK))];
+    assert_eq!(filled_with(&offered, &roomy(), &mut suspects).0, [0, 1, 2]);
+    assert_eq!(filled_with(&[calling(0, WRITER)], &instant, &mut suspects), (vec![], vec![0]));
+    assert_eq!(filled_with(&offered, &roomy(), &mut suspects).0, [1, 2, 0]);
+}
+
+#[test]
+fn without_time_only_one_transaction_is_run_even_if_it_does_not_fit() {
+    let (database, mut suspects) = (Database::begin(&Funded::TestAccounts.genesis()), Suspects::default());
+    let mut block =
+        Block::new(database.state().fork().unwrap(), CONDITIONS, Runtime::new(Published::default(), AllowList::default()));
+    block.confine(Room::of_fields(1));
+    let (tx, read, budget) = (transfer(0), std::cell::Cell::new(0), Budget { time: Duration::ZERO, ..roomy() });
+    let candidate = Candidate { hash: tx.hash, payer: tx.data.fee_payer, cost: LeastCost::of(&tx), received_ms: 0 };
+    let bodies = |_| Some(tx.clone()).inspect(|_| read.update(|count| count + 1));
+    Filler::new(&mut block, &budget, &mut suspects).fill(vec![candidate; 100], &bodies).unwrap();
+    assert_eq!(read.get(), 1);
 }
 
 #[test]
@@ -112,11 +132,12 @@ fn a_transfer_enters_the_block_whatever_expensive_transactions_offer_more() {
     };
     let short = Budget { time: Duration::from_millis(200), ..roomy() };
     type Hostile<'a> = &'a dyn Fn(u64) -> Tx;
-    let attacks: [(&str, Budget, Hostile<'_>); 5] = [
+    let attacks: [(&str, Budget, Hostile<'_>); 6] = [
         ("fails unpaid with the transfer's own payer", short, &|seed| calling(seed, WRITER)),
         ("fails unpaid with a new payer each time", short, &|seed| with_own_payer(calling(seed, WRITER))),
         ("pays for the slowest instruction", short, &|seed| with_own_payer(calling(seed, HASHER))),
         ("fills the trees", short, &with_nullifiers),
+        ("fills the count", Budget { most: 4, ..roomy() }, &with_nullifiers),
         ("fills the blobs", roomy(), &with_logs),
     ];
     for (attack, budget, hostile) in attacks {

@@ -158,17 +158,23 @@ fn the_transactions_that_a_balance_does_not_cover_are_those_of_a_walk_from_the_b
 }
 
 #[test]
-fn a_payer_that_has_failed_unpaid_cannot_keep_the_pool_full_with_fees_that_it_never_pays() {
+fn fees_that_may_never_be_paid_keep_no_plain_transaction_out_of_a_quarter_of_the_pool() {
     let mut cost = LeastCost::default();
-    cost.has_public_calls = true;
-    let hostile = |number| Entry { payer: Fr::ZERO, fee_limit: Fr::ZERO, cost, ..entry(number, 1_000) };
-    let mut index = pool((1..=5).map(hostile));
-    assert!(matches!(add(&mut index, entry(10, 0), Source::Wallet), Err(Refusal::Full { .. })));
-    index.note_failed(hash(1));
-    assert!(index.candidates(|_| true).all(|candidate| candidate.has_failed_payer));
-    (10..14).for_each(|number| add(&mut index, entry(number, 0), Source::Wallet).unwrap());
-    add(&mut index, Entry { payer: Fr::ZERO, ..entry(14, 0) }, Source::Wallet).expect("a private one cannot fail");
-    assert_eq!(add(&mut index, hostile(6), Source::Wallet), Err(Refusal::FailedPayer(Fr::ZERO)));
-    index.begin_slot(Slot::new(100));
-    add(&mut index, hostile(6), Source::Wallet).unwrap();
+    cost.is_small = true;
+    let plain = |number| Entry { cost, ..entry(number, 0) };
+    let mut index = pool((1..=5).map(|number| entry(number, 1_000)));
+    add(&mut index, plain(10), Source::Wallet).unwrap();
+    assert!(matches!(add(&mut index, plain(11), Source::Wallet), Err(Refusal::Full { .. })), "a quarter of five is one");
+    (20..30).for_each(|number| add(&mut index, entry(number, 1 << number), Source::Wallet).unwrap());
+    assert_eq!(index.best(), [29, 28, 27, 26, 10].map(hash));
+}
+
+#[test]
+fn a_payer_is_checked_again_when_a_claim_or_a_draft_that_covered_its_transactions_is_gone() {
+    let mut index = pool([Entry { claimed: Fr::from_u64(9), ..entry(1, 0) }, entry(2, 0), entry(3, 0)]);
+    index.protect(hash(2), Slot::new(7));
+    assert_eq!(index.take_payers_to_check(), [].into());
+    [1, 3].into_iter().for_each(|number| index.apply(Change::Dropped(hash(number), String::new())));
+    index.begin_slot(Slot::new(8));
+    assert_eq!(index.take_payers_to_check(), [1, 2].map(Fr::from_u64).into());
 }

@@ -1,0 +1,81 @@
+//! This replica's memory of who has lately wasted the time of its blocks. It is not replicated: a new leader learns it again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ollin_protocol::field::Fr;
+use ollin_protocol::tx::TxHash;
+use ollin_protocol::units::Slot;
+
+/// Number of slots for which a payer is remembered.
+const PAYER_SLOTS: u64 = 32;
+/// Number of slots for which a transaction is remembered. It is short, because an honest one may just have met a busy processor.
+const TRANSACTION_SLOTS: u64 = 4;
+/// Most payers, and most transactions, that are remembered. The oldest is forgotten first.
+const MAX_REMEMBERED: usize = 16_384;
+
+/// The payers and the transactions that have to wait behind others.
+#[derive(Debug, Default)]
+pub(crate) struct Suspects {
+    /// Payers of which a transaction ran for long, and then failed without paying.
+    pub(crate) failed_payers: Recent<Fr>,
+    /// Transactions whose public calls were taken back, and were too slow or too large for the reserve.
+    pub(crate) not_quick: Recent<TxHash>,
+}
+
+/// A set whose members are forgotten after some slots.
+#[derive(Debug, Default)]
+pub(crate) struct Recent<K> {
+    now: Slot,
+    noted: BTreeMap<K, Slot>,
+    by_slot: BTreeSet<(Slot, K)>,
+}
+
+impl Suspects {
+    /// Forgets what is too old in `slot`. What is noted from now on belongs to that slot.
+    pub(crate) fn begin_slot(&mut self, slot: Slot) {
+        self.failed_payers.advance(slot, PAYER_SLOTS);
+        self.not_quick.advance(slot, TRANSACTION_SLOTS);
+    }
+}
+
+impl<K: Copy + Ord> Recent<K> {
+    pub(crate) fn note(&mut self, member: K) {
+        if let Some(earlier) = self.noted.insert(member, self.now) {
+            self.by_slot.remove(&(earlier, member));
+        }
+        self.by_slot.insert((self.now, member));
+    }
+
+    pub(crate) fn contains(&self, member: K) -> bool {
+        self.noted.contains_key(&member)
+    }
+
+    fn advance(&mut self, now: Slot, remembered_slots: u64) {
+        self.now = now;
+        while let Some(&(slot, member)) = self.by_slot.first()
+            && (slot.saturating_add(remembered_slots) < now || self.noted.len() > MAX_REMEMBERED)
+        {
+            self.by_slot.pop_first();
+            self.noted.remove(&member);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_are_forgotten_by_age_and_by_number() {
+        let mut recent = Recent::default();
+        for (member, slot) in [(0, 5), (1, 5), (0, 6)] {
+            recent.advance(Slot::new(slot), 4);
+            recent.note(member);
+        }
+        recent.advance(Slot::new(10), 4);
+        assert_eq!([0, 1].map(|member| recent.contains(member)), [true, false]);
+        (2..).take(MAX_REMEMBERED).for_each(|member| recent.note(member));
+        recent.advance(Slot::new(10), 4);
+        assert_eq!([0, 2].map(|member| recent.contains(member)), [false, true]);
+    }
+}
