@@ -4,6 +4,7 @@ use alloy_primitives::{Address, B256};
 use ollin_l1::{CheckpointProposed, L1, L1Error, L1Transaction, SourceFailure};
 use ollin_protocol::multicall::{MULTICALL3, decode_aggregate3};
 use ollin_protocol::propose::{PROPOSE_SELECTOR, RawProposeCall};
+use tokio::task::spawn_blocking;
 
 /// Most places in one transaction's calldata at which the call is looked for.
 const PLACES: usize = 1024;
@@ -28,13 +29,13 @@ pub struct CalldataError {
 /// Source: npm @aztec/archiver 4.1.2, `src/l1/calldata_retriever.ts`.
 pub async fn fetch_propose(l1: &L1, event: &CheckpointProposed) -> Result<Result<RawProposeCall, CalldataError>, L1Error> {
     let transaction = l1.logged_transaction(event.l1_block, event.transaction).await?;
-    if let Some(call) = recover_propose(&transaction, l1.contracts().rollup, event) {
+    let (rollup, logged) = (l1.contracts().rollup, event.clone());
+    // The sender decides how long this takes, so it does not run on the runtime's threads, which the log's heartbeats share.
+    if let Ok(Some(call)) = spawn_blocking(move || recover_propose(&transaction, rollup, &logged)).await {
         return Ok(Ok(call));
     }
     let logged = event.clone();
-    let traced = l1.search_traces(event.transaction, move |trace| {
-        trace.calls(PROPOSE_SELECTOR).find_map(|call| decode_logged(&call, &logged))
-    });
+    let traced = l1.find_traced_call(event.transaction, PROPOSE_SELECTOR, move |call| decode_logged(call, &logged));
     Ok(traced.await.map_err(|failures| CalldataError { transaction: event.transaction, failures }))
 }
 

@@ -134,7 +134,7 @@ pub(crate) static SETTINGS: Table = &[
     .list()
     .hidden(),
     text("l1.consensus_api_key_headers", "L1_CONSENSUS_HOST_API_KEY_HEADERS", "The headers that carry those keys").list(),
-    text("l1.trace_urls", "ETHEREUM_DEBUG_HOSTS", "Execution endpoints that are asked for traces, before the others").urls(),
+    text("l1.trace_urls", "ETHEREUM_DEBUG_HOSTS", "Execution endpoints that are asked only for traces").urls(),
     text("l1.blob_file_store_urls", "BLOB_FILE_STORE_URLS", "HTTP stores of blobs, in order of use").urls(),
     text("l1.request_timeout_ms", "OLLIN_L1_REQUEST_TIMEOUT_MS", "Time one L1 endpoint has to answer").number().default("4000"),
     text("l1.chain_id", "L1_CHAIN_ID", "Chain id of L1").number().flag("l1-chain-id").default("31337"),

@@ -47,7 +47,7 @@ pub(crate) async fn sources(l1: &L1, endpoints: &[Endpoint], lines: &mut Vec<Lin
         });
     }
     // Asked as the archiver asks, which includes ETHEREUM_DEBUG_HOSTS.
-    if l1.search_traces(event.transaction, |trace| trace.calls(PROPOSE_SELECTOR).next()).await.is_err() {
+    if l1.find_traced_call(event.transaction, PROPOSE_SELECTOR, |_| Some(())).await.is_err() {
         let consequence = "a checkpoint that is proposed through another contract may stop this replica";
         lines.push(Ailment::L1TracesMissing.found(format!("no endpoint gives the trace of checkpoint {number}: {consequence}")));
     }

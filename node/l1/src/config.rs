@@ -20,7 +20,7 @@ pub struct BeaconEndpoint {
 pub struct L1Config {
     /// JSON-RPC endpoints of L1, in order of preference (`ETHEREUM_HOSTS`). At least one.
     pub rpc_urls: Vec<Url>,
-    /// JSON-RPC endpoints that are asked only for traces, before the others (`ETHEREUM_DEBUG_HOSTS`).
+    /// JSON-RPC endpoints that are asked only for traces (`ETHEREUM_DEBUG_HOSTS`).
     pub trace_urls: Vec<Url>,
     /// Beacon API endpoints, for blobs (`L1_CONSENSUS_HOST_URLS`).
     pub consensus_urls: Vec<BeaconEndpoint>,

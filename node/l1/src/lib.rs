@@ -9,7 +9,7 @@
 //! - [`contract`]: the calls and events that are used, and nothing else of the contracts.
 //! - [`discovery`], [`compatibility`]: from the registry's address to the rollup's constants, and whether they are ours.
 //! - [`revert`]: custom errors by selector.
-//! - [`rollup`], [`committee`], [`transaction`], [`spent`], [`simulation`], [`blob_source`], [`Trace`]: the readings, by who needs them.
+//! - [`rollup`], [`committee`], [`transaction`], [`spent`], [`simulation`], [`blob_source`]: the readings, by who needs them.
 //! - [`find_attestations`]: a checkpoint's attestations in calldata, whatever the rollup's release.
 //! - [`staking`], [`checkup`]: what an operator's commands read of an attester's stake, and of each endpoint by itself.
 
@@ -66,6 +66,5 @@ pub use revert::Revert;
 pub use rollup::{CheckpointProposed, InboxState, L1Transaction, MessageSent, RollupStatus};
 pub use simulation::{SimulatedPropose, SimulationError, SimulationMethod};
 pub use spent::SpentNonce;
-pub use trace::Trace;
 pub use transaction::{MarketFees, Receipt, SendError};
 pub use vote::{VoteContracts, VoteCounted};

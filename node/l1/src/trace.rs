@@ -1,39 +1,64 @@
 //! Traces of transactions, which show the calls that contracts have made.
 //!
-//! The sender decides how large, how deep and how slow a trace is. So an answer is searched as text and never parsed into a tree, and a
+//! The sender decides how large, how deep and how slow a trace is. So an answer is searched as it arrives and never held whole, and a
 //! request that fails does not count against the endpoint's health.
 
+use std::time::Duration;
+
 use alloy::primitives::{B256, hex};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use serde_json::{Value, json};
+use tokio::task::spawn_blocking;
 use url::Url;
 
 use crate::blob_source::SourceFailure;
 use crate::client::L1;
-use crate::http::{HttpError, read_body, refusal, within};
+use crate::http::{HttpError, refusal, within};
 use crate::redaction::{clean, redact};
 
-/// Largest answer that is read.
-const ANSWER_LIMIT: usize = 32 << 20;
+/// Longest call, in hex digits. A contract would need 130 million gas for the memory of a longer one.
+const CALL_LIMIT: usize = 16 << 20;
 /// Largest answer that is read as a JSON-RPC error.
 const ERROR_LIMIT: usize = 16 << 10;
+/// Time for one trace, which the endpoint makes by executing the transaction's block again.
+const TRACE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An endpoint's answer to a request for a trace. Nothing in it is verified.
-#[derive(Debug)]
-pub struct Trace(pub(crate) Vec<u8>);
+/// Picks the calls of one function out of an answer that arrives in pieces. Nothing in them is verified.
+struct CallScanner {
+    /// The selector as a JSON string begins with it.
+    start: Vec<u8>,
+    /// The text since the last quotation mark, as long as it can still be a call.
+    candidate: Option<Vec<u8>>,
+}
 
-impl Trace {
-    /// Returns every byte string in the trace that begins with `selector`, in the order of the text.
-    pub fn calls(&self, selector: [u8; 4]) -> impl Iterator<Item = Vec<u8>> {
-        let start = hex::encode_prefixed(selector);
-        let is_call =
-            move |text: &&[u8]| text.get(..start.len()).is_some_and(|first| first.eq_ignore_ascii_case(start.as_bytes()));
-        self.0.split(|byte| *byte == b'"').filter(is_call).filter_map(|text| hex::decode(text).ok())
+impl CallScanner {
+    fn new(selector: [u8; 4]) -> Self {
+        Self { start: hex::encode_prefixed(selector).into_bytes(), candidate: None }
     }
 
-    fn error_message(&self) -> Option<String> {
-        let answer: Value = serde_json::from_slice(Some(&self.0).filter(|text| text.len() <= ERROR_LIMIT)?).ok()?;
-        Some(answer["error"]["message"].as_str()?.to_owned())
+    /// Returns the calls that end in this piece, in hex.
+    fn scan(&mut self, piece: &[u8]) -> Vec<Vec<u8>> {
+        let mut calls = Vec::new();
+        for (index, text) in piece.split(|byte| *byte == b'"').enumerate() {
+            if index > 0 {
+                calls.extend(self.candidate.replace(Vec::new()).filter(|call| call.len() >= self.start.len()));
+            }
+            let Some(candidate) = &mut self.candidate else { continue };
+            let agrees = candidate.iter().chain(text).zip(&self.start).all(|(found, wanted)| found.eq_ignore_ascii_case(wanted));
+            if agrees && candidate.len() + text.len() <= CALL_LIMIT {
+                candidate.extend_from_slice(text);
+            } else {
+                self.candidate = None;
+            }
+        }
+        calls
     }
+}
+
+fn error_message(answer: &[u8]) -> Option<String> {
+    let answer: Value = serde_json::from_slice(answer).ok()?;
+    Some(answer["error"]["message"].as_str()?.to_owned())
 }
 
 /// Returns the two methods by which clients give a trace, each with its parameters.
@@ -42,42 +67,72 @@ pub(crate) fn trace_requests(transaction: B256) -> [(&'static str, Value); 2] {
 }
 
 impl L1 {
-    /// Asks one endpoint after the other for the trace of a transaction, until `search` finds something in one.
+    /// Asks all endpoints for the trace of a transaction, and returns the first call with `selector` that `decode` accepts.
     ///
     /// # Errors
     /// The reason of each request that was in vain.
-    pub async fn search_traces<T: Send + 'static>(
+    pub async fn find_traced_call<T: Send + 'static>(
         &self,
         transaction: B256,
-        search: impl Fn(&Trace) -> Option<T> + Clone + Send + 'static,
+        selector: [u8; 4],
+        decode: impl Fn(&[u8]) -> Option<T> + Clone + Send + Sync + 'static,
     ) -> Result<T, Vec<SourceFailure>> {
-        let (config, mut failures) = (&self.inner.config, Vec::new());
+        let (config, decode) = (&self.inner.config, &decode);
+        let mut searches = FuturesUnordered::new();
         for url in config.trace_urls.iter().chain(&config.rpc_urls) {
-            for (method, parameters) in trace_requests(transaction) {
-                let reason = match within(config.request_timeout, self.trace(url, method, parameters)).await {
-                    Ok(trace) => {
-                        let (search, message) = (search.clone(), trace.error_message());
-                        // Megabytes are not searched on the runtime's threads, which the log's heartbeats share.
-                        if let Ok(Some(found)) = tokio::task::spawn_blocking(move || search(&trace)).await {
-                            return Ok(found);
-                        }
-                        message.map_or_else(|| "the answer does not hold the call".to_owned(), |said| clean(&said, url, []))
-                    }
-                    Err(error) => error.to_string(),
-                };
-                failures.push(SourceFailure { source: redact(url), reason: format!("{method}: {reason}") });
+            searches.push(async move {
+                let mut failures = Vec::new();
+                for (method, parameters) in trace_requests(transaction) {
+                    let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters});
+                    let reason = match within(TRACE_TIMEOUT, self.search_trace(url, request, selector, decode)).await {
+                        Ok(Ok(found)) => return Ok(found),
+                        Ok(Err(reason)) => reason,
+                        Err(error) => error.to_string(),
+                    };
+                    failures.push(SourceFailure { source: redact(url), reason: format!("{method}: {reason}") });
+                }
+                Err(failures)
+            });
+        }
+        let mut failures = Vec::new();
+        while let Some(searched) = searches.next().await {
+            match searched {
+                Ok(found) => return Ok(found),
+                Err(of_endpoint) => failures.extend(of_endpoint),
             }
         }
+        // The same failures give the same message, whichever endpoint was quicker.
+        failures.sort_by(|first, second| first.source.cmp(&second.source));
         Err(failures)
     }
 
-    async fn trace(&self, url: &Url, method: &str, parameters: Value) -> Result<Trace, HttpError> {
-        let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters});
-        let response = self.inner.http.post(url.clone()).json(&request).send().await?;
+    /// Returns what was found in one answer, or why nothing was.
+    async fn search_trace<T: Send + 'static>(
+        &self,
+        url: &Url,
+        request: Value,
+        selector: [u8; 4],
+        decode: &(impl Fn(&[u8]) -> Option<T> + Clone + Send + 'static),
+    ) -> Result<Result<T, String>, HttpError> {
+        let mut response = self.inner.http.post(url.clone()).json(&request).send().await?;
         if !response.status().is_success() {
             return Err(refusal(response, url, &Default::default()).await);
         }
-        read_body(response, ANSWER_LIMIT).await.map(Trace)
+        let (mut scanner, mut beginning) = (CallScanner::new(selector), Vec::<u8>::new());
+        while let Some(piece) = response.chunk().await? {
+            beginning.extend(piece.iter().take(ERROR_LIMIT - beginning.len()));
+            let (calls, decode) = (scanner.scan(&piece), decode.clone());
+            if calls.is_empty() {
+                continue;
+            }
+            // Megabytes are not decoded on the runtime's threads, which the log's heartbeats share.
+            let decoding = spawn_blocking(move || calls.iter().find_map(|call| decode(&hex::decode(call).ok()?)));
+            if let Ok(Some(found)) = decoding.await {
+                return Ok(Ok(found));
+            }
+        }
+        Ok(Err(error_message(&beginning)
+            .map_or_else(|| "the answer does not hold the call".to_owned(), |said| clean(&said, url, []))))
     }
 }
 
@@ -89,22 +144,39 @@ mod tests {
 
     const SELECTOR: [u8; 4] = [0xab, 0xcd, 0, 1];
 
+    fn calls(answer: &[u8], piece_length: usize) -> Vec<Vec<u8>> {
+        let mut scanner = CallScanner::new(SELECTOR);
+        answer.chunks(piece_length).flat_map(|piece| scanner.scan(piece)).map(|call| call.to_ascii_lowercase()).collect()
+    }
+
     #[test]
-    fn calls_are_found_in_both_formats_and_at_any_depth() {
-        let flat = r#"{"result":[{"action":{"input":"0x12"}},{"action":{"input":"0xABCD000107"}}]}"#.to_owned();
+    fn calls_are_found_in_both_formats_at_any_depth_and_in_pieces_of_any_length() {
+        let flat = r#"{"result":[{"action":{"input":"0xabcd"}},{"action":{"input":"0xABCD000107"}}]}"#.to_owned();
         let nested = format!(r#"{{"result":{}{{"input":"0xabcd000107"}}{}}}"#, r#"{"calls":["#.repeat(1024), "]}".repeat(1024));
-        for text in [flat, nested] {
-            assert_eq!(Trace(text.into_bytes()).calls(SELECTOR).collect::<Vec<_>>(), [[0xab, 0xcd, 0, 1, 7]]);
+        for (text, piece_length) in [flat, nested].iter().flat_map(|text| [1, 2, 7, 1 << 20].map(|length| (text, length))) {
+            assert_eq!(calls(text.as_bytes(), piece_length), [b"0xabcd000107"]);
         }
     }
 
     #[test]
-    fn any_answer_gives_only_calls_with_the_selector() {
+    fn a_call_is_found_behind_more_text_than_is_ever_held() {
+        let (mut scanner, digits) = (CallScanner::new(SELECTOR), vec![b'0'; 1 << 20]);
+        for start in [r#""0x11"#, r#"","0xabcd0001"#] {
+            assert!(scanner.scan(start.as_bytes()).is_empty());
+            assert!((0..=CALL_LIMIT / digits.len()).all(|_| scanner.scan(&digits).is_empty()));
+            assert_eq!(scanner.candidate, None);
+        }
+        assert_eq!(scanner.scan(br#"","0xabcd000107""#), [b"0xabcd000107"]);
+    }
+
+    #[test]
+    fn hostile_traces_give_only_calls_with_the_selector() {
         let seeds = [&br#"{"result":[{"action":{"input":"0xabcd000107"}}]}"#[..], br#"{"error":{"message":"no such method"}}"#];
         Fuzz::new("trace").seeds(seeds.map(<[u8]>::to_vec)).longest(4096).free_bytes(512 << 10).run(|bytes| {
-            let trace = Trace(bytes.to_vec());
-            assert!(trace.calls(SELECTOR).all(|call| call.starts_with(&SELECTOR)));
-            assert!(trace.error_message().is_none_or(|message| message.len() < bytes.len()));
+            let whole = calls(bytes, 4096);
+            assert!(whole.iter().all(|call| call.starts_with(b"0xabcd0001")));
+            assert_eq!(calls(bytes, 5), whole);
+            assert!(error_message(bytes).is_none_or(|message| message.len() < bytes.len()));
         });
     }
 }
