@@ -32,7 +32,7 @@ pub struct AtWork {
 /// first. An attestation bears its slot; the proposer's signature over the bundle does not, and the rollup takes no checkpoint without
 /// the proposer's attestation.
 ///
-/// What never came to L1 is not seen, nor is a proposal that a contract has assembled, unless an endpoint gives its trace.
+/// What never came to L1 is not seen. The result is partial if logs are missing, or the trace of a proposal that a contract has assembled.
 ///
 /// # Errors
 /// [`L1Error`].
@@ -49,6 +49,7 @@ pub async fn keys_at_work(l1: &L1, attesters: &BTreeSet<Address>, since: Slot) -
                 Ok(call) => found.extend(of_attesters(&call, &event, attesters).into_iter().filter(|one| one.slot >= since)),
                 Err(error) => {
                     tracing::warn!(checkpoint = %event.checkpoint, %error, "the attestations of a checkpoint on L1 cannot be read");
+                    is_partial = true;
                 }
             }
         }

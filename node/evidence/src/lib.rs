@@ -42,6 +42,9 @@ const READ: usize = 1_024;
 /// Signatures that wait to be reported. With half of it no further transaction is read: one holds those of a committee.
 const WAITING: usize = 1_024;
 
+/// A trace that could not be had is asked for again after this many times as long as the attempt took, so that it cannot stall the scan.
+const TRACE_PAUSE_FACTOR: u32 = 10;
+
 /// A log that was read: its block, its transaction, and which of that transaction's logs it is.
 type Read = (L1BlockNumber, B256, Logged);
 
@@ -76,6 +79,8 @@ pub struct EvidenceScan {
     /// The last block that was read.
     read_to: Option<L1Block>,
     read: BTreeSet<Read>,
+    /// Checkpoints whose trace could not be had, with the time of the next attempt.
+    untraced: BTreeMap<Read, Instant>,
     /// Foreign as far as this replica knows, and not taken in by the log yet.
     waiting: BTreeMap<(Address, Slot, B256), SeenSignature>,
     /// Attesters that were frozen when the present look began.
@@ -95,6 +100,7 @@ impl EvidenceScan {
             head,
             read_to: None,
             read: BTreeSet::new(),
+            untraced: BTreeMap::new(),
             waiting: BTreeMap::new(),
             frozen: BTreeMap::new(),
             checked: None,
@@ -161,10 +167,12 @@ impl EvidenceScan {
             self.read_to = Some(block);
             from = to.saturating_add(1);
         }
-        if let Some((from, to)) = self.gaps.due(Instant::now())
-            && self.read_blocks(from, to, Scrutiny::Check, &ours).await? == Reading::Whole
-        {
-            self.gaps.close();
+        if let Some((from, to)) = self.gaps.due(Instant::now()) {
+            // What was found at the head does not wait for an old range.
+            self.report().await;
+            if self.read_blocks(from, to, Scrutiny::Check, &ours).await? == Reading::Whole {
+                self.gaps.close();
+            }
         }
         Ok(())
     }
@@ -217,6 +225,11 @@ impl EvidenceScan {
         if self.read.contains(&key) {
             return Ok(Reading::Whole);
         }
+        let began = Instant::now();
+        self.untraced.retain(|_, next_attempt| began < *next_attempt);
+        if self.untraced.contains_key(&key) {
+            return Ok(Reading::Partial);
+        }
         match fetch_propose(&self.l1, event).await? {
             Ok(call) => {
                 for signature in signature::of_attesters(&call, Sighting::L1 { block: l1_block, transaction }, ours) {
@@ -227,6 +240,7 @@ impl EvidenceScan {
             }
             Err(error) => {
                 tracing::warn!(%checkpoint, %error, "the signatures of a checkpoint on L1 cannot be read yet");
+                self.untraced.insert(key, began + began.elapsed() * TRACE_PAUSE_FACTOR);
                 Ok(Reading::Partial)
             }
         }

@@ -128,8 +128,9 @@ fn judge(heard: Shown<AtWork>, before: &Before, slots: u64) -> Result<(), Comman
         None if heard.is_partial => Err(CommandRefused::new(
             "l1",
             format!(
-                "no L1 endpoint that answers has the logs of the last {slots} slots, so the keys may be at work unheard: add one that keeps \
-                 receipts to ETHEREUM_HOSTS. If you know that nothing else signs with them, give the command again with `--accept {AT_WORK}`"
+                "no L1 endpoint that answers has the logs of the last {slots} slots and the traces that they need, so the keys may be at work \
+                 unheard: add one that keeps receipts to ETHEREUM_HOSTS, or one that gives traces to ETHEREUM_DEBUG_HOSTS. If you know \
+                 that nothing else signs with them, give the command again with `--accept {AT_WORK}`"
             ),
         )),
         None => Ok(()),

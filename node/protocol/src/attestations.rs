@@ -10,6 +10,8 @@ use crate::units::SigningRoot;
 
 const SIGNATURE_BYTES: usize = 65;
 const ADDRESS_BYTES: usize = 20;
+/// Five times the largest committee of any known rollup.
+const MOST_ENTRIES_READ: usize = 256;
 
 /// Domain of the attestations-and-signers message. Source: npm @aztec/stdlib 4.1.2, `src/p2p/signature_utils.ts`.
 const ATTESTATIONS_AND_SIGNERS_DOMAIN: u8 = 2;
@@ -158,11 +160,12 @@ impl CommitteeAttestations {
         if have < needed { Err(AttestationFault::Insufficient { have, needed }) } else { Ok(have) }
     }
 
-    /// The signatures in it, unchecked, whatever the committee's size is: as far as the bytes go.
+    /// The signatures in it, unchecked, whatever the committee's size is. While the escape hatch is open, the rollup takes a list of any
+    /// length, so only the first 256 entries are read.
     pub fn signatures(&self) -> Vec<RawSignature> {
         let mut rest = self.signatures_or_addresses.as_slice();
         let mut found = Vec::new();
-        for index in 0.. {
+        for index in 0..MOST_ENTRIES_READ {
             let signed = self.signature_indices.get(index / 8).is_some_and(|bits| bits & mask(index) != 0);
             let Some((entry, tail)) = rest.split_at_checked(if signed { SIGNATURE_BYTES } else { ADDRESS_BYTES }) else { break };
             if let (true, Ok(bytes)) = (signed, entry.try_into()) {
