@@ -68,13 +68,14 @@ pub(crate) async fn fetch(
         Err(source) => return Ok(Some(Published::Unreadable(Fault::Calldata { checkpoint, source }))),
     };
     let slot = raw.slot;
+    // The logged hashes do not cover the list in the calldata, so the sender could have placed a false copy before the real call.
+    raw.signers.clear();
     if !l1.escape_hatch_open(head, l1.schedule().epoch_of(slot)).await? {
         let committee = l1.committee(slot).await?;
         if let Err(fault) = raw.attestations.validate(&committee, &raw.attestation_root()) {
             let invalidation = Invalidation::of(&fault, checkpoint, raw.attestations, committee);
             return Ok(Some(Published::Unattested { slot, reason: fault.to_string(), invalidation }));
         }
-        // The logged hashes do not cover the list in the calldata, so the sender could have placed a false copy before the real call.
         raw.signers = signers(&raw.attestations, committee);
     }
     let call = match raw.parse() {

@@ -157,6 +157,14 @@ pub struct InvalidCheckpoint {
     pub transaction: B256,
 }
 
+impl InvalidCheckpoint {
+    /// Tells whether this is the checkpoint of that log.
+    pub(crate) fn is_logged_by(&self, event: &CheckpointProposed) -> bool {
+        (self.number, self.archive, self.l1_block, self.transaction)
+            == (event.checkpoint, event.archive.0, event.l1_block, event.transaction)
+    }
+}
+
 /// A block up to which logs have been read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SyncPoint {

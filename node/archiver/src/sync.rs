@@ -48,7 +48,7 @@ pub(crate) struct Synchronizer {
     missed_since: Option<Instant>,
     obstacle: Option<Obstacle>,
     /// The L1 block of the last pass that ended without an error.
-    last_head: Option<L1BlockNumber>,
+    last_head: Option<L1Head>,
     /// Logs are believed until the contracts show that some are missing.
     scrutiny: Scrutiny,
     proven: Tip,
@@ -86,7 +86,7 @@ impl Synchronizer {
     pub(crate) async fn pass(&mut self, head: &L1Head) -> Result<Passed, SyncError> {
         let passed = self.read(head).await;
         match &passed {
-            Ok(_) => (self.scrutiny, self.last_head) = (Scrutiny::Believe, Some(head.number)),
+            Ok(_) => (self.scrutiny, self.last_head) = (Scrutiny::Believe, Some(*head)),
             Err(SyncError::CheckpointsMissing { .. } | SyncError::MessagesMissing { .. } | SyncError::Inbox(_)) => {
                 self.scrutiny = Scrutiny::Check
             }
@@ -107,14 +107,22 @@ impl Synchronizer {
             self.unwind(target).await?;
         }
         let target_archive = if is_prune_due { status.proven_archive } else { status.pending_archive };
-        // In blocks that no pass has seen, our tip may have been pruned and followed by a proposal that copies its root.
-        let has_skipped_blocks = self.last_head.is_none_or(|last| head.number > last.saturating_add(1));
-        let is_up_to_date = self.is_at(target, target_archive) && !(has_skipped_blocks && target > CheckpointNumber::new(0));
+        // In an L1 slot that no pass has foreseen, our tip may have been pruned and followed by a proposal that copies its root.
+        let is_up_to_date =
+            self.is_at(target, target_archive) && (self.follows_last_pass(head) || target == CheckpointNumber::new(0));
         let fault = if is_up_to_date { None } else { self.sync_checkpoints(head, target).await? };
         let invalid = self.settle_invalid(head, target).await?;
         self.check_complete(target, target_archive, &invalid, fault.is_some())?;
         self.follow_proven(&status).await?;
         Ok(Passed { tips: self.tips()?, inbox_in_progress, invalid, fault })
+    }
+
+    /// Tells whether `head` is the block of the last pass, or the block of the very next L1 slot.
+    fn follows_last_pass(&self, head: &L1Head) -> bool {
+        self.last_head.as_ref().is_some_and(|last| {
+            let next_slot = last.timestamp.saturating_add(self.schedule.ethereum_slot_duration);
+            head.hash == last.hash || (head.number == last.number.saturating_add(1) && head.timestamp <= next_slot)
+        })
     }
 
     /// Tells whether that is our tip. The number counts too, because a proposer may repeat its parent's root.

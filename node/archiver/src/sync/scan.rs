@@ -41,7 +41,10 @@ impl Synchronizer {
         head: &L1Head,
         target: CheckpointNumber,
     ) -> Result<Option<String>, SyncError> {
-        let (mut from, mut obstacle) = (self.scan_start().await?, None::<Obstacle>);
+        // Logs behind a skipped checkpoint are read in every pass: no root shows that we have missed its valid replacement.
+        let skipped = self.store.invalid_checkpoints()?;
+        let mut from = skipped.iter().map(|invalid| invalid.l1_block).fold(self.scan_start().await?, Ord::min);
+        let mut obstacle = None::<Obstacle>;
         while from <= head.number {
             let to = self.batch_end(from, head.number);
             let mut events = not_replaced(self.l1.checkpoints_proposed(from, to, self.scrutiny).await?.events);
@@ -56,7 +59,13 @@ impl Synchronizer {
             }
             self.unwind_replaced(&events).await?;
             events.retain(|event| self.tip.checkpoint < event.checkpoint && event.checkpoint <= target);
+            self.compare_with_skipped(&mut events)?;
+            // The first goes alone, so that a pass which fails at it has downloaded nothing else.
+            let later = events.split_off(events.len().min(1));
             obstacle = self.judge_all(head, events).await?;
+            if obstacle.is_none() {
+                obstacle = self.judge_all(head, later).await?;
+            }
             // A first pass over a long chain would else keep the state after every block until its end.
             if to < head.number
                 && let Ok(finalized) = self.l1.proven_at_finalized().await
@@ -100,6 +109,17 @@ impl Synchronizer {
                 tracing::warn!(%checkpoint, l1_block = %event.l1_block, "checkpoint unwound: L1 has another one with the same archive root");
                 return self.unwind(checkpoint.saturating_sub(1)).await;
             }
+        }
+        Ok(())
+    }
+
+    /// Leaves out the proposals that were skipped before, and forgets the skipped ones that the others have replaced.
+    fn compare_with_skipped(&self, events: &mut Vec<CheckpointProposed>) -> Result<(), SyncError> {
+        let skipped = self.store.invalid_checkpoints()?;
+        let known = events.iter().take_while(|event| skipped.iter().any(|invalid| invalid.is_logged_by(event))).count();
+        events.drain(..known);
+        for replaced in skipped.iter().filter(|invalid| events.first().is_some_and(|new| new.checkpoint <= invalid.number)) {
+            self.store.remove_invalid(replaced)?;
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Checkpoints that L1 takes and that are hard to read.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use alloy::primitives::B256;
@@ -22,7 +23,7 @@ async fn a_proposal_that_a_contract_assembled_is_read_from_any_endpoint_that_tra
         in_front_of(direct, Limit::Answers("trace_transaction", r#"{"error":{"code":-32601,"message":"no"}}"#)).await;
     let l1 = L1::connect(config.clone()).await.unwrap();
     let with_debug_host = L1::connect(L1Config { rpc_urls: vec![untraced], trace_urls: vec![geth], ..config }).await.unwrap();
-    debug_account.is_spent.store(true, std::sync::atomic::Ordering::Relaxed);
+    debug_account.is_spent.store(true, Ordering::Relaxed);
     let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let (archiver, waiting) =
         (Running::start(directories[0].path(), &l1), Running::start(directories[1].path(), &with_debug_host));
@@ -37,10 +38,40 @@ async fn a_proposal_that_a_contract_assembled_is_read_from_any_endpoint_that_tra
     let fault = waiting.view("a fault", |view| view.fault.is_some()).await.fault.clone().unwrap();
     assert!(fault.contains("ETHEREUM_DEBUG_HOSTS") && fault.contains("no such method") && !fault.contains(KEY), "{fault}");
     assert!(with_debug_host.endpoints()[0].healthy, "a missing trace is no failure of the endpoint");
-    debug_account.is_spent.store(false, std::sync::atomic::Ordering::Relaxed);
+    assert!(
+        keys_at_work(&with_debug_host, &keys, published.slot).await.unwrap().is_partial,
+        "an unread checkpoint is no silence"
+    );
+    debug_account.is_spent.store(false, Ordering::Relaxed);
     assert_eq!(waiting.at_checkpoint(1).await.tip.chain, published.built.state);
     archiver.stop().await;
     waiting.stop().await;
+    dev.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_replacement_of_a_skipped_checkpoint_is_found_although_it_has_the_same_root_and_its_log_came_late() {
+    let dev = dev_l1(Profile::Committee, Prover::Off).await;
+    let (lagging, account) = in_front_of(&dev.info().rpc_url, Limit::NoTraces).await;
+    let l1 = L1::connect(l1_config(&dev)).await.unwrap();
+    let lagging = L1::connect(L1Config { rpc_urls: vec![lagging], ..l1_config(&dev) }).await.unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let archiver = Running::start(directory.path(), &lagging);
+    archiver.at_checkpoint(0).await;
+    let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
+    let root = proposer.publish(Manner::OneAttestation).await.built.last_block.archive.root;
+    archiver.view("an invalid checkpoint", |view| !view.invalid.is_empty()).await;
+
+    account.hides_logs.store(true, Ordering::Relaxed);
+    let replacement = proposer.publish(Manner::WithArchive(root.to_word())).await;
+    let block = replacement.receipt.block;
+    archiver.view("a pass behind the replacement", |view| view.synced_at.is_some_and(|head| head.number >= block)).await;
+    account.hides_logs.store(false, Ordering::Relaxed);
+    let view = archiver.view("the replacement", |view| view.invalid.is_empty()).await;
+    // The copied root is right if both were proposed in one slot.
+    let is_right = replacement.built.last_block.archive.root == root;
+    assert_eq!((view.tip.checkpoint.get(), view.fault.is_none()), (u64::from(is_right), is_right));
+    archiver.stop().await;
     dev.stop().await;
 }
 

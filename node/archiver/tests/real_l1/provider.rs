@@ -34,6 +34,8 @@ pub(crate) struct Account {
     pub(crate) limited_at: AtomicUsize,
     /// Everything is refused, as by Infura when the day's credits are gone.
     pub(crate) is_spent: AtomicBool,
+    /// It knows new blocks, but shows no logs.
+    pub(crate) hides_logs: AtomicBool,
 }
 
 /// Starts the endpoint; it lives as long as the test's runtime.
@@ -116,7 +118,9 @@ async fn answer(
     let spent = account.is_spent.load(Ordering::Relaxed).then(|| (402, refusal(402, "Payment Required")));
     let is_limited = call["method"] == "eth_getLogs" && account.limited_at.fetch_sub(1, Ordering::Relaxed) == 1;
     let limited = is_limited.then(|| (429, refusal(429, "Too Many Requests")));
-    let answer = if let Some((status, mut answer)) = spent.or(limited).or_else(|| impose(limit, &mut call)) {
+    let is_hidden = call["method"] == "eth_getLogs" && account.hides_logs.load(Ordering::Relaxed);
+    let hidden = is_hidden.then(|| (200, json!({"result": []})));
+    let answer = if let Some((status, mut answer)) = spent.or(limited).or(hidden).or_else(|| impose(limit, &mut call)) {
         account.refused.fetch_add(1, Ordering::Relaxed);
         (answer["jsonrpc"], answer["id"]) = ("2.0".into(), call["id"].take());
         http(&format!("HTTP/1.1 {status} X"), &answer.to_string())
