@@ -4,10 +4,10 @@
 //! gas is free, time is not priced at all, and a transaction that fails pays nothing. So the last quarter of a block, the *reserve*, goes
 //! first to transactions that cost about as much as a transfer. [`Round`] lists the steps.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use ollin_execution::{Block, Left, Room};
+use ollin_execution::{Block, Left, MAX_TRANSACTIONS, Room};
 use ollin_mempool::Candidate;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{Tx, TxHash};
@@ -24,7 +24,10 @@ const RESERVE_PERCENT: u8 = 25;
 const WASTED_BY_PRIORITY_PERCENT: u8 = 25;
 /// The same for [`Round::Oldest`]. It includes the waste of the first round.
 const WASTED_IN_ALL_PERCENT: u8 = 75;
-/// The part of a block's time that a transaction with public calls gets in the reserve.
+/// The part of a block's time after which a transaction that is taken back counts as overlong. It then opens a later block, where it has
+/// no limit, so that it pays or fails and cannot waste one block after the other.
+const OVERLONG_PERCENT: u8 = 25;
+/// The part of a block's time that a transaction with public calls gets in the reserve. A payer that wastes as much is remembered.
 const QUICK_PERCENT: u8 = 2;
 /// The blob fields that such a transaction may take, its public effects included.
 const QUICK_FIELDS: usize = 192;
@@ -39,12 +42,22 @@ enum Round {
     ByPriority,
     /// In the reserve, small transactions without public calls. They cannot fail, and their cost is known.
     Plain,
-    /// In the reserve, small transactions with public calls, each for a short time, unless their payer has wasted time.
+    /// In the reserve, small transactions with public calls, each for a short time, unless their payer has wasted time. Those that were
+    /// taken back before come last, and take turns.
     Quick,
     /// The same for the payers that have wasted time. Many users can share a payer, and one of them must not shut out the others.
     QuickOfSuspects,
     /// In whatever is left, all of them, the oldest first. So no stream of newer transactions that fail holds one back for ever.
     Oldest,
+}
+
+/// The end of one attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Attempt {
+    /// The transaction is in the block, or cannot enter it.
+    Decided,
+    /// It lacked time or room, and a later round may try it again.
+    StillWaits,
 }
 
 /// What became of the transactions that were tried.
@@ -68,8 +81,8 @@ pub(crate) struct Filler<'a> {
     has_offered: bool,
     /// Time spent outside the reserve on transactions that have not entered the block.
     wasted: Duration,
-    /// Payers of which a transaction has run for longer than the reserve allows, in this block.
-    slow_payers: BTreeSet<Fr>,
+    /// Time spent in all rounds on each payer's public calls that have not entered the block.
+    wasted_by_payer: BTreeMap<Fr, Duration>,
 }
 
 /// The most that the block may have taken at the end of a round.
@@ -89,28 +102,46 @@ impl Filled {
 
 impl<'a> Filler<'a> {
     pub(crate) fn new(block: &'a mut Block, budget: &'a Budget, suspects: &'a mut Suspects) -> Self {
-        let (filled, slow_payers) = (Filled::default(), BTreeSet::new());
-        Self { block, budget, suspects, started: Instant::now(), filled, has_offered: false, wasted: Duration::ZERO, slow_payers }
+        let (filled, wasted_by_payer) = (Filled::default(), BTreeMap::new());
+        Self {
+            block,
+            budget,
+            suspects,
+            started: Instant::now(),
+            filled,
+            has_offered: false,
+            wasted: Duration::ZERO,
+            wasted_by_payer,
+        }
     }
 
     /// Offers the `waiting` transactions, which come the best first, to the block.
     pub(crate) fn fill(mut self, mut waiting: Vec<Candidate>, bodies: Bodies<'_>) -> Result<Filled, ReadError> {
-        let (time, room, most) = (self.budget.time, self.budget.share.min(self.block.room()), self.budget.most);
+        let (time, room, most) =
+            (self.budget.time, self.budget.share.min(self.block.room()), self.budget.most.min(MAX_TRANSACTIONS));
+        let reserved_places = (most * usize::from(RESERVE_PERCENT)).div_ceil(100).min(most.saturating_sub(1));
         let before_reserve = Allowance {
             time: percent_of(time, 100 - RESERVE_PERCENT),
             room: room.percent(100 - RESERVE_PERCENT),
-            transactions: most - most.saturating_mul(RESERVE_PERCENT.into()) / 100,
+            transactions: most - reserved_places,
         };
+        waiting.sort_by_cached_key(|candidate| !self.suspects.overlong.contains(candidate.hash));
         waiting = self.walk(Round::ByPriority, waiting, before_reserve, bodies)?;
+
         // The first transaction may have overrun the whole block, and the reserve comes on top of it then.
-        let with_reserve = Allowance {
+        let mut with_reserve = Allowance {
             time: time.max(self.spent() + percent_of(time, RESERVE_PERCENT)),
             room: room.max(self.block.taken().plus(room.percent(RESERVE_PERCENT))),
             transactions: most,
         };
-        for round in [Round::Plain, Round::Quick, Round::QuickOfSuspects] {
+        waiting = self.walk(Round::Plain, waiting, with_reserve, bodies)?;
+        // Public calls get no more than the reserve's time, so that they cannot waste what is left for the oldest.
+        with_reserve.time = with_reserve.time.min(self.spent() + percent_of(time, RESERVE_PERCENT));
+        for round in [Round::Quick, Round::QuickOfSuspects] {
+            waiting.sort_by_cached_key(|candidate| self.suspects.taken_back.noted_in(candidate.hash));
             waiting = self.walk(round, waiting, with_reserve, bodies)?;
         }
+
         waiting.sort_by_key(|candidate| candidate.received_ms);
         waiting = self.walk(Round::Oldest, waiting, Allowance { time, room, transactions: most }, bodies)?;
         Ok(Filled { is_full: !waiting.is_empty(), ..self.filled })
@@ -129,7 +160,7 @@ impl<'a> Filler<'a> {
             && (self.spent() < allowance.time || !self.has_offered)
             && let Some(candidate) = untried.next()
         {
-            if !self.belongs(&candidate, round) || !self.settle(&candidate, round, allowance, bodies)? {
+            if !self.belongs(&candidate, round) || self.attempt(&candidate, round, allowance, bodies)? == Attempt::StillWaits {
                 still_waiting.push(candidate);
             }
         }
@@ -138,41 +169,49 @@ impl<'a> Filler<'a> {
     }
 
     fn belongs(&self, &Candidate { hash, payer, cost, .. }: &Candidate, round: Round) -> bool {
-        let has_failed = || self.suspects.failed_payers.contains(payer);
-        let may_be_quick = || cost.is_small && cost.has_public_calls && !self.suspects.not_quick.contains(hash);
+        if !cost.has_public_calls {
+            return match round {
+                Round::ByPriority | Round::Oldest => true,
+                Round::Plain => cost.is_small,
+                Round::Quick | Round::QuickOfSuspects => false,
+            };
+        }
+        if self.suspects.overlong.contains(hash) && !self.filled.included.is_empty() {
+            return false;
+        }
         let may_waste = |percent| self.wasted <= percent_of(self.budget.time, percent);
         match round {
-            Round::ByPriority => !cost.has_public_calls || may_waste(WASTED_BY_PRIORITY_PERCENT) && !has_failed(),
-            Round::Plain => cost.is_plain(),
-            Round::Quick => may_be_quick() && !has_failed() && !self.slow_payers.contains(&payer),
-            Round::QuickOfSuspects => may_be_quick(),
-            Round::Oldest => !cost.has_public_calls || may_waste(WASTED_IN_ALL_PERCENT),
+            Round::ByPriority => may_waste(WASTED_BY_PRIORITY_PERCENT) && !self.suspects.failed_payers.contains(payer),
+            Round::Plain => false,
+            Round::Quick => cost.is_small && !self.suspects.wasteful_payers.contains(payer),
+            Round::QuickOfSuspects => cost.is_small && self.suspects.wasteful_payers.contains(payer),
+            Round::Oldest => may_waste(WASTED_IN_ALL_PERCENT),
         }
     }
 
-    /// Offers one transaction to the block. Returns `false` if it still waits, for want of time or room.
-    fn settle(
+    /// Offers one transaction to the block.
+    fn attempt(
         &mut self,
         candidate: &Candidate,
         round: Round,
         allowance: Allowance,
         bodies: Bodies<'_>,
-    ) -> Result<bool, ReadError> {
+    ) -> Result<Attempt, ReadError> {
         let (begun, (room, time)) = (Instant::now(), self.limits(round, allowance));
         if !self.block.may_fit(candidate.cost, room) {
-            return Ok(false);
+            return Ok(Attempt::StillWaits);
         }
-        let Some(tx) = bodies(candidate.hash) else { return Ok(true) };
+        let Some(tx) = bodies(candidate.hash) else { return Ok(Attempt::Decided) };
         let offered = self.block.offer(&tx, room, time.map(|time| begun + time));
         self.note_attempt(candidate, round, offered.as_ref().err(), begun.elapsed());
         match offered {
             Ok(()) => self.filled.included.push(tx),
             Err(Left::Invalid(reasons)) if reasons.is_skipped() => {}
             Err(left @ (Left::Invalid(_) | Left::Failed(_))) => self.filled.failed.push((candidate.hash, left.to_string())),
-            Err(Left::NoRoom | Left::NoTime) => return Ok(false),
+            Err(Left::NoRoom | Left::NoTime) => return Ok(Attempt::StillWaits),
             Err(Left::State(error)) => return Err(error),
         }
-        Ok(true)
+        Ok(Attempt::Decided)
     }
 
     /// Returns the room that the block must keep to with the next transaction, and the time that this transaction has.
@@ -190,23 +229,35 @@ impl<'a> Filler<'a> {
     }
 
     /// Remembers what an attempt has cost. `left` is the reason why the transaction has not entered the block.
-    fn note_attempt(&mut self, candidate: &Candidate, round: Round, left: Option<&Left>, took: Duration) {
-        let is_in_reserve = !matches!(round, Round::ByPriority | Round::Oldest);
+    fn note_attempt(
+        &mut self,
+        &Candidate { hash, payer, cost, .. }: &Candidate,
+        round: Round,
+        left: Option<&Left>,
+        took: Duration,
+    ) {
         self.has_offered = true;
-        if left.is_some() && !is_in_reserve {
+        let Some(left) = left else { return };
+        if matches!(round, Round::ByPriority | Round::Oldest) {
             self.wasted += took;
         }
-        if !candidate.cost.has_public_calls {
+        if !cost.has_public_calls {
             return;
         }
-        let is_slow = took >= self.quick_time();
-        self.slow_payers.extend(is_slow.then_some(candidate.payer));
+        *self.wasted_by_payer.entry(payer).or_default() += took;
+        let is_wasteful = self.wasted_by_payer[&payer] >= self.quick_time();
+        if is_wasteful {
+            self.suspects.wasteful_payers.note(payer);
+        }
         match left {
-            Some(Left::Invalid(_) | Left::Failed(_)) if is_slow => self.suspects.failed_payers.note(candidate.payer),
-            Some(Left::NoRoom) if is_in_reserve => self.suspects.not_quick.note(candidate.hash),
-            // One that the end of a round has cut short at once may well be quick.
-            Some(Left::NoRoom | Left::NoTime) if is_slow => self.suspects.not_quick.note(candidate.hash),
-            Some(_) | None => {}
+            Left::Invalid(_) | Left::Failed(_) if is_wasteful => self.suspects.failed_payers.note(payer),
+            Left::NoRoom | Left::NoTime => {
+                self.suspects.taken_back.note(hash);
+                if took >= percent_of(self.budget.time, OVERLONG_PERCENT) {
+                    self.suspects.overlong.note(hash);
+                }
+            }
+            Left::Invalid(_) | Left::Failed(_) | Left::State(_) => {}
         }
     }
 

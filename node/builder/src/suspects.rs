@@ -6,20 +6,22 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::Slot;
 
-/// Number of slots for which a payer is remembered.
-const PAYER_SLOTS: u64 = 32;
-/// Number of slots for which a transaction is remembered. It is short, because an honest one may just have met a busy processor.
-const TRANSACTION_SLOTS: u64 = 4;
+/// Number of slots for which a payer or a transaction is remembered.
+const REMEMBERED_SLOTS: u64 = 32;
 /// Most payers, and most transactions, that are remembered. The oldest is forgotten first.
 const MAX_REMEMBERED: usize = 16_384;
 
-/// The payers and the transactions that have to wait behind others.
+/// The payers and the transactions that are not tried in the order of their fees.
 #[derive(Debug, Default)]
 pub(crate) struct Suspects {
-    /// Payers of which a transaction ran for long, and then failed without paying.
+    /// Payers whose transactions have wasted time and then failed without paying.
     pub(crate) failed_payers: Recent<Fr>,
-    /// Transactions whose public calls were taken back, and were too slow or too large for the reserve.
-    pub(crate) not_quick: Recent<TxHash>,
+    /// Payers whose transactions have wasted time, by failing or by being taken back.
+    pub(crate) wasteful_payers: Recent<Fr>,
+    /// Transactions whose public calls were taken back, for want of time or room.
+    pub(crate) taken_back: Recent<TxHash>,
+    /// Transactions that were taken back after they had run for a large part of a block.
+    pub(crate) overlong: Recent<TxHash>,
 }
 
 /// A set whose members are forgotten after some slots.
@@ -33,8 +35,10 @@ pub(crate) struct Recent<K> {
 impl Suspects {
     /// Forgets what is too old in `slot`. What is noted from now on belongs to that slot.
     pub(crate) fn begin_slot(&mut self, slot: Slot) {
-        self.failed_payers.advance(slot, PAYER_SLOTS);
-        self.not_quick.advance(slot, TRANSACTION_SLOTS);
+        self.failed_payers.advance(slot, REMEMBERED_SLOTS);
+        self.wasteful_payers.advance(slot, REMEMBERED_SLOTS);
+        self.taken_back.advance(slot, REMEMBERED_SLOTS);
+        self.overlong.advance(slot, REMEMBERED_SLOTS);
     }
 }
 
@@ -48,6 +52,11 @@ impl<K: Copy + Ord> Recent<K> {
 
     pub(crate) fn contains(&self, member: K) -> bool {
         self.noted.contains_key(&member)
+    }
+
+    /// Returns the last slot in which it was noted.
+    pub(crate) fn noted_in(&self, member: K) -> Option<Slot> {
+        self.noted.get(&member).copied()
     }
 
     fn advance(&mut self, now: Slot, remembered_slots: u64) {

@@ -80,6 +80,15 @@ fn filled_with(offered: &[Tx], budget: &Budget, suspects: &mut Suspects) -> (Vec
     (filled.included.iter().map(|tx| place(tx.hash)).collect(), filled.failed.iter().map(|(hash, _)| place(*hash)).collect())
 }
 
+/// Lets a block of the budget [`roomy`] take a transaction back after it has run for so long.
+fn note_taken_back(tx: &Tx, took: Duration, suspects: &mut Suspects) {
+    let database = Database::begin(&Funded::TestAccounts.genesis());
+    let runtime = Runtime::new(Published::default(), AllowList::default());
+    let mut block = Block::new(database.state().fork().unwrap(), CONDITIONS, runtime);
+    let candidate = Candidate { hash: tx.hash, payer: tx.data.fee_payer, cost: LeastCost::of(tx), received_ms: 0 };
+    Filler::new(&mut block, &roomy(), suspects).note_attempt(&candidate, Round::ByPriority, Some(&Left::NoTime), took);
+}
+
 #[test]
 fn a_block_ends_when_its_time_is_spent_though_it_has_gas_left() {
     let slow = [0, 1].map(|seed| calling(seed, HASHER));
@@ -103,6 +112,23 @@ fn the_public_calls_of_a_payer_that_has_failed_unpaid_wait_behind_all_others_in_
     assert_eq!(filled_with(&offered, &roomy(), &mut suspects).0, [0, 1, 2]);
     assert_eq!(filled_with(&[calling(0, WRITER)], &instant, &mut suspects), (vec![], vec![0]));
     assert_eq!(filled_with(&offered, &roomy(), &mut suspects).0, [1, 2, 0]);
+}
+
+#[test]
+fn a_transaction_that_was_taken_back_after_a_long_run_opens_the_next_block() {
+    let (mut suspects, offered) = (Suspects::default(), [transfer(0), calling(1, HASHER)]);
+    assert_eq!(filled_with(&offered, &roomy(), &mut suspects).0, [0, 1]);
+    note_taken_back(&offered[1], roomy().time / 2, &mut suspects);
+    assert_eq!(filled_with(&offered, &roomy(), &mut suspects).0, [1, 0]);
+}
+
+#[test]
+fn calls_that_were_taken_back_let_an_untried_one_into_the_reserve() {
+    let (mut suspects, budget) = (Suspects::default(), Budget { most: 2, ..roomy() });
+    let offered = [transfer(0), calling(1, QUICK), calling(2, QUICK)];
+    assert_eq!(filled_with(&offered, &budget, &mut suspects).0, [0, 1]);
+    note_taken_back(&offered[1], Duration::ZERO, &mut suspects);
+    assert_eq!(filled_with(&offered, &budget, &mut suspects).0, [0, 2]);
 }
 
 #[test]
