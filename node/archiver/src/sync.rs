@@ -85,6 +85,10 @@ impl Synchronizer {
     /// Reads everything that L1 says at `head`.
     pub(crate) async fn pass(&mut self, head: &L1Head) -> Result<Passed, SyncError> {
         let passed = self.read(head).await;
+        if matches!(passed, Err(SyncError::CheckpointsMissing { .. })) {
+            // Logs before the sync point were missed: the next pass reads them again from before the tip.
+            self.store.set_sync_point(None)?;
+        }
         match &passed {
             Ok(_) => (self.scrutiny, self.last_head) = (Scrutiny::Believe, Some(*head)),
             Err(SyncError::CheckpointsMissing { .. } | SyncError::MessagesMissing { .. } | SyncError::Inbox(_)) => {
@@ -107,7 +111,7 @@ impl Synchronizer {
             self.unwind(target).await?;
         }
         let target_archive = if is_prune_due { status.proven_archive } else { status.pending_archive };
-        // In an L1 slot that no pass has foreseen, our tip may have been pruned and followed by a proposal that copies its root.
+        // A pass sees a prune coming only one L1 slot ahead. After a longer gap, our tip may have been pruned and its root copied.
         let is_up_to_date =
             self.is_at(target, target_archive) && (self.follows_last_pass(head) || target == CheckpointNumber::new(0));
         let fault = if is_up_to_date { None } else { self.sync_checkpoints(head, target).await? };
@@ -200,11 +204,12 @@ impl Synchronizer {
     async fn settle_invalid(&self, head: &L1Head, target: CheckpointNumber) -> Result<Vec<InvalidCheckpoint>, SyncError> {
         let mut remaining = Vec::new();
         for invalid in self.store.invalid_checkpoints()? {
-            // The same checkpoint may have come again with valid attestations, and is ours then.
-            let is_replaced = invalid.number <= self.tip.checkpoint;
             // Above its tip the rollup answers with the root zero, which a proposer may have chosen too.
             let is_dropped = invalid.number > target;
-            if !is_replaced && !is_dropped && self.l1.archive_at(head.hash, invalid.number).await? == invalid.archive {
+            // The first must follow our tip. A lower one has come again with valid attestations, and a higher one was skipped for an
+            // ancestor that is gone.
+            let is_outdated = remaining.is_empty() && self.tip.checkpoint.next() != Some(invalid.number);
+            if !is_dropped && !is_outdated && self.l1.archive_at(head.hash, invalid.number).await? == invalid.archive {
                 remaining.push(invalid);
             } else {
                 self.store.remove_invalid(&invalid)?;
@@ -224,8 +229,6 @@ impl Synchronizer {
         if self.is_at(target, target_archive) || is_faulty || !invalid.is_empty() {
             return Ok(());
         }
-        // Logs behind the sync point are missing: the next pass reads them again from before the tip.
-        self.store.set_sync_point(None)?;
         Err(SyncError::CheckpointsMissing { expected: target, found: self.tip.checkpoint })
     }
 

@@ -41,7 +41,7 @@ impl Synchronizer {
         head: &L1Head,
         target: CheckpointNumber,
     ) -> Result<Option<String>, SyncError> {
-        // Logs behind a skipped checkpoint are read in every pass: no root shows that we have missed its valid replacement.
+        // The logs since a skipped checkpoint are read in every pass: no root shows that we have missed its valid replacement.
         let skipped = self.store.invalid_checkpoints()?;
         let mut from = skipped.iter().map(|invalid| invalid.l1_block).fold(self.scan_start().await?, Ord::min);
         let mut obstacle = None::<Obstacle>;
@@ -49,7 +49,7 @@ impl Synchronizer {
             let to = self.batch_end(from, head.number);
             let mut events = not_replaced(self.l1.checkpoints_proposed(from, to, self.scrutiny).await?.events);
             from = to.saturating_add(1);
-            // The scan goes on behind an obstacle, because a later proposal may have replaced it.
+            // The scan goes on after an obstacle, because a later proposal may have replaced it.
             if let Some(stopped_at) = obstacle.as_ref().map(|obstacle| obstacle.event.checkpoint) {
                 match events.first() {
                     Some(first) if first.checkpoint <= stopped_at => {}
@@ -59,7 +59,7 @@ impl Synchronizer {
             }
             self.unwind_replaced(&events).await?;
             events.retain(|event| self.tip.checkpoint < event.checkpoint && event.checkpoint <= target);
-            self.compare_with_skipped(&mut events)?;
+            self.reconcile_with_skipped(&mut events)?;
             // The first goes alone, so that a pass which fails at it has downloaded nothing else.
             let later = events.split_off(events.len().min(1));
             obstacle = self.judge_all(head, events).await?;
@@ -114,7 +114,7 @@ impl Synchronizer {
     }
 
     /// Leaves out the proposals that were skipped before, and forgets the skipped ones that the others have replaced.
-    fn compare_with_skipped(&self, events: &mut Vec<CheckpointProposed>) -> Result<(), SyncError> {
+    fn reconcile_with_skipped(&self, events: &mut Vec<CheckpointProposed>) -> Result<(), SyncError> {
         let skipped = self.store.invalid_checkpoints()?;
         let known = events.iter().take_while(|event| skipped.iter().any(|invalid| invalid.is_logged_by(event))).count();
         events.drain(..known);
