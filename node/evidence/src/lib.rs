@@ -42,7 +42,8 @@ const READ: usize = 1_024;
 /// Signatures that wait to be reported. With half of it no further transaction is read: one holds those of a committee.
 const WAITING: usize = 1_024;
 
-/// A trace that could not be had is asked for again after this many times as long as the attempt took, so that it cannot stall the scan.
+/// The pause before a trace is asked for again is the time that the attempt took, times this, times the number of missing traces. So
+/// repeated attempts take a small part of the scan's time.
 const TRACE_PAUSE_FACTOR: u32 = 10;
 
 /// A log that was read: its block, its transaction, and which of that transaction's logs it is.
@@ -240,7 +241,8 @@ impl EvidenceScan {
             }
             Err(error) => {
                 tracing::warn!(%checkpoint, %error, "the signatures of a checkpoint on L1 cannot be read yet");
-                self.untraced.insert(key, began + began.elapsed() * TRACE_PAUSE_FACTOR);
+                let missing = u32::try_from(self.untraced.len().min(READ) + 1).expect("it is small");
+                self.untraced.insert(key, began + began.elapsed() * TRACE_PAUSE_FACTOR * missing);
                 Ok(Reading::Partial)
             }
         }
