@@ -12,6 +12,7 @@ use ollin_mempool::Candidate;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_world_state::ReadError;
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::budget::Budget;
 use crate::suspects::Suspects;
@@ -27,7 +28,8 @@ const WASTED_IN_ALL_PERCENT: u8 = 75;
 /// The part of a block's time after which a transaction that is taken back counts as overlong. It then opens a later block, where it has
 /// no limit, so that it pays or fails and cannot waste one block after the other.
 const OVERLONG_PERCENT: u8 = 25;
-/// The part of a block's time that a transaction with public calls gets in the reserve. A payer that wastes as much is remembered.
+/// The part of a block's time that a transaction with public calls gets in the reserve. A payer that wastes three quarters as much is
+/// remembered.
 const QUICK_PERCENT: u8 = 2;
 /// The blob fields that such a transaction may take, its public effects included.
 const QUICK_FIELDS: usize = 192;
@@ -60,6 +62,15 @@ enum Attempt {
     StillWaits,
 }
 
+/// The time that one attempt has taken.
+#[derive(Clone, Copy, Debug)]
+struct Took {
+    /// By the clock, which is what the block has lost.
+    elapsed: Duration,
+    /// On the processor. Payers are judged by this, because a busy host is not their fault.
+    processor: Duration,
+}
+
 /// What became of the transactions that were tried.
 #[derive(Debug, Default)]
 pub(crate) struct Filled {
@@ -81,7 +92,7 @@ pub(crate) struct Filler<'a> {
     has_offered: bool,
     /// Time spent outside the reserve on transactions that have not entered the block.
     wasted: Duration,
-    /// Time spent in all rounds on each payer's public calls that have not entered the block.
+    /// Processor time spent in all rounds on each payer's public calls that have not entered the block.
     wasted_by_payer: BTreeMap<Fr, Duration>,
 }
 
@@ -197,13 +208,15 @@ impl<'a> Filler<'a> {
         allowance: Allowance,
         bodies: Bodies<'_>,
     ) -> Result<Attempt, ReadError> {
-        let (begun, (room, time)) = (Instant::now(), self.limits(round, allowance));
+        let (room, time) = self.limits(round, allowance);
         if !self.block.may_fit(candidate.cost, room) {
             return Ok(Attempt::StillWaits);
         }
         let Some(tx) = bodies(candidate.hash) else { return Ok(Attempt::Decided) };
+        let (begun, processor_before) = (Instant::now(), processor_time());
         let offered = self.block.offer(&tx, room, time.map(|time| begun + time));
-        self.note_attempt(candidate, round, offered.as_ref().err(), begun.elapsed());
+        let took = Took { elapsed: begun.elapsed(), processor: processor_time().saturating_sub(processor_before) };
+        self.note_attempt(candidate, round, offered.as_ref().err(), took);
         match offered {
             Ok(()) => self.filled.included.push(tx),
             Err(Left::Invalid(reasons)) if reasons.is_skipped() => {}
@@ -218,10 +231,9 @@ impl<'a> Filler<'a> {
     fn limits(&self, round: Round, allowance: Allowance) -> (Room, Option<Duration>) {
         let time_left = allowance.time.saturating_sub(self.spent());
         match round {
-            Round::Quick | Round::QuickOfSuspects => (
-                allowance.room.min(self.block.taken().plus(Room::of_fields(QUICK_FIELDS))),
-                Some(time_left.min(self.quick_time())),
-            ),
+            Round::Quick | Round::QuickOfSuspects => {
+                (allowance.room.min(self.block.taken().plus(Room::of_fields(QUICK_FIELDS))), Some(self.quick_time()))
+            }
             // Only the checkpoint's gas bounds the first: one that is larger or slower than a whole block would else wait for ever.
             Round::ByPriority | Round::Oldest if self.filled.included.is_empty() => (Room::UNLIMITED, None),
             Round::ByPriority | Round::Plain | Round::Oldest => (allowance.room, Some(time_left)),
@@ -229,23 +241,17 @@ impl<'a> Filler<'a> {
     }
 
     /// Remembers what an attempt has cost. `left` is the reason why the transaction has not entered the block.
-    fn note_attempt(
-        &mut self,
-        &Candidate { hash, payer, cost, .. }: &Candidate,
-        round: Round,
-        left: Option<&Left>,
-        took: Duration,
-    ) {
+    fn note_attempt(&mut self, &Candidate { hash, payer, cost, .. }: &Candidate, round: Round, left: Option<&Left>, took: Took) {
         self.has_offered = true;
         let Some(left) = left else { return };
         if matches!(round, Round::ByPriority | Round::Oldest) {
-            self.wasted += took;
+            self.wasted += took.elapsed;
         }
         if !cost.has_public_calls {
             return;
         }
-        *self.wasted_by_payer.entry(payer).or_default() += took;
-        let is_wasteful = self.wasted_by_payer[&payer] >= self.quick_time();
+        *self.wasted_by_payer.entry(payer).or_default() += took.processor;
+        let is_wasteful = self.wasted_by_payer[&payer] >= percent_of(self.quick_time(), 75);
         if is_wasteful {
             self.suspects.wasteful_payers.note(payer);
         }
@@ -253,7 +259,7 @@ impl<'a> Filler<'a> {
             Left::Invalid(_) | Left::Failed(_) if is_wasteful => self.suspects.failed_payers.note(payer),
             Left::NoRoom | Left::NoTime => {
                 self.suspects.taken_back.note(hash);
-                if took >= percent_of(self.budget.time, OVERLONG_PERCENT) {
+                if took.elapsed >= percent_of(self.budget.time, OVERLONG_PERCENT) {
                     self.suspects.overlong.note(hash);
                 }
             }
@@ -269,6 +275,11 @@ impl<'a> Filler<'a> {
     fn spent(&self) -> Duration {
         self.started.elapsed() + HASH.saturating_mul(u32::try_from(self.block.hashes_ahead()).unwrap_or(u32::MAX))
     }
+}
+
+/// Returns the processor time that this thread has used.
+fn processor_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
 fn percent_of(time: Duration, percent: u8) -> Duration {

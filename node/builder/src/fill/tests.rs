@@ -81,7 +81,7 @@ fn filled_with(offered: &[Tx], budget: &Budget, suspects: &mut Suspects) -> (Vec
 }
 
 /// Lets a block of the budget [`roomy`] take a transaction back after it has run for so long.
-fn note_taken_back(tx: &Tx, took: Duration, suspects: &mut Suspects) {
+fn note_taken_back(tx: &Tx, took: Took, suspects: &mut Suspects) {
     let database = Database::begin(&Funded::TestAccounts.genesis());
     let runtime = Runtime::new(Published::default(), AllowList::default());
     let mut block = Block::new(database.state().fork().unwrap(), CONDITIONS, runtime);
@@ -118,7 +118,7 @@ fn the_public_calls_of_a_payer_that_has_failed_unpaid_wait_behind_all_others_in_
 fn a_transaction_that_was_taken_back_after_a_long_run_opens_the_next_block() {
     let (mut suspects, offered) = (Suspects::default(), [transfer(0), calling(1, HASHER)]);
     assert_eq!(filled_with(&offered, &roomy(), &mut suspects).0, [0, 1]);
-    note_taken_back(&offered[1], roomy().time / 2, &mut suspects);
+    note_taken_back(&offered[1], Took { elapsed: roomy().time / 2, processor: roomy().time / 2 }, &mut suspects);
     assert_eq!(filled_with(&offered, &roomy(), &mut suspects).0, [1, 0]);
 }
 
@@ -127,8 +127,17 @@ fn calls_that_were_taken_back_let_an_untried_one_into_the_reserve() {
     let (mut suspects, budget) = (Suspects::default(), Budget { most: 2, ..roomy() });
     let offered = [transfer(0), calling(1, QUICK), calling(2, QUICK)];
     assert_eq!(filled_with(&offered, &budget, &mut suspects).0, [0, 1]);
-    note_taken_back(&offered[1], Duration::ZERO, &mut suspects);
+    note_taken_back(&offered[1], Took { elapsed: Duration::ZERO, processor: Duration::ZERO }, &mut suspects);
     assert_eq!(filled_with(&offered, &budget, &mut suspects).0, [0, 2]);
+}
+
+#[test]
+fn a_payer_is_not_blamed_for_a_busy_host() {
+    let (mut suspects, tx, elapsed) = (Suspects::default(), calling(0, QUICK), roomy().time / 10);
+    for (processor, is_blamed) in [(Duration::from_millis(1), false), (elapsed, true)] {
+        note_taken_back(&tx, Took { elapsed, processor }, &mut suspects);
+        assert_eq!(suspects.wasteful_payers.contains(tx.data.fee_payer), is_blamed);
+    }
 }
 
 #[test]
