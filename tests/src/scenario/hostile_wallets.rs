@@ -41,29 +41,34 @@ pub(super) async fn play(world: &World) -> Result<Outcome> {
         let log = PrivateLog { fields: [Fr::from_u64(1); 16], emitted_length: 16 };
         traffic::made(world, |tx| traffic::side_effects(tx).private_logs = padded(vec![log; 64]))
     };
-    let attacks: [(&str, Vec<Tx>); 6] = [
+    // This one comes first: a call of a shared payer waits for all untried calls of payers that have wasted time.
+    let shared = payer(PAYERS);
+    let sharing = (0..HOSTILE / 4).map(|_| paid_by(shared, public(std::slice::from_ref(&unpaid)))).collect();
+    attack(world, "unpaid, with the transfers' own payer", sharing, Some(shared), &mut outcome).await?;
+    let attacks: [(&str, Vec<Tx>); 5] = [
         ("long classes", of_own_payers(|| public(&long))),
         ("blobs filled with logs", of_own_payers(with_logs)),
         ("64 nullifiers", of_own_payers(with_nullifiers)),
         ("unpaid", of_own_payers(|| public(std::slice::from_ref(&unpaid)))),
         ("slowest instruction", of_own_payers(|| public(std::slice::from_ref(&slow)))),
-        ("unpaid, with the transfers' own payer", (0..HOSTILE / 4).map(|_| public(std::slice::from_ref(&unpaid))).collect()),
     ];
     for (name, hostile) in attacks {
-        attack(world, name, hostile, &mut outcome).await?;
+        attack(world, name, hostile, None, &mut outcome).await?;
     }
     Ok(outcome)
 }
 
-/// Sends the hostile transactions with a priority fee of 1, and then ordinary ones with none.
-async fn attack(world: &World, name: &str, hostile: Vec<Tx>, outcome: &mut Outcome) -> Result<()> {
+/// Sends the hostile transactions with a priority fee of 1, and then ordinary ones with none. Those have a test account's payer, unless
+/// they share one with the attacker.
+async fn attack(world: &World, name: &str, hostile: Vec<Tx>, shared: Option<Fr>, outcome: &mut Outcome) -> Result<()> {
     let node = world.replicas()[0].public();
     let hostile: Vec<Tx> = hostile.into_iter().map(|tx| traffic::with_priority_fee(tx, 1)).collect();
     let ordinary = [
         traffic::made(world, |_| ()),
         traffic::made(world, |_| ()),
         traffic::made_public(world, &[], &[traffic::authorization()]),
-    ];
+    ]
+    .map(|tx| paid_by(shared.unwrap_or(tx.data.fee_payer), tx));
     between_slots(world).await?;
     send_all(world, &hostile).await?;
     send_all(world, &ordinary).await?;
@@ -96,7 +101,7 @@ async fn publish(world: &World) -> Result<Contracts> {
         code.resize(LONGEST_CODE_BYTES, 0);
         code
     });
-    let deposits: Vec<Call> = (0..PAYERS).map(|number| contract::deposit(payer(number), 10_u128.pow(26))).collect();
+    let deposits: Vec<Call> = (0..=PAYERS).map(|number| contract::deposit(payer(number), 10_u128.pow(26))).collect();
     let (mut transactions, mut calls) = (vec![traffic::made_public(world, &[], &deposits)], Vec::new());
     for code in [unpaid, slow].into_iter().chain(long) {
         let (tx, contract) = contract::publication(world, &code)?;
@@ -116,14 +121,15 @@ async fn send_all(world: &World, transactions: &[Tx]) -> Result<()> {
     Ok(())
 }
 
-/// Makes the transactions of one attack, which the attacker's payers pay for in turn. Their hashes are not computed again.
+/// Makes the transactions of one attack, which the attacker's payers pay for in turn.
 fn of_own_payers(make: impl Fn() -> Tx) -> Vec<Tx> {
-    let paid = |number| {
-        let mut tx = make();
-        tx.data.fee_payer = payer(number);
-        tx
-    };
-    (0..PAYERS).cycle().take(HOSTILE).map(paid).collect()
+    (0..PAYERS).cycle().take(HOSTILE).map(|number| paid_by(payer(number), make())).collect()
+}
+
+fn paid_by(payer: Fr, mut tx: Tx) -> Tx {
+    tx.data.fee_payer = payer;
+    tx.hash = tx.data.tx_hash();
+    tx
 }
 
 fn payer(number: u64) -> Fr {
