@@ -90,6 +90,11 @@ async fn for_validators_only(stage: &mut Stage<'_>, identity: &Identity) -> Resu
             .collect::<BTreeSet<u64>>()
     };
     let first = until("a twin's authentication", CONNECTED, || std::future::ready(with_voice().pop_first())).await?;
+    // In a whole slot every replica connects, and those that are accepted get gossip. Only the mute twin will then reconnect.
+    let last = slot_being_built(stage.world) + 1;
+    while stage.slot <= last {
+        stage.play_slot("").await?;
+    }
     stage.outcome.check(format!("a node for validators only accepts replica {first}, and not its twin"), with_voice().len() == 1);
     stage.world.kill(first)?;
     let has_voice =
