@@ -31,7 +31,7 @@ pub(crate) struct Line {
     pub(crate) event: Event,
 }
 
-/// What a line records.
+/// The kind of event that a line records.
 pub(crate) enum Event {
     /// A signature left the keystore, or a transaction was sent to L1.
     Emitted(Emitted),

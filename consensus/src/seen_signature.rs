@@ -14,7 +14,7 @@ pub struct SeenSignature {
     signature: Signature,
 }
 
-/// Why a signature that was heard by gossip cannot be reported.
+/// The reason why a signature that was heard by gossip cannot be reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotReportable {
     /// The signature is not the attester's over that root.

@@ -31,7 +31,7 @@ const KILLS: u64 = 3;
 /// Time in which the replicas agree on a leader and catch up.
 const SETTLED: Duration = Duration::from_secs(60);
 
-/// What was heard of one slot, in microseconds after its checkpoint proposal.
+/// The delays of one slot's attestations, in microseconds after its checkpoint proposal.
 struct Round {
     slot: u64,
     /// Transactions of the last block, which is the only one.

@@ -1,4 +1,4 @@
-//! What admitting, building and reading cost with a small archive and pool, and with ten times as much in both.
+//! The cost of admitting, building and reading with a small archive and pool, and with ten times as much in both.
 
 mod made_up;
 

@@ -24,7 +24,7 @@ pub struct Accounted {
     payload: Option<DutyPayload>,
 }
 
-/// Why a signature may not be gossiped.
+/// The reason why a signature may not be gossiped.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unaccounted {
     /// This replica has not applied a claim of the duty. It may be behind the leader.

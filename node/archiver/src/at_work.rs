@@ -32,7 +32,7 @@ pub struct AtWork {
 /// first. An attestation bears its slot; the proposer's signature over the bundle does not, and the rollup takes no checkpoint without
 /// the proposer's attestation.
 ///
-/// What never came to L1 is not seen. The result is partial if logs are missing, or the trace of a proposal that a contract has assembled.
+/// A signature that never came to L1 is not seen. The result is partial if logs are missing, or the trace of a proposal that a contract has assembled.
 ///
 /// # Errors
 /// [`L1Error`].

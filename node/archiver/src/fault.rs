@@ -43,7 +43,7 @@ pub enum Fault {
         /// Why.
         source: CalldataError,
     },
-    /// Its attestations hold or are not needed, so that nobody can invalidate it, but no node can follow its words.
+    /// The checkpoint holds values that no node can parse. Nobody can invalidate it, because its attestations are valid or not needed.
     #[error("checkpoint {checkpoint} (slot {slot}) cannot be read, and cannot be invalidated either: {source}")]
     Words {
         /// The checkpoint.

@@ -20,7 +20,7 @@ pub(crate) const CONCURRENT_FETCHES: usize = 4;
 
 /// A checkpoint of L1's pending chain.
 pub(crate) enum Published {
-    /// Its call cannot be found or cannot be parsed, and we cannot invalidate it.
+    /// The `propose` call cannot be found or parsed, and we cannot invalidate the checkpoint.
     Unreadable(Fault),
     /// Its attestations do not hold.
     Unattested { slot: Slot, reason: String, invalidation: Option<Invalidation> },

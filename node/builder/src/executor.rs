@@ -62,7 +62,7 @@ pub enum Author {
     Ours,
     /// Another proposer's. They must keep the operator's limits, and the caller has put their transactions into the pool.
     Stranger {
-        /// When their execution is given up, so that it does not delay the next slot.
+        /// The time at which the execution of the blocks is given up, so that it does not delay the next slot.
         deadline: Instant,
     },
 }

@@ -17,7 +17,7 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::budget::Budget;
 use crate::suspects::Suspects;
 
-/// What a permutation is taken to cost, with the reads around it, on a slow core.
+/// The estimated time of a Poseidon2 permutation, with the reads around it, on a slow core.
 const HASH: Duration = Duration::from_micros(30);
 /// The reserve's part of a block's time, gas and number of transactions.
 const RESERVE_PERCENT: u8 = 25;
@@ -58,7 +58,7 @@ enum Round {
 enum Attempt {
     /// The transaction is in the block, or cannot enter it.
     Decided,
-    /// It lacked time or room, and a later round may try it again.
+    /// The transaction lacked time or room, and a later round may try it again.
     StillWaits,
 }
 
@@ -71,7 +71,7 @@ struct Took {
     processor: Duration,
 }
 
-/// What became of the transactions that were tried.
+/// The result of filling a block.
 #[derive(Debug, Default)]
 pub(crate) struct Filled {
     pub(crate) included: Vec<Tx>,

@@ -1,4 +1,4 @@
-//! What a transaction takes of a block before any of its public calls has run.
+//! The room that a transaction takes in a block before any of its public calls has run.
 
 use ollin_protocol::tx::{KernelEnd, Tx};
 

@@ -56,7 +56,7 @@ pub(crate) enum Source {
     Outlet,
 }
 
-/// What the board has made of a message.
+/// The result of adding a message to the board.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Posted {
     /// The message is new to the board, or known only from the mirror and therefore not forwarded yet.

@@ -47,7 +47,7 @@ pub(crate) struct Outlet {
     recorded: Mutex<BTreeSet<Duty>>,
 }
 
-/// Why a message was not sent.
+/// The reason why a message was not sent.
 #[derive(Debug, thiserror::Error)]
 enum NotSent {
     #[error(transparent)]
@@ -62,7 +62,7 @@ enum NotSent {
     Network(PublishError),
 }
 
-/// When a message may be sent.
+/// The time in which a message may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Moment {
     After(Duration),

@@ -185,7 +185,7 @@ pub enum Reason {
         /// What is left.
         free_mib: u64,
     },
-    /// It hears the network only through the other replicas.
+    /// The replica hears the network only through the other replicas.
     #[error("it has no p2p peer, and another replica has")]
     NoPeers,
     /// Its clock differs from the others'.

@@ -41,7 +41,7 @@ struct BlockId {
     hash: Fr,
 }
 
-/// What has to be judged again.
+/// The part of the pool that has to be checked again.
 #[derive(Debug, Default)]
 struct Touched {
     transactions: BTreeSet<TxHash>,
@@ -169,7 +169,7 @@ impl Pool {
         Ok(Some(touched))
     }
 
-    /// What the chain has made of a transaction; `None` if it can still be mined.
+    /// Returns the change that the chain has caused for a transaction, or `None` if it can still be mined.
     fn fate(&self, entry: &Entry, present: &Present) -> Result<Option<Change>, PoolError> {
         let dropped = |reason: Invalid| Ok(Some(Change::Dropped(entry.hash, reason.to_string())));
         // By the blocks of `present`: one may have gone since, and the transaction would meet its own nullifiers.

@@ -24,7 +24,7 @@ pub(crate) struct Form {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckedTx(Tx);
 
-/// Why a peer's or another replica's bytes are no transaction of this chain.
+/// The reason why a peer's or another replica's bytes are no transaction of this chain.
 #[derive(Debug, thiserror::Error)]
 pub enum BadBody {
     /// The bytes cannot be read.

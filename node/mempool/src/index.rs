@@ -57,7 +57,7 @@ pub struct PoolSummary {
 /// What the pool knows of a hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It has the body: pending, held for a block, or mined and not final.
+    /// The pool has the body: pending, held for a block, or mined and not final.
     Held,
     /// It had it, and dropped it for this reason.
     Dropped(String),
@@ -92,7 +92,7 @@ pub(crate) enum Source {
 pub(crate) enum Change {
     /// It waits, for the first time or again.
     Pending(Entry),
-    /// It is kept for a block of this slot, without having passed admission.
+    /// The transaction is kept for a block of this slot, without having passed admission.
     Held(Entry, Slot),
     Mined(TxHash, BlockNumber),
     Dropped(TxHash, String),

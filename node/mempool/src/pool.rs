@@ -37,7 +37,7 @@ pub struct Pool {
     pub(crate) l1: L1,
 }
 
-/// What the pool has made of a valid transaction.
+/// The result of offering a valid transaction to the pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Taken {
     New,

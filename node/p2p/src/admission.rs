@@ -31,7 +31,7 @@ pub(crate) struct Admission {
     has_grown: bool,
 }
 
-/// Why an inbound connection is refused.
+/// The reason why an inbound connection is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 enum Refusal {
     #[error("address_connections")]

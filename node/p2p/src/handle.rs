@@ -55,7 +55,7 @@ pub struct Siblings {
     pub refused_by: BTreeSet<PeerId>,
 }
 
-/// Why a message was not published.
+/// The reason why a message was not published.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PublishError {
     /// No peer takes the topic's messages now. It may be published again later.
@@ -66,7 +66,7 @@ pub enum PublishError {
     Failed(String),
 }
 
-/// Why a request has no answer.
+/// The reason why a request has no answer.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     /// The request was not sent, because the peer would count it as one too many.

@@ -52,7 +52,7 @@ pub enum KeyError {
     },
 }
 
-/// Why a text is no usable node record.
+/// The reason why a text is no usable node record.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The text cannot be decoded, or its signature is wrong.

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 
 use super::engines::Engines;
 
-/// What a replica needs to take part in the p2p network, apart from L1.
+/// The things that a replica needs to take part in the p2p network, apart from L1.
 pub(super) struct P2p {
     config: NetworkConfig,
     key: PeerKey,

@@ -20,7 +20,7 @@ pub struct Attester {
     pub timeout: Duration,
 }
 
-/// Why no attestation of a batch was granted.
+/// The reason why no attestation of a batch was granted.
 #[derive(Debug, thiserror::Error)]
 pub enum AttestError {
     /// The claim is not decided. The same root may be claimed again.

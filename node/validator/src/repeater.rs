@@ -31,7 +31,7 @@ pub(crate) struct Repeater<'a> {
     pub(crate) executor: &'a Executor,
     pub(crate) view: &'a L1View,
     pub(crate) limits: ValidatorLimits,
-    /// When the execution of blocks is given up.
+    /// The time at which the execution of blocks is given up.
     pub(crate) deadline: Instant,
     /// Where the repeater says what it is waiting for.
     pub(crate) obstacle: &'a watch::Sender<Option<Obstacle>>,

@@ -18,9 +18,9 @@ const KEPT_SLOTS: u64 = 32;
 /// Whether a write of executed effects waits for the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// It does, because a successor may need them to finish our slot (safety rule R17). L1 could not make their loss good.
+    /// The write waits for the disk, because a successor may need the effects to finish our slot (safety rule R17).
     Synced,
-    /// It does not. Another proposer's effects only spare the archiver a download.
+    /// The write does not wait for the disk. Another proposer's effects only spare the archiver a download.
     Buffered,
 }
 

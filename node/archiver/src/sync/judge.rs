@@ -1,4 +1,4 @@
-//! What becomes of one checkpoint: it is verified and stored, or skipped as invalid, or has a fault.
+//! The verdict on one checkpoint: it is verified and stored, or skipped as invalid, or has a fault.
 
 use ollin_l1::CheckpointProposed;
 use ollin_protocol::blob::{Blob, decode_blob_input};

@@ -30,7 +30,7 @@ const TRACE_RETRY: Duration = Duration::from_secs(2);
 pub(super) struct Obstacle {
     event: CheckpointProposed,
     reason: String,
-    /// When it is fetched again; `None` if that cannot help.
+    /// The time at which the checkpoint is fetched again; `None` if that cannot help.
     retry_at: Option<Instant>,
 }
 

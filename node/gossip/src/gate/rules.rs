@@ -34,7 +34,7 @@ pub(crate) struct SignedPart {
     pub(crate) signature: Signature,
 }
 
-/// Why a message is not forwarded. Its text is the label in the metrics.
+/// The reason why a message is not forwarded. Its text is the label in the metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
     #[error("undecodable")]

@@ -43,7 +43,7 @@ pub(super) struct SlotSeen {
     pub(super) halted: Option<String>,
     /// What sequencer or publisher said last.
     pub(super) hindrance: Option<(MissReason, String)>,
-    /// Why the validator did not attest another proposer's checkpoint.
+    /// The reason why the validator did not attest another proposer's checkpoint.
     pub(super) unattested: Option<(MissReason, String)>,
 }
 

@@ -1,4 +1,4 @@
-//! One permutation at a time, on any processor.
+//! The Poseidon2 permutation of a single state, for any processor.
 //!
 //! Numbers stay below 2p instead of p, which spares each product its last subtraction. No branch depends on a number, and the
 //! multiplications by the matrix's constants go through tables.
