@@ -1,4 +1,6 @@
-//! What happened at the ports, for status, log and metrics. An official node logs a refusal at `verbose` only, so it is said aloud here.
+//! Tracks requests and refusals at the database and signer ports, for the status, the log and the metrics.
+//!
+//! An official node logs a refusal only at level `verbose`, so this module logs refusals as warnings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,56 +8,60 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// Nodes name themselves: the one that was silent longest makes room.
+/// The maximum number of official nodes tracked. Nodes choose their own names, so beyond this limit the node that has been silent
+/// longest is dropped.
 const NODES: usize = 64;
-/// The least between two log lines of one reason.
+/// The minimum time between two log lines for the same refusal reason.
 const LOG_PAUSE: Duration = Duration::from_secs(1);
-/// How long a claim that came too early is shown: duties may be epochs apart.
+/// The time for which the status keeps reporting that a claim arrived too early. It is long because duties may be epochs apart.
 const EARLY_SHOWN: Duration = Duration::from_secs(3600);
 
-/// This replica's own experience with official nodes. Clones are the same one; the lock is held for one update.
+/// A shared record of the official nodes that sent requests to this process, and of the requests that it refused.
+///
+/// Clones share the same data. The lock is held for one update at a time.
 #[derive(Clone, Default)]
 pub struct Activity(Arc<Mutex<Book>>);
 
-/// [`Activity`] at one moment.
+/// A point-in-time copy of the [`Activity`] at the database and signer ports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActivitySnapshot {
-    /// Why the ports take no connections; `None` while they do.
+    /// The reason why the ports are closed, or `None` while they accept connections.
     pub closed_because: Option<String>,
-    /// The nodes that have asked, by name.
+    /// The official nodes that have sent requests, sorted by name.
     pub nodes: Vec<NodeHeard>,
-    /// What was refused, by reason.
+    /// The refused requests, grouped by reason.
     pub refusals: Vec<Refusals>,
-    /// By how much a node has lately asked before this leader's clock admitted the slot.
+    /// The time by which a recent claim arrived before this leader's clock allowed claims for its slot. `None` if no claim was
+    /// early in the last hour.
     pub asked_early: Option<Duration>,
 }
 
-/// An official node.
+/// An official node that has sent a request to this replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeHeard {
-    /// `VALIDATOR_HA_NODE_ID`.
+    /// The node's name, from its `VALIDATOR_HA_NODE_ID` setting.
     pub node: String,
-    /// How long ago it last asked.
+    /// The time since the node's last request.
     pub ago: Duration,
 }
 
-/// The refusals of one reason.
+/// A summary of all refusals that have the same reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusals {
-    /// For programs: the case in a word.
+    /// The machine-readable code of the reason, such as `login`.
     pub reason: &'static str,
-    /// How many since the start.
+    /// The number of such refusals since this process started.
     pub count: u64,
-    /// The last one, for a person. It holds no root.
+    /// The human-readable message of the latest refusal. It never contains a signing root.
     pub last: String,
-    /// How long ago that was.
+    /// The time since the latest refusal.
     pub ago: Duration,
 }
 
 struct Book {
     closed_because: Option<String>,
     nodes: BTreeMap<String, Instant>,
-    /// The first [`NODES`] that asked: a series of a metric cannot be taken back.
+    /// The nodes that have their own metric series. Only the first [`NODES`] nodes get one, because a series cannot be removed.
     measured: BTreeSet<String>,
     refusals: BTreeMap<&'static str, Tally>,
     early: Option<(Duration, Instant)>,
@@ -69,7 +75,7 @@ struct Tally {
 }
 
 impl Activity {
-    /// As of now.
+    /// Returns a copy of the current state.
     pub fn snapshot(&self) -> ActivitySnapshot {
         let book = self.0.lock();
         let refusals = |(&reason, tally): (_, &Tally)| Refusals {
@@ -123,7 +129,9 @@ impl Activity {
         }
     }
 
-    /// A node asks again while it waits, less early each time: the first time counts.
+    /// Records and logs that a claim arrived too early by the given time.
+    ///
+    /// A waiting node retries the claim, and each retry is less early. Only the first attempt is recorded.
     pub(crate) fn asked_early(&self, by: Duration) {
         let mut book = self.0.lock();
         if book.early.is_some_and(|(first, at)| by <= first && at.elapsed() <= first + LOG_PAUSE) {
@@ -142,7 +150,7 @@ impl Default for Book {
     }
 }
 
-/// The beginning of a client's text, fit for a log line.
+/// Returns the first 80 characters of a client's text as a single line, for use in log and error messages.
 pub(crate) fn excerpt(text: &str) -> String {
     one_line(text, 80)
 }

@@ -1,14 +1,19 @@
-//! The two kinds of client at a replica's ports.
+//! Distinguishes companions from clients that connect to a replica's ports directly.
 
-/// The name that a companion gives as `application_name` at the database port, and as `User-Agent` at the signer port.
+/// The name by which a companion identifies itself: as `application_name` at the database port, and as `User-Agent` at the signer
+/// port.
 pub(crate) const COMPANION_NAME: &str = "ollin-companion";
 
-/// Whether a client is a companion. The name grants no right: it selects error codes, and how a replica that stops treats the connection.
+/// The kind of client on a connection, as the client declares it.
+///
+/// The kind grants no permission. It only selects the error codes, and how the connection is closed when the replica shuts down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClientKind {
-    /// An official node or a tool. It gets one error code for "this replica cannot serve" and for "this signature must not be used".
+    /// The client is an official node or a tool. It gets the same error code for "this replica is unavailable" and for "this
+    /// signature must not be used".
     Direct,
-    /// A companion. It gets a code of its own for "this replica cannot serve", because only then may it ask another replica.
+    /// The client is a companion. It gets a distinct error code for "this replica is unavailable", because only then may it try
+    /// another replica.
     Companion,
 }
 

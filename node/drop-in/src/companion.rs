@@ -1,23 +1,26 @@
-//! The companion: a process beside one official node that repeats each of the node's requests at the other replicas.
+//! The companion, a proxy that runs beside one official node and retries the node's requests at other replicas.
 //!
-//! An official node repeats an insert, but neither an update nor a call of its signer. Without a companion it loses the duty when the
-//! replica that it asks dies or freezes. The companion holds no key, stores nothing and decides nothing.
+//! An official node retries an `INSERT`, but not an `UPDATE` or a call to its signer. Without a companion, it misses the duty
+//! when the replica that it is using crashes or hangs. The companion holds no key, stores nothing and decides nothing.
 //!
-//! A request takes this way:
+//! A request passes through these steps:
 //!
-//! 1. `database_port` or `signer_port` checks the node's secret and reads one whole request, without interpreting it.
-//! 2. `forwarder` sends it to the preferred replica. `dispatch` decides when a copy goes to the next one.
-//! 3. `replica` takes a kept connection from its `pool`, or opens one: a `database_connection` or a `signer_connection`.
-//! 4. The first answer that is not "ask elsewhere" goes to the node unchanged.
+//! 1. `database_port` or `signer_port` checks the node's secret and reads one complete request, without interpreting it.
+//! 2. `forwarder` sends the request to the preferred replica. `dispatch` decides when a copy goes to the next replica.
+//! 3. `replica` takes an idle connection from its `pool`, or opens a `database_connection` or a `signer_connection`.
+//! 4. The first final response goes to the node unchanged. Every response is final except "ask elsewhere", the error of an
+//!    unavailable replica.
 //!
-//! Every request may be repeated: an insert carries the same token, a signer's call gets the same signature, and an update is judged by
-//! its signature. The companion is safe because of four invariants:
+//! Every request is safe to repeat: an `INSERT` carries the same lock token, a signer call returns the same signature, and an
+//! `UPDATE` is validated by its signature. The companion is safe because of four invariants:
 //!
-//! - Each answer that the node sees is one replica's answer to that very request. A node trusts `is_new` without comparing hashes, so
-//!   a connection is used again only after its whole answer was read.
-//! - The companion makes up nothing but errors. A node of 4.x would use its signature after a made-up `UPDATE 0`.
-//! - After a final answer it asks nobody else. It must not search for a replica that has not yet heard of a freeze or a closing.
-//! - It remembers no answer.
+//! - Each response that the node sees is one replica's response to that exact request. A node trusts the `is_new` column without
+//!   comparing hashes, so a connection is reused only after its whole response has been read.
+//! - The only responses that the companion creates itself are errors. After an invented `UPDATE 0`, a 4.x node would use its
+//!   signature.
+//! - After a final response, the companion tries no other replica. Otherwise it could reach a replica that has not yet learned
+//!   that an attester is frozen or a slot is closed.
+//! - The companion caches no response.
 
 mod config;
 mod database_connection;
@@ -61,7 +64,7 @@ use signer_connection::SignerConnection;
 /// A function that renders the process's metrics in Prometheus' text format.
 pub type RenderMetrics = Box<dyn Fn() -> String + Send + Sync>;
 
-/// A companion whose settings are checked and whose ports listen.
+/// A companion with validated settings and listening ports, ready to run.
 pub struct Companion {
     database: Listener,
     signer: Listener,
@@ -69,11 +72,11 @@ pub struct Companion {
     shared: Arc<Shared>,
     /// The tasks that serve the node's connections.
     connections: JoinSet<()>,
-    /// The tasks that serve `/status` and `/metrics`. A companion that stops does not wait for them.
+    /// The tasks that serve `/status` and `/metrics`. Shutdown does not wait for them.
     status_requests: JoinSet<()>,
 }
 
-/// The state that all connections of a companion use.
+/// The state shared by all connections of a companion.
 struct Shared {
     access: Arc<Access>,
     database_name: String,
@@ -113,9 +116,11 @@ impl Companion {
         })
     }
 
-    /// Serves until `stop` completes, and then until the node has closed its connections, for at most [`crate::DRAIN`].
+    /// Serves requests until `stop` completes. It then keeps serving until the node has closed its connections, for at most
+    /// [`crate::DRAIN`].
     pub async fn run(mut self, stop: impl Future<Output = ()>) {
-        // An alert on a counter's increase would miss the first error if the counter appeared only with it.
+        // Register the counters at zero. If a counter first appeared with the first error, an alert on its increase would miss
+        // that error.
         for port in [DatabaseConnection::PORT, SignerConnection::PORT] {
             metrics::counter!("ollin_companion_unanswered_total", "port" => port).increment(0);
         }
@@ -150,11 +155,13 @@ impl Companion {
         while self.connections.try_join_next().or_else(|| self.status_requests.try_join_next()).is_some() {}
     }
 
-    /// Takes no new connection, and waits for the node to close its own. Severing an idle connection would end a node of 4.x.
+    /// Closes the listening sockets, and waits for the node to close its open connections. A 4.x node crashes if the server
+    /// closes an idle connection.
     async fn drain(&mut self) {
         let stopped = Instant::now();
         self.shared.stop.cancel();
-        // A connection that the kernel has accepted would be reset, and the node would not repeat its request.
+        // Accept the connections in the kernel's backlog first. Closing the socket would reset them, and the node would not retry
+        // its request.
         while self.accept().now_or_never().is_some() {}
         [&mut self.database, &mut self.signer, &mut self.status].into_iter().for_each(Listener::close);
         let mut ticks = interval(drain::TICK);

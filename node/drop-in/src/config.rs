@@ -1,4 +1,4 @@
-//! The settings of the ports, and why they may be refused.
+//! The settings of a replica's database and signer ports, and the errors from validating them.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -17,75 +17,57 @@ const SECRET_FILE: &str = "OLLIN_PORTS_SECRET_FILE";
 const CERTIFICATE: &str = "OLLIN_PORTS_CERTIFICATE";
 const KEY: &str = "OLLIN_PORTS_KEY";
 
-/// Where the ports listen, and who may use them.
+/// The listen address, TLS and authentication settings of the database and signer ports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PortsConfig {
-    /// `OLLIN_PORTS_LISTEN_ADDRESS`. Beyond loopback it needs secrets, certificate and key.
+    /// The address on which both ports listen (`OLLIN_PORTS_LISTEN_ADDRESS`). A non-loopback address requires a secrets file, a
+    /// certificate and a key.
     pub listen: IpAddr,
-    /// `OLLIN_DATABASE_PORT`; `None` is off.
+    /// The database port (`OLLIN_DATABASE_PORT`). `None` disables it.
     pub database_port: Option<u16>,
-    /// `OLLIN_SIGNER_PORT`; `None` is off.
+    /// The signer port (`OLLIN_SIGNER_PORT`). `None` disables it.
     pub signer_port: Option<u16>,
-    /// `OLLIN_PORTS_SECRET_FILE`; without it, anybody may log in.
+    /// The file with the nodes' secrets (`OLLIN_PORTS_SECRET_FILE`). If `None`, any client may log in.
     pub secret_file: Option<PathBuf>,
-    /// `OLLIN_PORTS_CERTIFICATE`, a chain in PEM; with it, both ports demand TLS.
+    /// The PEM file with the certificate chain (`OLLIN_PORTS_CERTIFICATE`). If set, both ports require TLS.
     pub certificate: Option<PathBuf>,
-    /// `OLLIN_PORTS_KEY`, in PEM.
+    /// The PEM file with the certificate's private key (`OLLIN_PORTS_KEY`).
     pub key: Option<PathBuf>,
 }
 
-/// Why the ports cannot be offered.
+/// An error from setting up the database and signer ports.
 #[derive(Debug, thiserror::Error)]
 pub enum PortsError {
-    /// Whoever reaches the ports could claim duties and have them signed.
-    #[error("OLLIN_PORTS_LISTEN_ADDRESS is {listen}, which other hosts reach: set {}", lacking.join(", "))]
+    /// The ports would be reachable from other hosts without secrets or without TLS. Anyone who reached them could claim duties
+    /// and have them signed.
+    #[error("OLLIN_PORTS_LISTEN_ADDRESS is {listen}, which other hosts can reach: set {}", lacking.join(", "))]
     Exposed {
-        /// The address.
         listen: IpAddr,
-        /// The settings that it needs.
+        /// The names of the required settings that are missing.
         lacking: Vec<&'static str>,
     },
-    /// One of certificate and key is missing.
+    /// The certificate is set without the key, or the key without the certificate.
     #[error("{CERTIFICATE} and {KEY} go together: set both or neither")]
     HalfAPair,
-    /// A file of the pair cannot be read.
-    #[error("{setting} is {}, where no such PEM is found: name the file that `ollin cluster certificates` has written", path.display())]
-    Pem {
-        /// Which.
-        setting: &'static str,
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        source: pem::Error,
-    },
-    /// TLS does not take the pair.
+    /// The certificate file or the key file cannot be read.
+    #[error("{setting} is {}, which is not a readable PEM file of that kind: name the file that `ollin cluster certificates` has written", path.display())]
+    Pem { setting: &'static str, path: PathBuf, source: pem::Error },
+    /// The TLS library rejects the combination of certificate and key.
     #[error("{CERTIFICATE} and {KEY} cannot be used together: name the two files of one pair")]
     Pair(#[from] rustls::Error),
-    /// The file of secrets cannot be used.
+    /// The secrets file is unreadable or invalid.
     #[error("{SECRET_FILE} is {}, which cannot be used", path.display())]
-    Secrets {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        source: SecretsError,
-    },
-    /// The address is taken, or not this host's.
-    #[error("cannot listen on {address}: end what listens there, or change {setting}")]
-    Listen {
-        /// The port's setting.
-        setting: &'static str,
-        /// Address and port.
-        address: SocketAddr,
-        /// Why.
-        source: io::Error,
-    },
+    Secrets { path: PathBuf, source: SecretsError },
+    /// The address is already in use, or does not belong to this host.
+    #[error("cannot listen on {address}: stop the process that listens there, or change {setting}")]
+    Listen { setting: &'static str, address: SocketAddr, source: io::Error },
 }
 
 impl PortsConfig {
-    /// Reads secrets and certificate as a start would, without trying the addresses.
+    /// Validates the secrets file and the TLS files as startup would, without binding the addresses.
     ///
     /// # Errors
-    /// [`PortsError`].
+    /// Returns a [`PortsError`] if a required setting is missing or a file cannot be used.
     pub fn check(&self) -> Result<(), PortsError> {
         self.access().map(drop)
     }

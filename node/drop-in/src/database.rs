@@ -1,4 +1,5 @@
-//! The database port: the PostgreSQL protocol, with the statements of official nodes and a few harmless ones of people and tools.
+//! Implements the database port, which speaks the PostgreSQL protocol. It accepts the SQL statements of official nodes, and a few
+//! harmless statements that people and tools send.
 
 mod error;
 mod execute;
@@ -30,17 +31,17 @@ use session::{Next, Session};
 use statement::Statement;
 pub(crate) use wire::{Ended, FRAME_BYTES, Wire};
 
-/// A client that has logged in, at a replica or at a companion.
+/// A client that has logged in at the database port of a replica or a companion.
 pub(crate) struct Client {
     pub(crate) peer: SocketAddr,
-    /// The secret that the client has proven; `None` where the ports have no secrets.
+    /// The login with which the client authenticated, or `None` if no secrets file is configured.
     pub(crate) login: Option<Login>,
     pub(crate) kind: ClientKind,
     names: Names,
     _place: OwnedSemaphorePermit,
 }
 
-/// Serves a connection of a replica until its client closes it.
+/// Serves one connection to a replica's database port until the client closes it.
 pub(crate) async fn serve(arrival: Arrival, access: Arc<Access>, desk: Arc<Desk>) {
     let name = database_name(desk.parts.log.cluster_id());
     let Some((mut wire, client)) = admit(arrival, &access, &name, &desk.activity).await else { return };
@@ -49,7 +50,8 @@ pub(crate) async fn serve(arrival: Arrival, access: Arc<Access>, desk: Arc<Desk>
     }
 }
 
-/// Takes a new connection through TLS and the log-in. A client that is refused is told why.
+/// Performs the TLS negotiation and the login on a new connection. A rejected client is sent the reason, and the result is
+/// `None`.
 pub(crate) async fn admit(arrival: Arrival, access: &Access, database: &str, activity: &Activity) -> Option<(Wire, Client)> {
     let Arrival { stream, peer, mut guest } = arrival;
     let mut wire = guest.during(login::negotiate(stream, access.tls.as_ref())).await??;
@@ -69,7 +71,7 @@ pub(crate) async fn admit(arrival: Arrival, access: &Access, database: &str, act
     }
 }
 
-/// Closes a connection. A fatal error is reported, and sent to the client first.
+/// Closes a connection. If the cause is a fatal error, the error is first logged, counted and sent to the client.
 pub(crate) async fn close(wire: Wire, peer: SocketAddr, ended: Ended, activity: &Activity) {
     if let Ended::Fatal(error) = ended {
         report(activity, peer, &error);
@@ -77,13 +79,13 @@ pub(crate) async fn close(wire: Wire, peer: SocketAddr, ended: Ended, activity: 
     }
 }
 
-/// Counts and logs an error that a client was given.
+/// Counts and logs an error that is returned to a client.
 pub(crate) fn report(activity: &Activity, peer: SocketAddr, error: &SqlError) {
     activity.refused(error.reason(), &format!("{peer} at the database port: {error}"));
 }
 
 impl Client {
-    /// Refuses a client whose secret has left the file since its log-in.
+    /// Fails if the client's secret has been removed from the secrets file since the client logged in.
     pub(crate) fn require_listed(&self, access: &Access) -> Result<(), SqlError> {
         let is_revoked =
             access.secrets.as_ref().zip(self.login.as_ref()).is_some_and(|(secrets, login)| !secrets.still_has(login));
@@ -106,7 +108,8 @@ async fn answer_statements(wire: &mut Wire, client: &Client, access: &Access, de
             Ok(Next::Execute(portal)) => {
                 client.require_listed(access)?;
                 if client.kind == ClientKind::Companion && matches!(portal.statement, Statement::Harmless(_)) {
-                    // A companion probes with `SELECT 1` every second. Its failure refuses no duty, so it is not reported.
+                    // A companion probes with `SELECT 1` every second. A failed probe does not affect any duty, so it is not
+                    // counted as a refusal.
                     session.conclude(execute::probe(desk, &portal).await, &mut wire.outbox);
                     continue;
                 }
@@ -118,7 +121,8 @@ async fn answer_statements(wire: &mut Wire, client: &Client, access: &Access, de
     }
 }
 
-/// Waits for a companion's next request. A replica that stops closes the connection instead, and the companion asks another one.
+/// Waits for a companion's next request. If this replica shuts down first, the connection is closed, and the companion uses
+/// another replica.
 async fn await_request_or_stop(wire: &mut Wire, desk: &Desk) -> Result<(), Ended> {
     wire.flush().await?;
     if wire.inbox.is_empty() {

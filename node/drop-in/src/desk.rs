@@ -1,4 +1,5 @@
-//! What the requests of official nodes mean, whatever protocol carries them.
+//! The signing service, which handles official nodes' requests to claim, sign and record duties. It is independent of the
+//! protocol that carries the requests.
 
 mod insert;
 mod recent;
@@ -34,60 +35,66 @@ pub(crate) use sign::{Message, NotSigned};
 use waits::Waits;
 
 const PROBE_PAUSE: Duration = Duration::from_millis(200);
-/// Clocks differ by less without anybody being at fault, and the insert waits it out.
+/// The threshold from which a claim that arrived too early is reported. Smaller clock differences are normal, and the `INSERT`
+/// simply waits for its slot.
 const EARLY_TOLD: Duration = Duration::from_secs(1);
 
-/// What the ports answer from.
+/// The components of the replica that the database and signer ports depend on.
 pub struct Parts {
-    /// This replica of the log.
+    /// This replica's handle to the signing log.
     pub log: SigningLog,
-    /// Raft's timers, which decide how long the ports wait for a leader.
+    /// Raft's timers, which determine how long the ports wait for a leader.
     pub timers: Timers,
-    /// The keys, if any are here.
+    /// This replica's keystore, if it has one.
     pub keystore: Option<Arc<Keystore>>,
-    /// The rollup's slots.
+    /// The rollup's slot schedule.
     pub schedule: Schedule,
-    /// The only contract for which a `Vote` is signed.
+    /// The only contract for which a slashing `Vote` is signed.
     pub slashing_proposer: Option<Address>,
-    /// The only contract for which a `Signal` is signed.
+    /// The only contract for which a governance `Signal` is signed.
     pub governance_proposer: Option<Address>,
-    /// The present of safety rule R7, from 1970; `None` while clock and L1 contradict each other.
+    /// A function that returns the current time since the Unix epoch, as used by safety rule R7. It returns `None` while the
+    /// local clock and L1 disagree.
     pub present: Box<dyn Fn() -> Option<Duration> + Send + Sync>,
-    /// Whether nodes are to move to other replicas.
+    /// A function that returns true while this replica is draining, so that nodes should move to other replicas.
     pub draining: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
-/// Shared by all connections. Each lock is held for one look-up or update.
+/// The service that claims, signs and records duties for official nodes. All connections share it, and each of its locks is held
+/// for a single lookup or update.
 pub(crate) struct Desk {
     pub(crate) parts: Parts,
     pub(crate) log: DropIn,
     pub(crate) activity: Activity,
-    /// Told on every tick in which a signer's call would fail here.
+    /// A signal that fires on every periodic check of the ports while this replica cannot sign. It makes the signer port close
+    /// its connections.
     pub(crate) cannot_sign: Notify,
-    /// The time at which a direct client's connection to the database port last became idle.
+    /// The time at which a client other than a companion last used the database port. It determines how long shutdown waits.
     pub(crate) last_use: LastUse,
     /// Cancelled when this replica stops.
     pub(crate) stop: CancellationToken,
     waits: Waits,
     chain: OnceLock<Chain>,
     led: Mutex<Option<Instant>>,
-    /// Of inserts, for the signer's call that follows: one quorum round a signature.
+    /// The grants obtained for recent `INSERT`s. The signer call that follows reuses the grant, so each signature needs only one
+    /// quorum round trip.
     grants: Recent<Duty, Grant>,
-    /// Inserts that were sent away once while this replica drains.
+    /// The lock tokens of `INSERT`s that were rejected once because this replica is draining. Their retry is accepted.
     sent_away: Recent<Token, ()>,
-    /// Since when a node has been waiting here for each holder.
+    /// The lock tokens of duty holders that other nodes are waiting for, each with the time at which this replica first saw such
+    /// a wait.
     holders_seen: Recent<Token, ()>,
     unrecorded: mpsc::Sender<UnrecordedSignature>,
 }
 
-/// What the log is bound to.
+/// The L1 chain id and the rollup address to which the signing log is bound.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Chain {
     pub(crate) id: u64,
     pub(crate) rollup: Address,
 }
 
-/// Why nodes should ask another replica.
+/// The reason why this replica cannot serve official nodes right now. They should use another replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unavailable {
     #[error(transparent)]
@@ -122,20 +129,23 @@ impl Desk {
         (desk, recorder)
     }
 
-    /// Whether this replica takes new work.
+    /// Checks that this replica can accept new claims.
     pub(crate) fn availability(&self) -> Result<(), Unavailable> {
         self.can_finish()?;
         (self.parts.present)().ok_or(Unavailable::NoPresent)?;
         if self.stop.is_cancelled() || (self.parts.draining)() { Err(Unavailable::Draining) } else { Ok(()) }
     }
 
-    /// Whether it serves what follows a claim. A node repeats none of that, so it is served as long as the log is.
+    /// Checks that this replica can serve the requests that follow a claim, such as the signer call and the `UPDATE`.
+    ///
+    /// A node does not retry these requests, so they are served even while draining, as long as the log is ready and has a
+    /// leader.
     pub(crate) fn can_finish(&self) -> Result<(), Unavailable> {
         self.log.ready()?;
         if self.led.lock().is_some_and(|led| led.elapsed() < self.waits.leader) { Ok(()) } else { Err(Unavailable::NoLeader) }
     }
 
-    /// Tries the way to the leader over and over, before a node needs it.
+    /// Probes the connection to the leader in a loop, so that a failure is known before a node sends a request.
     pub(crate) async fn keep_probing(&self) -> Infallible {
         loop {
             if let Some(led) = self.log.probe(Instant::now() + self.waits.request).await {
@@ -145,8 +155,11 @@ impl Desk {
         }
     }
 
-    /// An error makes a pool drop the connection, and the node try again. It has four tries and up to ten connections, so a replica that
-    /// only drains takes the second one.
+    /// Checks whether this replica accepts an `INSERT`. A draining replica rejects it once, and accepts the retry with the same
+    /// lock token.
+    ///
+    /// The error makes the node's pool drop the connection, and the node retries. A node has only four attempts but up to ten
+    /// pooled connections, so rejecting every attempt could cost the duty.
     pub(crate) fn takes_insert(&self, token: &Token) -> Result<(), Unavailable> {
         match self.availability() {
             Err(Unavailable::Draining) if self.sent_away.put(token.clone(), ()).is_some() => Ok(()),
@@ -162,34 +175,41 @@ impl Desk {
         Ok(*self.chain.get_or_init(|| Chain { id: binding.chain_id, rollup: binding.rollup }))
     }
 
-    /// The present in milliseconds, for holders' times, which no rule rests on.
+    /// Returns the current Unix time in milliseconds, or 0 if it is unknown. It is used for the timestamps of duty holders, on
+    /// which no safety rule depends.
     pub(crate) fn now_ms(&self) -> u64 {
         (self.parts.present)().and_then(|present| present.as_millis().try_into().ok()).unwrap_or_default()
     }
 
-    /// Notes that a node has asked.
+    /// Records that a node has sent a request, for the status and the metrics.
     pub(crate) fn hear(&self, node: &NodeId) {
         self.activity.heard(node.to_string(), (self.parts.present)());
     }
 
-    /// Whether a node may use the signature that it shows. For keys that are not here, this is the outlet (safety rule R4).
+    /// Handles a node's `UPDATE`, and returns whether the node may use the signature that it reports. A new valid signature is
+    /// queued for the log.
+    ///
+    /// If the node holds the key itself, this is the last check before the signature is released (safety rule R4).
     pub(crate) async fn update(&self, duty: Duty, signature: Option<Signature>) -> Result<bool, HoldError> {
         if self.log.record(&duty).is_none() {
             self.log.catch_up(Instant::now() + self.waits.request).await?;
         }
         let Some(unrecorded) = signature.and_then(|signature| self.log.accept(duty, signature)) else {
-            self.activity
-                .refused("update", &format!("a signature for {duty}, which is not the attester's of a root that is granted now"));
+            self.activity.refused(
+                "update",
+                &format!("a signature for {duty}, which is not the attester's signature of a currently granted root"),
+            );
             return Ok(false);
         };
         let is_news = self.log.record(&duty).is_some_and(|record| record.signature.is_none());
         if is_news && self.unrecorded.try_send(unrecorded).is_err() {
-            tracing::warn!(%duty, "too many signatures wait for the log: this one is not recorded");
+            tracing::warn!(%duty, "the queue of signatures for the log is full: this signature is not recorded");
         }
         Ok(true)
     }
 
-    /// Whether the token held the duty, and does no more.
+    /// Gives up a node's hold on an unsigned duty, so that another node may sign the same root. Returns true if `token` held the
+    /// duty and no longer does.
     pub(crate) async fn give_back(&self, duty: Duty, token: Token) -> Result<bool, HoldError> {
         let deadline = Instant::now() + self.waits.request;
         let holds = |record: &DutyRecord| record.held_by().is_some_and(|holder| holder.token == token);
@@ -201,7 +221,8 @@ impl Desk {
         Ok(!self.log.record(&duty).as_ref().is_some_and(holds))
     }
 
-    /// Says by how much the claims came too early that this replica has refused as leader, whichever replica they were made at.
+    /// Reports by how much a claim arrived too early, if this replica has refused such a claim as leader. The node may have sent
+    /// the claim to any replica.
     pub(crate) fn tell_early(&self) {
         let (Some((slot, ago)), Some(family), Some(now)) = (self.log.take_early(), self.log.family(), (self.parts.present)())
         else {
@@ -214,7 +235,7 @@ impl Desk {
         }
     }
 
-    /// Refuses a slot that has been over for more than one (safety rule R26).
+    /// Refuses a duty whose slot is older than the previous slot (safety rule R26).
     fn require_timely(&self, duty: &Duty) -> Result<(), FinalRefusal> {
         let current = (self.parts.present)().and_then(|now| self.parts.schedule.slot_at(now.as_secs()));
         current
@@ -223,13 +244,14 @@ impl Desk {
     }
 }
 
-/// Tells whether an error of the log means only that this replica cannot serve now, so that a companion may ask another one.
+/// Checks whether an error from the signing log means only that this replica is unavailable, so that a companion may try another
+/// replica.
 ///
-/// An unknown outcome counts too, because every request may be repeated. Every verdict of the log is final.
+/// An unknown outcome counts as unavailability, because every request is safe to repeat. A verdict of the log is always final.
 pub(crate) fn is_unavailability(error: &HoldError) -> bool {
     match error {
         LogError::NotLeader { .. } | LogError::Unknown { .. } | LogError::Halted { .. } => true,
-        // Without a horizon, the leader does not know the present.
+        // A missing horizon means that the leader does not know the current time.
         LogError::Refused(HoldRefusal::TooEarly { horizon, .. }) => horizon.is_none(),
         LogError::Refused(HoldRefusal::Guard(refusal)) => matches!(**refusal, Refusal::Sealed),
         LogError::Refused(_) => false,

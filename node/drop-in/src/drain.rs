@@ -1,16 +1,18 @@
-//! How long a replica or a companion that stops waits for official nodes to close their connections.
+//! Limits how long a replica or a companion waits at shutdown for official nodes to close their connections.
 
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-/// The wait after the last statement. A node's pool closes a connection 10 s after its last use.
+/// The time that shutdown waits after the last statement. A node's pool closes a connection 10 s after its last use.
 const IDLE: Duration = Duration::from_secs(11);
-/// The longest wait in all: a connection may be used once more just before it would be closed. With the 8 s that the other parts of a
-/// replica get to stop, this stays below the 30 s of the units and the compose files.
+/// The maximum time that shutdown waits for official nodes to close their connections.
+///
+/// It covers two idle periods of a node's pool, because a connection may be reused just before it would be closed. Together with
+/// the 8 s that the rest of a replica gets to stop, it stays below the 30 s stop timeout of the systemd units and compose files.
 pub const DRAIN: Duration = Duration::from_secs(21);
-/// The pause between two checks of the ports and their connections.
+/// The interval between checks of the ports and their connections.
 pub(crate) const TICK: Duration = Duration::from_millis(50);
 
 /// The time at which a node last used a connection. The lock is held for one read or update.
@@ -21,7 +23,7 @@ impl LastUse {
         *self.0.lock() = Instant::now();
     }
 
-    /// Tells whether a process that was `stopped` at that time has waited long enough.
+    /// Checks whether a shutdown that began at `stopped` has waited long enough for the nodes to close their connections.
     pub(crate) fn ends_drain(&self, stopped: Instant) -> bool {
         stopped.max(*self.0.lock()).elapsed() >= IDLE || stopped.elapsed() >= DRAIN
     }
@@ -33,10 +35,13 @@ impl Default for LastUse {
     }
 }
 
-/// Ends the connections that are still open after the wait.
+/// Aborts the connections that are still open when the shutdown wait has ended.
 pub(crate) async fn sever(connections: &mut JoinSet<()>) {
     if !connections.is_empty() {
-        tracing::warn!(count = connections.len(), "connections of official nodes are still open, and are severed");
+        tracing::warn!(
+            count = connections.len(),
+            "connections of official nodes are still open at the end of the shutdown wait, and are severed"
+        );
     }
     connections.shutdown().await;
 }

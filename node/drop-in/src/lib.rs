@@ -1,17 +1,31 @@
-//! The two ports by which unmodified official nodes sign through the log: one answers as their PostgreSQL, one as their Web3Signer.
+//! Lets unmodified official Aztec nodes sign through Ollin's signing log ("drop-in" mode).
 //!
-//! [`Ports`] is the handle. `database` and `signer` speak the protocols; `desk` gives the requests of both their meaning.
-//! [`Companion`] is a process of its own beside a node, which offers the same two ports and repeats each request at the replicas.
+//! In their high-availability setup, official nodes coordinate through a shared PostgreSQL database and can sign at a Web3Signer.
+//! Each replica imitates both: the database port speaks PostgreSQL's protocol, and the signer port speaks Web3Signer's JSON-RPC.
 //!
-//! What holds:
+//! A node signs one duty in these steps:
 //!
-//! - a node is told to sign, and a key is touched for a duty, only with a [`ollin_consensus::Grant`];
-//! - no statement withdraws protection;
-//! - all waits of one request together end in less than four seconds;
-//! - no idle connection of a node at the database port is closed from here while the replica runs: that ends a node of 4.x;
-//! - no secret appears in an error or a log line.
+//! 1. [`Ports`] accepts the node's connection. The ports are open only while this replica can serve.
+//! 2. `database` checks the node's secret and recognises its `INSERT`, which names the duty and the message hash.
+//! 3. The signing service (`Desk`) claims the duty in the signing log. If the claim is granted, the node gets a row with `is_new`
+//!    set, which permits it to sign.
+//! 4. The node signs with its own key, or calls the signer port. There, `signer` parses the call, and the signing service checks
+//!    that the log binds the message before it passes the grant to the keystore.
+//! 5. The node reports the signature with an `UPDATE`. The signing service validates it and responds, and `Recorder` writes it to
+//!    the log in the background.
 //!
-//! Left to others: deciding claims (`ollin-consensus`), keys (`ollin-keystore`), the present.
+//! [`Companion`] is a separate process that runs beside a node. It offers the same two ports, and retries each request at the
+//! replicas until one gives a final response.
+//!
+//! Invariants:
+//!
+//! - A node is permitted to sign, and a key is used for a duty, only with an [`ollin_consensus::Grant`].
+//! - No SQL statement removes slashing protection.
+//! - A replica waits less than four seconds in total for one request.
+//! - A running replica never closes a node's idle connection at the database port, because that crashes a 4.x node.
+//! - No secret appears in an error or a log line.
+//!
+//! `ollin-consensus` decides the claims, `ollin-keystore` holds the keys, and the caller supplies the current time.
 
 mod activity;
 mod client_kind;

@@ -1,4 +1,4 @@
-//! A listening socket that comes and goes, and the bounds on its connections.
+//! A listening socket that can be closed and reopened, with limits on its authenticated and unauthenticated connections.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -18,42 +18,45 @@ use tokio_rustls::TlsAcceptor;
 use crate::activity::Activity;
 use crate::secrets::Secrets;
 
-/// Connections of one port that have shown a secret.
+/// The maximum number of authenticated connections per port.
 pub(crate) const CONNECTIONS: usize = 256;
-/// Those that have not yet. They have places of their own, and the oldest makes room: strangers must not keep the nodes out.
+/// The maximum number of unauthenticated connections per port. At the limit, the oldest is dropped.
+///
+/// They are counted separately from authenticated connections, so that unknown clients cannot lock the nodes out.
 const GUESTS: usize = 256;
 const LOGIN: Duration = Duration::from_secs(5);
-/// Frees the places of a host that has vanished, since no idle connection is closed from here.
+/// The TCP keep-alive settings. Idle connections are never closed otherwise, so keep-alive is what frees the connections of a
+/// host that has vanished.
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new().with_time(Duration::from_secs(30)).with_interval(Duration::from_secs(10));
-/// Pause after a failed accept, which is a lack of descriptors or memory.
+/// The delay after a failed `accept`, which indicates a lack of file descriptors or memory.
 const PAUSE: Duration = Duration::from_millis(50);
-/// The pause between two readings of the file of secrets.
+/// The interval at which the secrets file is reloaded.
 const REFRESH: Duration = Duration::from_secs(1);
 
-/// One port.
+/// The listening socket of one port, with its connection limits.
 pub(crate) struct Listener {
-    /// The address at which [`Self::open`] listens; `None` if the port is off or is never opened again.
+    /// The address on which [`Self::open`] listens. `None` if the port is disabled or is never reopened.
     address: Option<SocketAddr>,
     socket: Option<TcpListener>,
     places: Arc<Semaphore>,
-    /// Dropping one sends its guest away.
+    /// One sender per unauthenticated connection, oldest first. Dropping a sender aborts that connection's login.
     guests: VecDeque<oneshot::Sender<()>>,
 }
 
-/// What a client must show.
+/// The TLS configuration and the secrets that control access to the ports.
 pub(crate) struct Access {
     pub(crate) tls: Option<TlsAcceptor>,
     pub(crate) secrets: Option<Secrets>,
 }
 
-/// A connection that was accepted.
+/// A newly accepted connection that has not authenticated yet.
 pub(crate) struct Arrival {
     pub(crate) stream: TcpStream,
     pub(crate) peer: SocketAddr,
     pub(crate) guest: Guest,
 }
 
-/// The right to stay for a log-in.
+/// A permit for an unauthenticated connection. It expires at the login timeout, or earlier if newer connections displace it.
 pub(crate) struct Guest {
     sent_away: oneshot::Receiver<()>,
     deadline: Instant,
@@ -70,7 +73,7 @@ impl Listener {
         Self { address, socket: None, places: Arc::new(Semaphore::new(CONNECTIONS)), guests: VecDeque::new() }
     }
 
-    /// Listens at once, and stays open until [`Self::close`].
+    /// Creates a listener that is bound to `address` immediately, and stays open until [`Self::close`].
     pub(crate) async fn bound(address: SocketAddr) -> io::Result<Self> {
         TcpListener::bind(address).await.map(Self::of)
     }
@@ -87,12 +90,13 @@ impl Listener {
         Ok(())
     }
 
-    /// Node.js goes on to a name's next address after a refused connection, and after nothing else.
+    /// Closes the listening socket, so that new connections are refused. A refused connection is the only failure after which
+    /// Node.js tries a host name's next address.
     pub(crate) fn close(&mut self) {
         self.socket = None;
     }
 
-    /// The next connection; never while the port is closed.
+    /// Waits for the next connection. The future never completes while the port is closed.
     pub(crate) async fn accept(&mut self) -> Arrival {
         let Some(socket) = &self.socket else { return std::future::pending().await };
         loop {
@@ -116,13 +120,13 @@ impl Listener {
 }
 
 impl Access {
-    /// Reads the file of secrets again every second, so that a secret can be replaced without a restart.
+    /// Reloads the secrets file every second, so that a secret can be rotated without a restart.
     pub(crate) async fn refresh_forever(self: &Arc<Self>, activity: &Activity) -> Infallible {
         loop {
             sleep(REFRESH).await;
             let access = Arc::clone(self);
             if let Ok(Some(Err(error))) = spawn_blocking(move || access.secrets.as_ref().map(Secrets::refresh)).await {
-                let what = format!("the changed OLLIN_PORTS_SECRET_FILE, so that the secrets of before stay: {error}");
+                let what = format!("the changed OLLIN_PORTS_SECRET_FILE, so the previous secrets stay in effect: {error}");
                 activity.refused("secret_file", &what);
             }
         }
@@ -130,7 +134,7 @@ impl Access {
 }
 
 impl Guest {
-    /// Runs a step of the log-in; `None` if the guest must go first.
+    /// Runs one step of the login. Returns `None` if the login times out, or newer connections displace this one first.
     pub(crate) async fn during<T>(&mut self, step: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
@@ -139,7 +143,7 @@ impl Guest {
         }
     }
 
-    /// A place among those that have shown a secret, if one is free.
+    /// Exchanges this permit for that of an authenticated connection. Returns `None` if the port is at its connection limit.
     pub(crate) fn seat(self) -> Option<OwnedSemaphorePermit> {
         self.places.try_acquire_owned().ok()
     }

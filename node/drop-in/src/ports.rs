@@ -1,4 +1,4 @@
-//! Both ports, open while this replica can serve.
+//! Runs the database and signer ports, and keeps them open only while this replica can serve requests.
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::drain;
 use crate::listener::{Access, Listener};
 use crate::{database, signer};
 
-/// The ports of one replica, with their settings checked.
+/// The database and signer ports of one replica, with validated settings.
 pub struct Ports {
     database: Listener,
     signer: Listener,
@@ -26,14 +26,15 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// Reads secrets and certificate, and tries the addresses. Nothing listens before [`Ports::run`].
+    /// Loads the secrets and the certificate, and checks that the addresses can be bound. The ports do not listen until
+    /// [`Ports::run`].
     ///
     /// # Errors
-    /// [`PortsError`].
+    /// Returns a [`PortsError`] if a setting, a file or an address cannot be used.
     pub fn open(config: PortsConfig) -> Result<Self, PortsError> {
         let access = Arc::new(config.access()?);
         let addresses = [config.database_port, config.signer_port].map(|port| Some(SocketAddr::new(config.listen, port?)));
-        // Held together, so that one port for both is refused too.
+        // Keep both sockets bound at the same time, so that using the same port number for both is detected too.
         let mut tried = Vec::new();
         for (setting, address) in ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT"].into_iter().zip(addresses) {
             let Some(address) = address else { continue };
@@ -43,18 +44,21 @@ impl Ports {
         Ok(Self { database, signer, access, activity: Activity::default(), connections: JoinSet::new() })
     }
 
-    /// What happens at them.
+    /// Returns a handle to the record of requests and refusals at these ports.
     pub fn activity(&self) -> Activity {
         self.activity.clone()
     }
 
-    /// Serves until `stop`, and then until the clients have closed their connections, for at most [`crate::DRAIN`]. The log must run as long.
+    /// Serves requests until `stop` is cancelled. It then keeps serving until the clients have closed their connections, for at
+    /// most [`crate::DRAIN`].
+    ///
+    /// The signing log must keep running until this function returns.
     pub async fn run(mut self, parts: Parts, stop: CancellationToken) {
         let (desk, recorder) = Desk::new(parts, self.activity.clone(), stop.clone());
         let (access, activity) = (Arc::clone(&self.access), self.activity.clone());
         let refreshing = stop.run_until_cancelled(access.refresh_forever(&activity));
         let serving = async {
-            // The recorder ends once the desk is gone.
+            // The recorder stops once `desk` is dropped at the end of this block.
             let desk = Arc::new(desk);
             tokio::select! {
                 () = self.serve_and_drain(&desk, &stop) => {}
@@ -96,7 +100,7 @@ impl Ports {
         };
     }
 
-    /// Opens or closes the sockets, as this replica is now.
+    /// Opens or closes the listening sockets to match this replica's current availability.
     async fn follow(&mut self, desk: &Arc<Desk>) {
         desk.tell_early();
         let signers_fail = desk.signers_fail();
@@ -104,14 +108,16 @@ impl Ports {
             desk.cannot_sign.notify_waiters();
         }
         let closed = match desk.availability() {
-            // Nodes that hold their keys still claim here; the keystore's fault has a warning of its own.
+            // Keep the database port open, because nodes that hold their own keys can still claim duties. The keystore failure
+            // has its own warning.
             Ok(()) if signers_fail => {
                 self.signer.close();
                 self.database.open().await.err().map(|error| error.to_string())
             }
             Ok(()) => self.database.open().await.and(self.signer.open().await).err().map(|error| error.to_string()),
             Err(unavailable) => {
-                // What the kernel has accepted would be reset, and a node does not repeat an update or a signer's call.
+                // Accept the connections in the kernel's backlog first. Closing the sockets would reset them, and a node does not
+                // retry an `UPDATE` or a signer call.
                 while self.accept(desk).now_or_never().is_some() {}
                 self.database.close();
                 self.signer.close();

@@ -1,4 +1,4 @@
-//! Who may use the ports: a line `NAME SECRET` for each node.
+//! Loads the secrets file, which authorises official nodes to use the ports. It has one `NAME SECRET` line for each node.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -11,28 +11,30 @@ use parking_lot::RwLock;
 use pgwire::api::auth::sasl::scram::{SCRAM_ITERATIONS, ScramSecret, gen_salted_password};
 use subtle::ConstantTimeEq;
 
-/// Room for hundreds of nodes.
+/// The size limit of the secrets file, which is enough for hundreds of nodes.
 const FILE_BYTES: u16 = u16::MAX;
 
-/// The log-ins of a file, as it was last read whole. A lock, for every connection looks; held for one look.
+/// The logins from the last valid version of the secrets file. All connections read them, so they are behind a lock that is held
+/// for a single lookup.
 pub(crate) struct Secrets {
     path: PathBuf,
     most_logins: usize,
     logins: RwLock<BTreeMap<String, Login>>,
 }
 
-/// One line of the file. It has no `Debug`, so that no log line can show the secret.
+/// A node's name and secret, from one line of the secrets file. The type does not implement `Debug`, so that no log line can
+/// reveal the secret.
 #[derive(Clone)]
 pub(crate) struct Login {
     name: Arc<str>,
-    /// A companion logs in with it at the replicas.
+    /// The plaintext secret, which a companion needs to log in at the replicas.
     secret: Arc<str>,
     digest: B256,
     salt: [u8; 16],
     salted: Arc<[u8]>,
 }
 
-/// Why a file of secrets is not taken. It repeats nothing of the file: any word of it may be a secret.
+/// An error from loading the secrets file. The message never quotes the file, because any part of it may be a secret.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretsError {
     #[error(transparent)]
@@ -55,7 +57,8 @@ impl Secrets {
         Ok(secrets)
     }
 
-    /// Reads the file again. After a fault the log-ins of before stay: an editor's half-written file must not cost a duty.
+    /// Reloads the file. On an error the previous logins stay in effect, so that a half-written file does not cause a missed
+    /// duty.
     pub(crate) fn refresh(&self) -> Result<(), SecretsError> {
         let mut bytes = Vec::new();
         if File::open(&self.path)?.take(FILE_BYTES.into()).read_to_end(&mut bytes)? == usize::from(FILE_BYTES) {
@@ -78,12 +81,12 @@ impl Secrets {
         self.logins.read().get(name).cloned()
     }
 
-    /// Whether a secret that was proven earlier is still in the file.
+    /// Checks whether the secret of an earlier login is still in the file.
     pub(crate) fn still_has(&self, login: &Login) -> bool {
         self.logins.read().values().any(|listed| listed.digest == login.digest)
     }
 
-    /// Finds the line that has this secret.
+    /// Returns the login that has this secret, if any.
     pub(crate) fn login_with(&self, secret: &str) -> Option<Login> {
         let digest = keccak256(secret);
         self.logins.read().values().find(|login| login.digest.ct_eq(digest.as_slice()).into()).cloned()
@@ -109,7 +112,8 @@ impl Login {
         &self.secret
     }
 
-    /// One that no password opens, so that a wrong name fails where a wrong password does.
+    /// Creates a login that no password matches. It stands in for an unknown user name, which then fails at the same step as a
+    /// wrong password.
     pub(crate) fn decoy() -> Self {
         let salted = rand::random::<[u8; 32]>().into();
         Self { name: "".into(), secret: "".into(), digest: B256::ZERO, salt: rand::random(), salted }
@@ -138,7 +142,7 @@ fn parse(text: &str) -> Result<BTreeMap<&str, &str>, SecretsError> {
                 "a secret is 32 to 128 of the characters A-Za-z0-9_-, as `openssl rand -hex 32` prints one"
             }
             [name, secret] if secrets.insert(name, secret).is_none() => continue,
-            [_, _] => "its name stands in an earlier line too: give a new secret a new name",
+            [_, _] => "its name already appears in an earlier line: give a new secret a new name",
             _ => "expected `NAME SECRET`",
         };
         return Err(SecretsError::Line { line, rule });

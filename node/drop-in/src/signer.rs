@@ -1,4 +1,5 @@
-//! A replica's signer port: a Web3Signer's JSON-RPC over HTTP, with a node's secret as the path.
+//! Implements a replica's signer port, which serves Web3Signer's JSON-RPC over HTTP. A node authenticates by using its secret as
+//! the URL path.
 
 mod call;
 #[cfg(test)]
@@ -21,7 +22,7 @@ use call::{Call, CallError};
 pub(crate) use http::{Backend, Caller, HEAD_BYTES, JSON, TEXT, response, serve_http};
 use typed_data::Domains;
 
-/// Serves a connection until its client closes it, or nothing can be signed here.
+/// Serves a connection until the client closes it, or this replica can no longer sign.
 pub(crate) async fn serve(arrival: Arrival, access: Arc<Access>, desk: Arc<Desk>) {
     serve_http(arrival, &access, &*desk).await;
 }
@@ -32,7 +33,8 @@ impl Backend for Desk {
         if let (ClientKind::Companion, Ok(Call::Accounts)) = (caller.kind, &call)
             && let Err(error) = self.require_some_key()
         {
-            // A companion probes with this call every second. Its failure refuses no duty, so it is not reported.
+            // A companion probes with this call every second. A failed probe does not affect any duty, so it is not counted as a
+            // refusal.
             return (StatusCode::OK, error_body(&id, ASK_ELSEWHERE, &error.to_string()));
         }
         let answer = match async { execute(self, call?).await }.await {
@@ -50,16 +52,17 @@ impl Backend for Desk {
         self.availability().is_ok() && !self.signers_fail()
     }
 
-    /// After a closed connection, the node's next call finds the port closed and goes to another replica.
+    /// Keeps connections open only while this replica is available. Otherwise the node must reconnect, finds the port closed, and
+    /// moves to another replica.
     fn keeps_connections(&self) -> bool {
         self.availability().is_ok()
     }
 
     async fn wants_closed(&self, kind: ClientKind) {
         tokio::select! {
-            // A kept connection would carry the node's next call here, and a node does not ask twice.
+            // If the connection stayed open, the node would send its next call here, and it does not retry a failed call.
             () = self.cannot_sign.notified() => {}
-            // A companion never closes its connections by itself, and would keep a replica from stopping.
+            // A companion never closes its connections itself, so they would delay this replica's shutdown.
             () = self.stop.cancelled(), if kind == ClientKind::Companion => {}
         }
     }

@@ -1,4 +1,5 @@
-//! What the members of committees did in each slot as far as L1 shows it, and its sums in the form of the official sentinel.
+//! Tracks each committee member's proposals and attestations per slot, as far as L1 shows them. The statistics use the format of
+//! the official node's validator monitor, the sentinel.
 //!
 //! Source: npm @aztec/aztec-node 4.1.2, `src/sentinel/sentinel.ts`.
 
@@ -12,18 +13,19 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 
-/// Each member's history, oldest first.
+/// The history of each committee member's duties, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Activity(pub(crate) BTreeMap<Address, Vec<Turn>>);
 
-/// A slot in which a member had something to do.
+/// A slot in which a committee member had to propose or attest, with the outcome.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Turn {
     pub(crate) slot: Slot,
     status: Status,
 }
 
-/// The official sentinel has two more, which only gossip tells from `BlocksMissed`.
+/// The outcome of a committee member's duty in one slot. The official node has two more statuses, which can be distinguished from
+/// `BlocksMissed` only by watching gossip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Status {
@@ -33,7 +35,7 @@ enum Status {
     AttestationMissed,
 }
 
-/// One member's history with its sums.
+/// One committee member's history and the statistics computed from it.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Stats<'a> {
@@ -59,7 +61,8 @@ struct Missed {
 }
 
 impl Activity {
-    /// Adds the next slot. Without a checkpoint there are no `attestations`, and nobody but the proposer has missed anything.
+    /// Records the outcome of the next slot. `attestations` is `None` if the slot has no checkpoint, in which case only the
+    /// proposer has missed a duty.
     pub(crate) fn add(&mut self, slot: Slot, proposer: Address, committee: &[Address], attestations: Option<&[CommitteeEntry]>) {
         let mut note = |member, status| self.0.entry(member).or_default().push(Turn { slot, status });
         note(proposer, if attestations.is_some() { Status::CheckpointMined } else { Status::BlocksMissed });

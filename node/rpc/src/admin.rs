@@ -1,4 +1,4 @@
-//! Commands that the admin port hands to the binary.
+//! The commands that the admin port passes to the `ollin` binary, and their results.
 
 use alloy_primitives::Address;
 use ollin_protocol::official::Family;
@@ -9,191 +9,198 @@ use tokio::sync::oneshot;
 use crate::duties::{DutiesAnswer, DutiesRequest};
 use crate::order::{LeadershipOrder, OrderDone};
 
-/// Where the outcome of a command goes.
+/// The channel on which the outcome of an admin command is sent back.
 pub type CommandReply<T> = oneshot::Sender<Result<T, CommandRefused>>;
 
-/// Why a command was not carried out; after `unknown` it may have been.
+/// The error response to an admin command. The command was not executed, unless the code is `unknown`, in which case it may have
+/// been.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message} ({code})")]
 pub struct CommandRefused {
-    /// For programs: `exists`, `not_leader`, `lags`, ... chosen by the binary; `malformed`, `busy`, `stopping` and `unknown` by this crate.
+    /// The machine-readable error code. The HTTP server sets `malformed`, `busy`, `stopping` and `unknown`. The command's handler
+    /// sets all others, such as `exists`, `not_leader` and `lags`.
     pub code: String,
-    /// For a person: what is wrong and what to do.
+    /// A human-readable description of what is wrong and what to do.
     pub message: String,
 }
 
 impl CommandRefused {
-    /// A refusal under that code.
+    /// Creates a refusal with the given code and message.
     pub fn new(code: &str, message: String) -> Self {
         Self { code: code.to_owned(), message }
     }
 }
 
-/// Something an operator asks of the running replica. Sent over a bounded channel; whoever receives it answers on `reply`.
+/// An operator's command to the running replica. It is sent over a bounded channel, and the receiver responds on `reply`.
 #[derive(Debug)]
 pub enum AdminCommand {
-    /// Make the cluster: membership from its file, chain, rollup and attesters bound, the first floor written (safety R9).
+    /// The operator creates the cluster. This takes the membership from the cluster file, binds the chain, the rollup and the
+    /// attesters, and sets the first floor (safety rule R9).
     CreateCluster {
-        /// What is asked for beside it.
+        /// The options for creating the cluster.
         order: CreateOrder,
-        /// Answered once, with what was made or why nothing was.
+        /// The channel for a description of the new cluster, or the reason why it was not created.
         reply: CommandReply<ClusterCreated>,
     },
-    /// Duties: list, export, import, missed ones, attesters that come and go.
+    /// The operator lists, exports or imports duties, lists missed duties, or adds, releases or unfreezes an attester.
     Duties {
-        /// What is asked.
+        /// The operation to perform.
         request: DutiesRequest,
-        /// Answered once.
+        /// The channel for the operation's result.
         reply: CommandReply<DutiesAnswer>,
     },
-    /// Move leadership, or keep it away from a replica.
+    /// The operator transfers leadership, or keeps a replica from leading.
     Leadership {
-        /// What is ordered.
+        /// The leadership operation to perform.
         order: LeadershipOrder,
-        /// Answered once.
+        /// The channel for the operation's result.
         reply: CommandReply<OrderDone>,
     },
-    /// Raise the version of the rules by which verdicts are made.
+    /// The operator raises the rules version, which determines how the signing log decides claims.
     Upgrade {
-        /// Answered once, with the version in force or why it was not raised.
+        /// The channel for the rules version now in force, or the reason why it was not raised.
         reply: CommandReply<RulesUpgraded>,
     },
-    /// Change the members.
+    /// The operator changes the cluster's membership.
     ChangeMembers {
-        /// What is asked for.
+        /// The membership change to make.
         change: MemberChange,
-        /// Answered once, with what was changed or why nothing was.
+        /// The channel for a description of the committed change, or the reason why it was refused.
         reply: CommandReply<MembersChanged>,
     },
 }
 
-/// One change of the membership: the body of `POST /cluster/members`. Replicas are called by their names.
+/// A request to change the membership, sent as the body of `POST /cluster/members`. Replicas are identified by their numbers in
+/// `cluster.json`, not by Raft ids.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "order", rename_all = "snake_case", deny_unknown_fields)]
 pub enum MemberChange {
-    /// A new replica becomes a learner.
+    /// A new replica joins as a learner.
     Add {
-        /// Its name.
+        /// The id of the new replica.
         replica: ReplicaId,
-        /// Where the others reach it, `host:port`.
+        /// The `host:port` at which the other replicas can reach the new replica.
         address: String,
-        /// SHA-256 of its certificate's DER, 64 hex digits.
+        /// The SHA-256 hash of the new replica's DER-encoded certificate, as 64 hex digits.
         fingerprint: String,
-        /// Whether it votes without ever holding a key.
+        /// True if the new replica is a witness, which votes but never holds a key.
         #[serde(default)]
         witness: bool,
     },
-    /// A member whose store is lost becomes a learner under a new Raft id.
+    /// A member that has lost its store rejoins as a learner under a new Raft id.
     Renew {
-        /// Its name.
+        /// The member that has lost its store.
         replica: ReplicaId,
     },
     /// A learner becomes a voter.
     Promote {
-        /// Its name.
+        /// The learner to promote.
         replica: ReplicaId,
     },
     /// A voter becomes a learner.
     Demote {
-        /// Its name.
+        /// The voter to demote.
         replica: ReplicaId,
     },
-    /// A member is dialled at another address.
+    /// A member's address changes.
     Move {
-        /// Its name.
+        /// The member whose address changes.
         replica: ReplicaId,
-        /// Where it answers already, `host:port`.
+        /// The new `host:port`, at which the member must already be reachable.
         address: String,
     },
-    /// A member leaves.
+    /// A member is removed from the cluster.
     Remove {
-        /// Its name.
+        /// The member to remove.
         replica: ReplicaId,
     },
-    /// A learner takes a voter's place in one joint change; the voter leaves.
+    /// A learner replaces a voter in a single joint-consensus change, and the voter leaves the cluster.
     Replace {
-        /// The voter.
+        /// The voter that leaves.
         old: ReplicaId,
-        /// The learner.
+        /// The learner that becomes a voter.
         new: ReplicaId,
     },
 }
 
-/// A change that is committed.
+/// The result of a committed membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembersChanged {
-    /// The replica that was changed, or the new one of two.
+    /// The replica that was changed. After a replacement, this is the new voter.
     pub replica: ReplicaId,
-    /// Its Raft id; of a removed one, the last that it had.
+    /// The changed replica's Raft id. For a removed replica, this is its last Raft id.
     pub raft_id: u64,
-    /// Log index of the membership in force.
+    /// The log index of the membership now in force.
     pub index: u64,
-    /// All voters now.
+    /// All voters after the change.
     pub voters: Vec<ReplicaId>,
-    /// The members were so already: nothing was changed.
+    /// True if the membership was already as requested, so nothing was changed.
     pub already: bool,
-    /// The replica led, and leadership went to this one before the change was made.
+    /// The new leader, if the affected replica was the leader and handed over before the change.
     pub handed_over_to: Option<ReplicaId>,
-    /// What an operator should know.
+    /// Human-readable warnings about the change, for the operator.
     pub warnings: Vec<String>,
 }
 
-/// How a cluster is to be created: the body of `POST /cluster/create`, which may be left out.
+/// The options for creating a cluster, sent as the optional body of `POST /cluster/create`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CreateOrder {
-    /// Slots of L1 that are read for the keys at work first; the binary's own number if it is greater.
+    /// The number of past slots in which L1 is searched for signatures of the cluster's keys, to detect their use elsewhere. The
+    /// built-in minimum applies if it is greater.
     pub listen_slots: Option<u64>,
-    /// What the operator takes upon itself, by the codes of refusals.
+    /// The codes of the refusals that the operator overrides at their own risk.
     pub accept: Vec<String>,
-    /// Attesters whose duties official nodes build.
+    /// The attesters to bind as drop-in, which means that official nodes perform their duties.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drop_in: Vec<Address>,
-    /// The family of those nodes, where the rollup does not tell it.
+    /// The family of the official nodes. It is needed only if it cannot be derived from the rollup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub family: Option<Family>,
 }
 
-/// The rules that are in force: the answer of `POST /cluster/upgrade`.
+/// The response to `POST /cluster/upgrade`, which reports the rules version now in force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RulesUpgraded {
-    /// Their version.
+    /// The rules version now in force.
     pub version: u16,
-    /// No member knows a newer one: nothing was changed.
+    /// True if the rules version was already the newest that the members support, so nothing was changed.
     pub already: bool,
 }
 
-/// A cluster that now exists.
+/// A description of a newly created cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterCreated {
-    /// Its id.
+    /// The id of the new cluster.
     pub cluster_id: String,
-    /// Nothing new is bound at or below this slot.
+    /// The cluster's first floor. No new duty is bound at or below this slot.
     pub floor: Slot,
-    /// The attesters it signs for.
+    /// The attesters that the cluster signs for.
     pub attesters: Vec<Address>,
-    /// The family of the official nodes that it signs for, if any.
+    /// The family of the official nodes that the cluster signs for, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub family: Option<Family>,
-    /// The name of their database.
+    /// The database name that official nodes must use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
-    /// Its URL at this replica, with `NAME:SECRET` for a log-in; absent if the replica has no database port.
+    /// The URL of this replica's database port, with `NAME:SECRET` as a placeholder for a node's login. Absent if the replica has
+    /// no database port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database_url: Option<String>,
-    /// The settings of a node's companion; absent if this replica has no database port with TLS.
+    /// The settings for running a companion beside an official node. Absent unless this replica has a database port with TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub companion: Option<CompanionSetup>,
 }
 
-/// The settings of `ollin companion`, and the URLs of the official node beside it. `NAME` and `SECRET` stand for the node's own.
+/// The settings for `ollin companion`, and the URLs to configure in the official node beside it. `NAME` and `SECRET` are
+/// placeholders for the node's login.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CompanionSetup {
     /// The lines of the companion's environment file.
     pub settings: Vec<String>,
-    /// The node's `VALIDATOR_HA_DATABASE_URL`.
+    /// The value for the node's `VALIDATOR_HA_DATABASE_URL`.
     pub database_url: String,
-    /// The `remoteSigner` of the node's keystore; absent if the keys stay on the nodes.
+    /// The value for `remoteSigner` in the node's keystore. Absent if the nodes hold their own keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signer_url: Option<String>,
 }

@@ -1,17 +1,19 @@
-//! The `nodeAdmin_*` methods that make sense on a replica.
+//! The subset of the official `nodeAdmin_*` JSON-RPC methods that a replica supports.
 
 use crate::call::{Outcome, Params, result};
 use crate::envelope::Api;
 use crate::port::AdminViews;
 
-/// Methods of the admin port. Those that change a running node (`setConfig`, `rollbackTo`, ...) are `Method not found`: a
-/// setting that one replica had and the others not would make them build different checkpoints.
+/// A JSON-RPC method of the admin port.
+///
+/// Official methods that change a running node, such as `setConfig` and `rollbackTo`, return `Method not found`. Replicas with
+/// different settings would build different checkpoints.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum AdminMethod {
     Config,
 }
 
-/// The admin API over its views.
+/// The JSON-RPC API of the admin port, served from `AdminViews`.
 pub(crate) struct AdminApi<'a>(pub(crate) &'a AdminViews);
 
 impl Api for AdminApi<'_> {

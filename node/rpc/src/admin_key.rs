@@ -1,8 +1,10 @@
-//! The key of the admin port: shown once, stored only as a hash.
+//! The API key of the admin port. It is shown once, and only its hash is stored.
+//!
+//! The official node generates a new key if the hash file is damaged. Here that is an error, because the operator's key would
+//! otherwise stop working without notice.
 //!
 //! Source: npm @aztec/aztec 4.1.2, `src/cli/admin_api_key_store.ts`; npm @aztec/foundation 4.1.2,
-//! `src/json-rpc/server/api_key_auth.ts`. Unlike the official store, a damaged hash file is an error and not a reason for a new
-//! key: the operator's key would stop working without a word.
+//! `src/json-rpc/server/api_key_auth.ts`.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
@@ -17,19 +19,19 @@ use secrecy::{ExposeSecret, SecretString};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-/// Folder in the data directory.
+/// The subdirectory of the data directory that holds the hash file.
 const DIRECTORY: &str = "admin";
-/// File in that folder: 64 hex digits.
+/// The name of the file that holds the admin key's hash as 64 hex digits.
 const FILE: &str = "api_key_hash";
-/// What a hash file or setting is read up to; anything longer is damaged.
+/// The maximum number of bytes read from the hash file. A valid file is much shorter.
 const FILE_BYTES: u64 = 256;
 
-/// SHA-256 of the key's text.
+/// The SHA-256 hash of the admin API key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyHash([u8; 32]);
 
 impl KeyHash {
-    /// Reads 64 lower-case hex digits, or `None`.
+    /// Parses exactly 64 lower-case hex digits. Returns `None` for any other text.
     pub fn from_hex(text: &str) -> Option<Self> {
         if text.len() != 64 || text.bytes().any(|byte| byte.is_ascii_uppercase()) {
             return None;
@@ -39,34 +41,34 @@ impl KeyHash {
         Some(Self(hash))
     }
 
-    /// Hash of a key.
+    /// Computes the hash of a key.
     pub fn of(key: &str) -> Self {
         Self(Sha256::digest(key.as_bytes()).into())
     }
 
-    /// Whether `key` is the one, in constant time.
+    /// Checks in constant time whether `key` has this hash.
     pub fn admits(&self, key: &str) -> bool {
         self.0.ct_eq(&Self::of(key).0).into()
     }
 }
 
-/// Where the key comes from, by the official options' order.
+/// The source of the admin API key. The variants are in the order of precedence of the official node's options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AdminKeySource {
-    /// `AZTEC_DISABLE_ADMIN_API_KEY`: no key is asked for.
+    /// The admin port requires no key (`AZTEC_DISABLE_ADMIN_API_KEY`).
     Disabled,
-    /// `AZTEC_ADMIN_API_KEY_HASH`: the operator made the key.
+    /// The operator generated the key and supplied its hash (`AZTEC_ADMIN_API_KEY_HASH`).
     Given(KeyHash),
-    /// `<data>/admin/api_key_hash`, made at the first start.
+    /// The key is generated at the first start, and its hash is stored in `<data>/admin/api_key_hash`.
     Stored {
-        /// The data directory.
+        /// The replica's data directory.
         data_directory: PathBuf,
-        /// `AZTEC_RESET_ADMIN_API_KEY`: make a new key now.
+        /// True to replace the stored key with a new one (`AZTEC_RESET_ADMIN_API_KEY`).
         reset: bool,
     },
 }
 
-/// What guards the admin port.
+/// The API key that protects the admin port, unless authentication is disabled.
 #[derive(Debug)]
 pub struct AdminKey {
     hash: Option<KeyHash>,
@@ -74,7 +76,7 @@ pub struct AdminKey {
 }
 
 impl AdminKey {
-    /// Finds or makes the key.
+    /// Loads the key's hash from `source`. Generates and stores a new key if none is stored yet or a reset is requested.
     ///
     /// # Errors
     /// [`AdminKeyError`] when the stored hash cannot be read, written or understood.
@@ -95,17 +97,17 @@ impl AdminKey {
         }
     }
 
-    /// The new key, to be shown to the operator now: it is kept nowhere.
+    /// Returns the key if it was just generated. The caller must show it to the operator, because only its hash is stored.
     pub fn fresh(&self) -> Option<&SecretString> {
         self.fresh.as_ref()
     }
 
-    /// Whether every request is let in.
+    /// Returns true if authentication is disabled, so that every request is accepted.
     pub fn is_disabled(&self) -> bool {
         self.hash.is_none()
     }
 
-    /// Whether the request carries the key, as `x-api-key: KEY` or `authorization: Bearer KEY`.
+    /// Checks whether the request has the correct key, as `x-api-key: KEY` or `authorization: Bearer KEY`.
     pub(crate) fn admits(&self, headers: &HeaderMap) -> bool {
         let Some(hash) = &self.hash else { return true };
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).filter(|value| !value.is_empty());
@@ -116,7 +118,8 @@ impl AdminKey {
     }
 }
 
-/// Drops a leading `Bearer ` in any case; the official server also takes the bare key.
+/// Strips a leading `Bearer `, ignoring case. A value without that prefix is returned unchanged, because the official server also
+/// accepts a bare key.
 fn without_scheme(value: &str) -> &str {
     match value.split_at_checked(6) {
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("bearer") && rest.starts_with([' ', '\t']) => rest.trim_start(),
@@ -124,38 +127,23 @@ fn without_scheme(value: &str) -> &str {
     }
 }
 
-/// Why there is no key to guard the admin port with.
+/// An error from loading or generating the admin API key.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminKeyError {
-    /// The file is there but cannot be read.
+    /// The hash file exists but cannot be read.
     #[error("cannot read the admin key's hash {}", file.display())]
-    Read {
-        /// The hash file.
-        file: PathBuf,
-        /// What the system said.
-        source: io::Error,
-    },
-    /// The file is there but holds no hash.
+    Read { file: PathBuf, source: io::Error },
+    /// The hash file exists but does not contain a valid hash.
     #[error(
         "{} holds {length} bytes, expected 64 lower-case hex digits: restore it, or start once with --reset-admin-api-key",
         file.display()
     )]
-    Damaged {
-        /// The hash file.
-        file: PathBuf,
-        /// What it holds.
-        length: usize,
-    },
-    /// The file could not be made.
+    Damaged { file: PathBuf, length: usize },
+    /// The hash file cannot be written.
     #[error("cannot write the admin key's hash {}", file.display())]
-    Write {
-        /// The hash file.
-        file: PathBuf,
-        /// What the system said.
-        source: io::Error,
-    },
-    /// The system gave no random bytes.
-    #[error("no random bytes for an admin key")]
+    Write { file: PathBuf, source: io::Error },
+    /// The operating system's random number generator failed.
+    #[error("cannot get random bytes for an admin key")]
     Random(#[source] rand::rand_core::OsError),
 }
 
@@ -177,7 +165,7 @@ fn read(file: &Path) -> Result<Option<KeyHash>, AdminKeyError> {
     hash.map(Some).ok_or_else(|| AdminKeyError::Damaged { file: file.to_owned(), length: text.len() })
 }
 
-/// Written whole or not at all, readable by the owner only from its first byte on.
+/// Writes the hash file atomically. The file is readable only by its owner from the moment it is created.
 fn write(file: &Path, hash: &KeyHash) -> io::Result<()> {
     let directory = file.parent().unwrap_or(Path::new("."));
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;

@@ -1,4 +1,5 @@
-//! Memory for all JSON-RPC requests of a port together. Each is bounded by itself, but hundreds may wait for a worker or a slow client.
+//! Limits the total memory of all JSON-RPC requests at one port. Each request has its own size limit, but hundreds may be waiting
+//! for a worker or a slow client.
 
 use std::sync::Arc;
 
@@ -6,14 +7,15 @@ use axum::body::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 const BUDGET_BYTES: usize = 128 << 20;
-/// What each request may have without asking, so that small ones are answered whatever large ones hold.
+/// The number of bytes that each request may use outside the shared budget, so that small requests are served even when large
+/// ones have exhausted it.
 const FREE_BYTES: usize = 64 << 10;
 
-/// What is left of it.
+/// The remaining memory budget of one port, with one semaphore permit per byte.
 #[derive(Clone, Debug)]
 pub(crate) struct Budget(Arc<Semaphore>);
 
-/// One request's part, given back when it is dropped.
+/// The memory reserved by one request. Dropping it returns the memory to the budget.
 #[derive(Debug)]
 pub(crate) struct Share {
     budget: Budget,
@@ -21,7 +23,7 @@ pub(crate) struct Share {
     taken: Vec<OwnedSemaphorePermit>,
 }
 
-/// An answer on its way out.
+/// A response body that keeps its memory reserved until it has been sent.
 struct Held {
     bytes: Vec<u8>,
     _share: Share,
@@ -40,7 +42,7 @@ impl Budget {
 }
 
 impl Share {
-    /// Whether there is room for so many more bytes.
+    /// Tries to reserve `bytes` more bytes. Returns false if the budget has too little left.
     pub(crate) fn grow(&mut self, bytes: usize) -> bool {
         if let Some(free) = self.free.checked_sub(bytes) {
             self.free = free;
@@ -50,12 +52,13 @@ impl Share {
         taken.map(|taken| self.taken.push(taken)).is_some()
     }
 
-    /// Whether there is room for the tree of a JSON text, in which `{"":0}` takes a hundred times its length.
+    /// Tries to reserve the estimated memory for the parsed form of a JSON text. A text such as `{"":0}` takes a hundred times
+    /// its length once parsed.
     pub(crate) fn grow_for_tree(&mut self, text: &str) -> bool {
         self.grow(text.len() + 64 * text.matches(',').count() + 128 * text.matches('[').count() + 640 * text.matches('{').count())
     }
 
-    /// Keeps the share until the last of these bytes is sent.
+    /// Wraps a response body so that this reservation lasts until the body has been sent.
     pub(crate) fn hold(self, bytes: Vec<u8>) -> Bytes {
         Bytes::from_owner(Held { bytes, _share: self })
     }

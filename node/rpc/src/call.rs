@@ -1,4 +1,4 @@
-//! One call of a method: its parameters, its result, and why it has none.
+//! The parameters, results and errors of a JSON-RPC method call.
 
 use std::collections::BTreeMap;
 
@@ -10,24 +10,25 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 
-/// Bytes of results after which a request gets no more: a few bytes can ask for gigabytes of blocks.
+/// The maximum total size of the results of one request. Without it, a request of a few bytes could fetch gigabytes of blocks.
 pub(crate) const MAX_RESULT_BYTES: usize = 16 << 20;
-/// Characters of a decoder's message, which may quote its input.
+/// The maximum number of characters kept of a deserialisation error, which may quote its input.
 const MESSAGE_CHARS: usize = 200;
 
-/// JSON text, which takes a fraction of the memory of its tree. `None` is void: the answer then has no `result` key.
+/// The result of a method call, as serialised JSON, which takes far less memory than a `Value`. `None` is a void result, for
+/// which the response has no `result` key.
 pub(crate) type Outcome = Result<Option<Box<RawValue>>, CallError>;
 
-/// Parameters by position.
+/// The positional parameters of a JSON-RPC call.
 #[derive(Debug, Default)]
 pub(crate) struct Params(pub(crate) Vec<Value>);
 
-/// A whole number. Official schemas also read one from its digits in a string.
+/// An unsigned integer parameter. As in the official schemas, it may also be given as a string of digits.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(try_from = "Value")]
 pub(crate) struct Whole(pub(crate) u64);
 
-/// Why a call has no result. The public port shows these words.
+/// An error from a JSON-RPC method. Its message is sent to clients of the public port.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CallError {
     #[error("{message} ({position})")]
@@ -36,7 +37,8 @@ pub(crate) enum CallError {
     Refused(String),
     #[error("The answer exceeds {} MiB: ask for less at once", MAX_RESULT_BYTES >> 20)]
     TooLarge,
-    /// The cause names paths or endpoints, and goes to the log.
+    /// An internal failure occurred. The cause is not sent to the client, because it may name paths or endpoints, and goes to the
+    /// log instead.
     #[error("This replica cannot answer now: try again, or ask another one")]
     Unavailable,
     #[error(transparent)]
@@ -44,7 +46,7 @@ pub(crate) enum CallError {
 }
 
 impl Params {
-    /// A parameter that is left out reads as `null`.
+    /// Deserialises the parameter at `position`. A missing parameter is treated as `null`.
     pub(crate) fn get<T: DeserializeOwned>(&self, position: usize) -> Result<T, CallError> {
         let given = self.0.get(position);
         T::deserialize(given.unwrap_or(&Value::Null)).map_err(|error| {
@@ -54,7 +56,7 @@ impl Params {
         })
     }
 
-    /// A list of at most so many items.
+    /// Deserialises the parameter at `position` as a list of at most `most` items.
     pub(crate) fn items<T: DeserializeOwned>(&self, position: usize, most: usize) -> Result<Vec<T>, CallError> {
         if self.0.get(position).and_then(Value::as_array).is_some_and(|items| items.len() > most) {
             return Err(CallError::Param { position, message: format!("Array must contain at most {most} element(s)") });
@@ -62,7 +64,8 @@ impl Params {
         self.get(position)
     }
 
-    /// The numbers that the first two parameters ask for: from which on, and how many.
+    /// Returns the range of block or checkpoint numbers given by the first two parameters: the first number, and a count of at
+    /// most `most`.
     pub(crate) fn numbers(&self, most: usize) -> Result<impl Iterator<Item = u64>, CallError> {
         match self.get(0)? {
             Whole(0) => Err(CallError::Param { position: 0, message: "Number must be at least 1".to_owned() }),
@@ -70,7 +73,7 @@ impl Params {
         }
     }
 
-    /// How many items are wanted: `most`, unless fewer are asked for.
+    /// Reads the optional count at `position`. It must be between 1 and `most`, and defaults to `most`.
     pub(crate) fn limit(&self, position: usize, most: usize) -> Result<usize, CallError> {
         let limit = self.get::<Option<usize>>(position)?.unwrap_or(most);
         if (1..=most).contains(&limit) {
@@ -90,7 +93,7 @@ impl TryFrom<Value> for Whole {
 }
 
 impl CallError {
-    /// The official server's: one for what its schemas refuse, one for all else.
+    /// Returns the official server's error code, which is -32701 for an invalid parameter and -32702 for any other error.
     pub(crate) const fn code(&self) -> i32 {
         if matches!(self, Self::Param { .. }) { -32701 } else { -32702 }
     }
@@ -129,7 +132,7 @@ pub(crate) fn optional(value: Option<impl Serialize>) -> Outcome {
     value.map_or(Ok(None), result)
 }
 
-/// The results up to the first void one, as an array.
+/// Collects results into a JSON array, stopping at the first void result. Fails if the array exceeds the size limit.
 pub(crate) fn list(items: impl Iterator<Item = Outcome>) -> Outcome {
     let (mut all, mut bytes) = (Vec::new(), 0);
     for item in items.map_while(Result::transpose) {
@@ -143,8 +146,10 @@ pub(crate) fn list(items: impl Iterator<Item = Outcome>) -> Outcome {
     result(all)
 }
 
-/// The results up to the first void one, or as many as fill half an answer: for lists in which a client goes on where the last one
-/// ended. A wallet always asks for 50 checkpoints, and would never get past a refusal.
+/// Collects results until the first void result, or until they fill half the response size limit.
+///
+/// This is for paginated lists, where the client continues after the last item. A size error would block a wallet forever,
+/// because it always requests 50 checkpoints.
 pub(crate) fn page(mut items: impl Iterator<Item = Outcome>) -> Result<Vec<Box<RawValue>>, CallError> {
     let (mut all, mut bytes) = (Vec::new(), 0);
     while bytes < MAX_RESULT_BYTES / 2
@@ -156,7 +161,7 @@ pub(crate) fn page(mut items: impl Iterator<Item = Outcome>) -> Result<Vec<Box<R
     Ok(all)
 }
 
-/// An object of results that are text already.
+/// Builds a JSON object from members that are already serialised.
 pub(crate) fn object<const N: usize>(members: [(&str, Outcome); N]) -> Outcome {
     result(members.into_iter().map(|(name, member)| Ok((name, member?))).collect::<Result<BTreeMap<_, _>, CallError>>()?)
 }

@@ -1,4 +1,4 @@
-//! The `node_*` methods over blocks, state and transactions.
+//! The `node_*` JSON-RPC methods for blocks, state and transactions.
 //!
 //! Source: npm @aztec/aztec-node 4.1.2, `src/aztec-node/server.ts`.
 
@@ -25,29 +25,32 @@ use crate::committee::Committees;
 use crate::view::L2Tips;
 use crate::worker::Workers;
 
-/// Blocks, checkpoints or transactions in one answer. Source: npm @aztec/stdlib 4.1.2, `src/interfaces/api_limit.ts`.
+/// The maximum number of blocks, checkpoints or transactions in one response.
+///
+/// Source: npm @aztec/stdlib 4.1.2, `src/interfaces/api_limit.ts`.
 const MAX_ITEMS: usize = 50;
-/// Leaves, tags or signatures in one question.
+/// The maximum number of leaves, tags or function signatures in one request.
 const MAX_NAMES: usize = 100;
 
-/// Answers from the archiver and the pool.
+/// The handler of the JSON-RPC methods that read from the archiver and the transaction pool.
 #[derive(Clone)]
 pub struct ChainApi {
     archiver: ArchiverHandle,
     mempool: Mempool,
     l1: L1,
-    /// Not the one of blocks: simulations cost their sender nothing, and must not push a block's code out of its cache.
+    /// The execution runtime for simulations. It is separate from the runtime that executes blocks, because simulations are free
+    /// for the sender and must not evict a block's contract code from the cache.
     runtime: Arc<Runtime>,
     committees: Arc<Committees>,
     workers: Workers,
 }
 
-/// One of its methods.
+/// A JSON-RPC method that `ChainApi` handles.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ChainMethod {
-    /// Needs nothing but this replica's disk.
+    /// The method reads only this replica's local data.
     Read(fn(&ChainApi, &Params) -> Outcome),
-    /// The same, and may read megabytes of it.
+    /// The method reads only local data, but possibly megabytes of it, so it runs as long work.
     Scan(fn(&ChainApi, &Params) -> Outcome),
     SendTx,
     IsValidTx,
@@ -111,7 +114,7 @@ impl ChainMethod {
 }
 
 impl ChainApi {
-    /// The methods over this chain and pool.
+    /// Creates the API over the given archiver, transaction pool and L1 client.
     pub fn new(archiver: ArchiverHandle, mempool: Mempool, l1: L1) -> Self {
         let runtime = Runtime::new(archiver.clone(), AllowList::default());
         Self { archiver, mempool, l1, runtime, committees: Arc::default(), workers: Workers::default() }

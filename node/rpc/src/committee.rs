@@ -1,4 +1,5 @@
-//! The committees of the last epochs. Each is asked of L1 once, when a client first wants it: providers bill every request.
+//! Caches the committees of recent epochs. Each committee is fetched from L1 once, when a client first needs it, because RPC
+//! providers charge per request.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -13,25 +14,29 @@ use tokio::time::timeout;
 
 use crate::call::CallError;
 
-/// How long a client waits for L1. What was read by then stays for its next try.
+/// The maximum time that a client's request waits for L1. Committees fetched before the timeout stay cached for the client's
+/// retry.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// `None` for an epoch in which the escape hatch was open, and the committee had no duties.
+/// The committee data of each epoch. The value is `None` for an epoch in which the rollup's escape hatch was open, so that the
+/// committee had no duties.
 pub(crate) type ByEpoch = BTreeMap<Epoch, Option<PastEpoch>>;
 
-/// Locked while L1 is asked, so that many clients cost one request.
+/// A cache of recent committees. It stays locked during a fetch from L1, so that concurrent clients cause only one fetch.
 #[derive(Debug, Default)]
 pub(crate) struct Committees(Mutex<Known>);
 
 #[derive(Debug, Default)]
 struct Known {
     by_epoch: ByEpoch,
-    /// The head at which L1 last refused. Slots need the same endpoints, so it is not asked again before its next block.
+    /// The L1 head at which the last fetch failed. No retry is made until the next L1 block, because the replica's duties depend
+    /// on the same endpoints.
     refused_at: Option<B256>,
 }
 
 impl Committees {
-    /// Those of epochs that have begun by the L1 block `head`. Earlier ones are forgotten.
+    /// Returns the committees of `epochs`, which must have started by the L1 block `head`. Earlier epochs are evicted from the
+    /// cache.
     pub(crate) async fn of(&self, l1: &L1, head: B256, epochs: RangeInclusive<Epoch>) -> Result<ByEpoch, CallError> {
         let read = async {
             let mut known = self.0.lock().await;

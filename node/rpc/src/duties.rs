@@ -1,4 +1,4 @@
-//! What an operator asks about duties, over one path of the admin port: a JSON document each way.
+//! The JSON requests and responses of the admin port's `/duties` endpoint.
 
 use alloy_primitives::Address;
 use ollin_protocol::official::Family;
@@ -7,99 +7,100 @@ use serde::{Deserialize, Serialize};
 
 use crate::view::{AttesterMoved, DutiesImported, DutyList, MissedDuties};
 
-/// A question about duties, or a change of whom the cluster signs for.
+/// A request to query or transfer duties, or to change the attesters that the cluster signs for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
 pub enum DutiesRequest {
-    /// What is bound.
+    /// The request lists the duties that are bound in the signing log.
     List {
-        /// Of one attester only.
+        /// The attester whose duties are listed, or `None` for all attesters.
         attester: Option<Address>,
-        /// In one slot only.
+        /// The slot whose duties are listed, or `None` for all slots.
         slot: Option<Slot>,
-        /// At most so many duties.
+        /// The maximum number of duties to return.
         limit: usize,
     },
-    /// The interchange file.
+    /// The request exports the signing history as an interchange file, which another cluster can import.
     Export {
-        /// Of these attesters; of all if empty.
+        /// The attesters to export. An empty list selects all attesters.
         attesters: Vec<Address>,
     },
-    /// Take over an interchange file, before the cluster is created.
+    /// The request imports signing history from an interchange file. This must happen before the cluster is created.
     Import {
-        /// The file's text.
+        /// The contents of the interchange file.
         file: String,
-        /// Doubts that the operator has settled: `unreleased`, `frozen`.
+        /// The codes of the import's safety checks that the operator overrides, such as `unreleased` and `frozen`.
         accept: Vec<String>,
-        /// Bind the file's attesters for official nodes, and no others.
+        /// The details of the official nodes, if the cluster is to bind exactly the file's attesters, as drop-in attesters.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         drop_in: Option<DropInOrder>,
-        /// Answer as the import would, and change nothing.
+        /// True to return the response that the import would give, without changing anything.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         dry_run: bool,
     },
-    /// What was missed.
+    /// The request lists the missed duties.
     Missed {},
-    /// Sign for another attester from now on.
+    /// The request adds an attester for the cluster to sign for.
     AddAttester {
-        /// Its address.
+        /// The address of the attester to add.
         attester: Address,
-        /// The stop line of its former cluster, if it had one.
+        /// The stop line of the attester's previous cluster, if it had one. This is the last slot in which that cluster may sign.
         after: Option<Slot>,
-        /// Bind it for official nodes.
+        /// The details of the official nodes, if the attester is to be bound as drop-in.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         drop_in: Option<DropInOrder>,
-        /// Refusals of a drop-in attester that the operator takes upon itself: `unheard`, `at_work`.
+        /// The codes of the refusals of a drop-in attester that the operator overrides: `unheard` (the key's signing history is
+        /// unknown) and `at_work` (the key is in use elsewhere).
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         accept: Vec<String>,
     },
-    /// Give an attester up.
+    /// The request releases an attester, so that the cluster stops signing for it.
     ReleaseAttester {
-        /// Its address.
+        /// The address of the attester to release.
         attester: Address,
-        /// The last slot in which it may sign; the present one if absent.
+        /// The last slot in which the cluster may sign for the attester. Defaults to the current slot.
         last_slot: Option<Slot>,
     },
-    /// Answer the evidence that froze an attester: the second holder of its key is gone.
+    /// The request unfreezes an attester. The operator thereby confirms that its key is no longer in use elsewhere.
     Unfreeze {
-        /// Its address.
+        /// The address of the frozen attester.
         attester: Address,
-        /// The slot of its last signature elsewhere that the operator knows of.
+        /// The last slot in which the key signed elsewhere, as far as the operator knows.
         last_seen: Slot,
-        /// Why, for the audit.
+        /// The operator's explanation, which is stored in the audit record.
         reason: String,
     },
 }
 
-/// What is known of the official nodes for which attesters are to be bound.
+/// The details of the official nodes for which attesters are to be bound as drop-in.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DropInOrder {
-    /// Their family, as the operator names it.
+    /// The family of the nodes, if the operator specified it.
     pub family: Option<Family>,
-    /// The schema of the table that they have signed by.
+    /// The schema version of the PostgreSQL database that the nodes have used so far.
     pub schema_version: Option<i32>,
-    /// The L1 chain and the rollup of the file whose stop line is given.
+    /// The L1 chain id and the rollup address of the interchange file from which the attester's stop line was taken.
     pub after_of: Option<(u64, Address)>,
 }
 
-/// The answer to a [`DutiesRequest`], variant for variant.
+/// The response to a [`DutiesRequest`], with one variant for each kind of request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(clippy::large_enum_variant, reason = "one at a time")]
 pub enum DutiesAnswer {
-    /// What is bound.
+    /// The response lists the duties that are bound in the signing log.
     List(DutyList),
-    /// The interchange file's text.
+    /// The response holds the contents of the exported interchange file.
     Exported(String),
-    /// What was taken over.
+    /// The response summarises what was imported.
     Imported(DutiesImported),
-    /// What was missed.
+    /// The response lists the missed duties.
     Missed(MissedDuties),
-    /// The attester that came.
+    /// The attester was added.
     Added(AttesterMoved),
-    /// The attester that went.
+    /// The attester was released.
     Released(AttesterMoved),
-    /// The attester that signs again, after the slot.
+    /// The attester was unfrozen, and may sign again after the given slot.
     Unfrozen(AttesterMoved),
 }

@@ -1,6 +1,7 @@
-//! JSON-RPC 2.0 as the official server understands it: what a body means, and the exact error objects.
+//! Implements the JSON-RPC 2.0 envelope as the official server does, including batches and the exact error objects.
 //!
-//! Source: npm @aztec/foundation 4.1.2, `src/json-rpc/server/safe_json_rpc_server.ts`; every case below was observed on that server.
+//! Source: npm @aztec/foundation 4.1.2, `src/json-rpc/server/safe_json_rpc_server.ts`. Every case below was observed on that
+//! server.
 
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -9,19 +10,19 @@ use serde_json::{Map, Value};
 use crate::budget::Share;
 use crate::call::{CallError, MAX_RESULT_BYTES, Outcome, Params};
 
-/// A served namespace: which methods there are, and what they answer.
+/// A set of JSON-RPC methods that can be looked up by name and called.
 pub(crate) trait Api {
-    /// One method, already found.
+    /// The identifier of a method that `find` has resolved.
     type Method: Copy;
 
-    /// The method of that name, or `None`: then the answer is `Method not found`.
+    /// Looks up a method by namespace and name. If it returns `None`, the client gets `Method not found`.
     fn find(&self, namespace: &str, name: &str) -> Option<Self::Method>;
 
-    /// Runs it.
+    /// Executes the method with the given parameters.
     async fn call(&self, method: Self::Method, params: Params) -> Outcome;
 }
 
-/// One answer object.
+/// A JSON-RPC response object.
 #[derive(Debug, Serialize)]
 pub(crate) struct Answer {
     jsonrpc: Value,
@@ -33,19 +34,19 @@ pub(crate) struct Answer {
     error: Option<Fault>,
 }
 
-/// The `error` member.
+/// The `error` member of a JSON-RPC response.
 #[derive(Debug, Serialize)]
 struct Fault {
     code: i32,
     message: String,
 }
 
-/// What a body led to; the status code follows from the variant.
+/// The response to one HTTP request body. The variant determines the HTTP status code.
 #[derive(Debug)]
 pub(crate) enum Reply {
-    /// 200, or 400 when the answer is an error.
+    /// The reply is a single response object. The HTTP status is 200, or 400 if the response is an error.
     Single(Answer),
-    /// Always 200.
+    /// The reply holds the responses to a batch. The HTTP status is always 200.
     Batch(Vec<Answer>),
 }
 
@@ -57,7 +58,7 @@ impl Reply {
         }
     }
 
-    /// The body bytes.
+    /// Serialises the reply as the HTTP response body.
     pub(crate) fn encode(&self) -> Result<Vec<u8>, serde_json::Error> {
         match self {
             Self::Single(answer) => serde_json::to_vec(answer),
@@ -71,7 +72,7 @@ impl Answer {
         Value::from("2.0")
     }
 
-    /// An error that belongs to no request: `id` is null.
+    /// Creates an error response with a null `id`, for an error that cannot be attributed to a particular call.
     pub(crate) fn unattributed(code: i32, message: impl Into<String>) -> Self {
         Self::failed(Self::version(), Some(Value::Null), code, message)
     }
@@ -81,7 +82,8 @@ impl Answer {
     }
 }
 
-/// Answers a decoded body. `None` stands for a body that was not JSON by its content type, which the official server reads as `{}`.
+/// Executes the call or the batch in a decoded request body. `body` is `None` if the content type was not JSON, which the
+/// official server treats as `{}`.
 pub(crate) async fn answer<A: Api>(api: &A, body: Option<Value>, batch_size: usize, share: &mut Share) -> Reply {
     match body {
         None => Reply::Single(answer_one(api, Value::Object(Map::new()), share).await),
@@ -116,7 +118,7 @@ async fn answer_all<A: Api>(api: &A, requests: Vec<Value>, share: &mut Share) ->
 async fn answer_one<A: Api>(api: &A, request: Value, share: &mut Share) -> Answer {
     let mut members = match request {
         Value::Object(members) => members,
-        // An array is an object to the official server, one without a method.
+        // The official server treats a nested array as an object without a method.
         Value::Array(_) => Map::new(),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
             return Answer::unattributed(-32600, "Invalid Request");
@@ -127,7 +129,7 @@ async fn answer_one<A: Api>(api: &A, request: Value, share: &mut Share) -> Answe
         return Answer::failed(Answer::version(), id, -32600, "Invalid request");
     };
     let jsonrpc = members.get("jsonrpc").cloned().unwrap_or_else(Answer::version);
-    // Only the first two parts count: `node_getVersion_x` is `node_getVersion`.
+    // The official server uses only the first two parts of the name, so `node_getVersion_x` calls `node_getVersion`.
     let mut parts = method.split('_');
     let (namespace, name) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     let Some(found) = api.find(namespace, name) else {
@@ -150,7 +152,7 @@ async fn answer_one<A: Api>(api: &A, request: Value, share: &mut Share) -> Answe
     }
 }
 
-/// The text a JavaScript template string would show.
+/// Formats a value as a JavaScript template string would.
 fn in_javascript(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),

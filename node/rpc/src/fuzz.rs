@@ -1,4 +1,4 @@
-//! Hostile requests, and what the command line reads as answers.
+//! Fuzz tests for requests to the server, and for the responses that the command line parses.
 
 use futures::FutureExt;
 use ollin_fuzz::Fuzz;
@@ -19,7 +19,7 @@ use crate::view::{ClusterStatus, L2Tips};
 
 const BATCH: usize = 8;
 
-/// A namespace with one method that answers and one that is void.
+/// A test API with two methods: `answers` returns a value, and `void` returns nothing.
 struct Two;
 
 impl Api for Two {
@@ -50,7 +50,7 @@ fn every_body_has_an_answer_of_its_size() {
         }
         let encoded = reply.encode().unwrap();
         serde_json::from_slice::<Value>(&encoded).unwrap();
-        // What is echoed: id, version and the name of the method, once each, and escapes of up to six bytes for one.
+        // A response echoes the id, the version and the method name once each. JSON escaping can turn one byte into six.
         assert!(
             encoded.len() <= 6 * bytes.len() + 256 * (requests.min(BATCH) + 1),
             "{} bytes for {}",

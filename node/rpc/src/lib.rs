@@ -1,14 +1,30 @@
-//! The HTTP face of a replica: JSON-RPC as the official node speaks it, `/status`, `/metrics`, `/cluster/status`, the admin port.
+//! A replica's two HTTP servers: the public port and the admin port.
 //!
-//! The crate owns the shapes it serves ([`view`]) and reads them from `watch` channels that the binary fills; blocks and transactions
-//! come from the archiver and the pool ([`ChainApi`]). It decides nothing about duties and reaches no key.
+//! The public port serves the official node's JSON-RPC API, `/status`, `/metrics` and `/cluster/status`. The admin port requires
+//! an API key, shows the full status and accepts operators' commands. This crate makes no decision about duties and has no access
+//! to signing keys.
+//!
+//! A wallet's JSON-RPC request passes through these steps:
+//!
+//! 1. [`serve_public`] accepts the connection within the configured [`Limits`].
+//! 2. `Route` matches the path and the method. The body is read and charged to the port's memory `Budget`.
+//! 3. `envelope` splits a batch into calls, and `NodeApi` looks up each method.
+//! 4. A method about the node itself is answered from [`Views`], which the `ollin` binary fills with the [`view`] types, mostly
+//!    through `watch` channels.
+//! 5. A method about blocks, state or transactions goes to [`ChainApi`]. It reads the archiver and the transaction pool, and runs
+//!    blocking work on `Workers`, which limit CPU use.
+//! 6. `response` encodes the result with the official server's status code and headers.
+//!
+//! An operator's request goes to [`serve_admin`] instead, which checks the [`AdminKey`], sends an [`AdminCommand`] to the binary
+//! over a channel, and waits for the outcome.
 //!
 //! Invariants:
-//! - answers, status codes and headers equal those of the official 4.1.2 server, but for the differences that
-//!   `docs/transactions.md` lists;
-//! - no signing root and no secret is part of a view; endpoints, addresses of replicas and error texts leave only by the admin
-//!   port (safety R25);
-//! - every request is bounded: body size, batch size, time to arrive, size of the answer, connections at once, processor time.
+//!
+//! - Responses, status codes and headers match those of the official 4.1.2 server, except for the differences listed in
+//!   `docs/transactions.md`.
+//! - No view contains a secret or an unreleased signing root. Endpoints, replica addresses and error texts are served only on the
+//!   admin port (safety rule R25).
+//! - Body size, batch size, time to receive a request, response size, concurrent connections and CPU time are all limited.
 //!
 //! Sources: npm @aztec/foundation 4.1.2, `src/json-rpc/server/safe_json_rpc_server.ts`, `src/json-rpc/server/api_key_auth.ts`;
 //! npm @aztec/aztec 4.1.2, `src/cli/admin_api_key_store.ts`; npm @aztec/stdlib 4.1.2, `src/versioning/versioning.ts`.

@@ -1,23 +1,23 @@
-//! Bounds on what one client can ask of the server.
+//! The limits that the HTTP servers impose on their clients.
 
 use std::time::Duration;
 
-/// What the server accepts; the defaults are the official ones where the official server has the limit.
+/// The size, time and connection limits of an HTTP server. The defaults match the official server's, where it has such a limit.
 ///
 /// Source: npm @aztec/foundation 4.1.2, `src/json-rpc/server/safe_json_rpc_server.ts` (batch and body size).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Requests in one batch.
+    /// The maximum number of calls in one JSON-RPC batch.
     pub batch_size: usize,
-    /// Bytes of one request body.
+    /// The maximum size of a request body, in bytes.
     pub body_bytes: usize,
-    /// Time for a body to arrive whole.
+    /// The timeout for receiving a complete request body.
     pub body_timeout: Duration,
-    /// A connection that moves no byte for this long is closed.
+    /// The time without any data sent or received after which a connection is closed.
     pub idle_timeout: Duration,
-    /// Open connections per port; further ones wait in the kernel's queue.
+    /// The maximum number of open connections per port. Further connections wait in the kernel's backlog.
     pub connections: usize,
-    /// Time that open requests get to finish at shutdown.
+    /// The time that requests in progress get to finish at shutdown.
     pub drain_timeout: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! A TCP listener that bounds how many connections live at once and how long one may be silent.
+//! A TCP listener that limits the number of open connections and closes idle ones.
 
 use std::future::Future;
 use std::io;
@@ -15,10 +15,10 @@ use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use crate::limit::Limits;
 
-/// Pause after a failed `accept` (out of file descriptors): the next try may find one free.
+/// The delay after a failed `accept`. The usual cause is a lack of file descriptors, and one may be free at the next attempt.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
 
-/// Accepts while fewer than the limit are open.
+/// A TCP listener that accepts a connection only while the number of open connections is below the limit.
 pub(crate) struct BoundedListener {
     inner: TcpListener,
     places: Arc<Semaphore>,
@@ -38,7 +38,8 @@ impl axum::serve::Listener for BoundedListener {
     async fn accept(&mut self) -> (BoundedStream, SocketAddr) {
         loop {
             let Ok(place) = Arc::clone(&self.places).acquire_owned().await else {
-                // The semaphore is never closed; if it were, nothing more would be accepted.
+                // This branch is unreachable, because the semaphore is never closed. If it were, the listener would stop
+                // accepting connections.
                 std::future::pending::<()>().await;
                 continue;
             };
@@ -57,14 +58,16 @@ impl axum::serve::Listener for BoundedListener {
     }
 }
 
-/// How a connection of HTTP/2 begins, and no request of HTTP/1.
+/// The first bytes of the HTTP/2 connection preface. No HTTP/1 request starts with them.
 const HTTP_2: &[u8] = b"PRI";
 
-/// A stream that holds its place among the connections and ends with `TimedOut` when nothing moves. It is one of HTTP/1: the many streams
-/// of an HTTP/2 connection would each hold an answer in memory for as long as the client likes.
+/// A TCP stream that counts towards the connection limit, and fails with `TimedOut` when it has been idle for too long.
+///
+/// The stream also rejects HTTP/2, because each of an HTTP/2 connection's many streams could keep a response in memory
+/// indefinitely.
 pub(crate) struct BoundedStream {
     inner: TcpStream,
-    /// How many bytes so far are those of [`HTTP_2`]; none once it is known to be something else.
+    /// The number of leading bytes that have matched [`HTTP_2`] so far, or `None` once a byte has differed.
     like_http_2: Option<usize>,
     idle: Pin<Box<Sleep>>,
     idle_timeout: Duration,
@@ -82,7 +85,7 @@ impl BoundedStream {
         }
     }
 
-    /// Looks at the first bytes.
+    /// Inspects the first bytes of the connection, and fails if they start the HTTP/2 preface.
     fn require_http_1(&mut self, read: &[u8]) -> io::Result<()> {
         for byte in read {
             let Some(seen) = self.like_http_2 else { break };
@@ -94,7 +97,8 @@ impl BoundedStream {
         Ok(())
     }
 
-    /// Ready bytes restart the clock; silence past its end is an error.
+    /// Applies the idle timeout to the result of a poll. A ready result restarts the timer, and a pending result becomes
+    /// `TimedOut` once the timer expires.
     fn watched<T>(&mut self, cx: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         match polled {
             Poll::Ready(outcome) => {

@@ -1,4 +1,4 @@
-//! Which public logs or contract class logs a client asks for.
+//! The filter with which a client selects public logs or contract class logs.
 //!
 //! Source: npm @aztec/stdlib 4.1.2, `src/logs/log_filter.ts`.
 
@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use crate::call::Whole;
 
-/// All conditions that are given must hold.
+/// A client's filter for contract logs. A log matches if it meets every condition that is set.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct LogFilter {
@@ -18,7 +18,7 @@ pub(crate) struct LogFilter {
     pub(crate) contract_address: Option<Fr>,
     pub(crate) tag: Option<Fr>,
     from_block: Option<Whole>,
-    /// The first block that is not wanted.
+    /// The exclusive end of the block range.
     to_block: Option<Whole>,
     after_log: Option<LogId>,
 }
@@ -32,7 +32,7 @@ struct LogId {
 }
 
 impl LogFilter {
-    /// The first transaction that can have a wanted log.
+    /// Returns the position of the first transaction that can contain a matching log.
     pub(crate) fn start(&self) -> Place {
         let from = Place { block: BlockNumber::new(self.from_block.map_or(0, |from| from.0)), index: 0 };
         self.after_log.map_or(from, |after| after.place().max(from))
@@ -42,7 +42,10 @@ impl LogFilter {
         place >= self.start() && self.to_block.is_none_or(|end| place.block.get() < end.0)
     }
 
-    /// Official nodes also pass over the first transactions and logs of every later block, so that a client loses logs between pages.
+    /// Checks whether a log comes after `after_log`, the cursor from the previous page.
+    ///
+    /// This deliberately differs from official nodes. They also skip the first transactions and logs of every later block, so
+    /// their clients lose logs between pages.
     pub(crate) fn is_new(&self, place: Place, log_index: usize) -> bool {
         self.after_log.is_none_or(|after| (place, log_index) > (after.place(), after.log_index))
     }

@@ -1,4 +1,5 @@
-//! The `node_*` and `p2p_*` methods: those about the node itself, and the way to those over the chain.
+//! Dispatches the `node_*` and `p2p_*` JSON-RPC methods. Methods about the node itself are handled here, and methods about the
+//! chain are passed to `ChainApi`.
 
 use crate::call::{CallError, Outcome, Params, optional, result};
 use crate::chain_api::{ChainApi, ChainMethod};
@@ -7,7 +8,7 @@ use crate::p2p_api::{self, P2pView};
 use crate::port::{NodeDescription, Views};
 use crate::view::NodeInfo;
 
-/// Methods of the public port.
+/// A JSON-RPC method of the public port.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/interfaces/aztec-node.ts`.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +31,7 @@ pub(crate) enum NodeMethod {
     Chain(ChainMethod),
 }
 
-/// The public API over the views.
+/// The JSON-RPC API of the public port, served from `Views`.
 pub(crate) struct NodeApi<'a>(pub(crate) &'a Views);
 
 impl Api for NodeApi<'_> {
@@ -63,9 +64,10 @@ impl Api for NodeApi<'_> {
     }
 
     async fn call(&self, method: NodeMethod, params: Params) -> Outcome {
-        // Without it no method is found.
+        // The `else` branch is unreachable, because `find` resolves no method without a node description.
         let Some(NodeDescription { info: description, .. }) = &self.0.node else { return Ok(None) };
-        // The status is gathered in intervals. A wallet that has a receipt must find its block among the tips at once.
+        // Prefer the archiver's live tips to the periodically updated copy. A wallet that has a receipt must find its block in
+        // the tips immediately.
         let tips = || self.0.chain.as_ref().map_or_else(|| *self.0.l2_tips.borrow(), ChainApi::tips);
         let network = self.0.p2p.as_deref();
         match method {
@@ -81,7 +83,7 @@ impl Api for NodeApi<'_> {
             NodeMethod::NodeVersion => result(description.node_version.as_str()),
             NodeMethod::L1ContractAddresses => result(&description.l1_contract_addresses),
             NodeMethod::ProtocolContractAddresses => result(&description.protocol_contract_addresses),
-            // Without p2p there is no record, and a void result has no `result` key.
+            // Without p2p there is no node record, so the response has no `result` key.
             NodeMethod::EncodedEnr => optional(network.map(P2pView::enr)),
             NodeMethod::Peers => p2p_api::get_peers(network),
             NodeMethod::Attestations => p2p_api::get_attestations(network, &params),

@@ -1,29 +1,29 @@
-//! Orders about leadership, as the admin port takes them at `POST /cluster/leadership`.
+//! The request and response of the admin port's `POST /cluster/leadership`.
 
 use std::fmt;
 
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-/// What an operator orders.
+/// An operator's request to transfer leadership, drain a replica, or let a recovery proceed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "order", rename_all = "snake_case", deny_unknown_fields)]
 pub enum LeadershipOrder {
-    /// The leader hands over.
+    /// The leader hands leadership over to another voter.
     Transfer {
-        /// To whom; to the best voter if nobody is named.
+        /// The replica that should become leader. If `None`, the fittest voter is chosen.
         to: Option<ReplicaId>,
     },
-    /// A replica does not lead any more, or may again.
+    /// A replica is drained, so that it avoids leading, or its drain is undone.
     Drain {
-        /// Which; the one that is asked if none is named.
+        /// The replica to drain. If `None`, this is the replica that receives the request.
         replica: Option<ReplicaId>,
-        /// Whether a drain is taken back.
+        /// True to undo an earlier drain.
         undo: bool,
     },
-    /// The replica that is asked, which recovers, is not to wait for another one that is down (safety rules R6, R7).
+    /// The recovering replica that receives this request stops waiting for another replica that is down (safety rules R6, R7).
     ProceedWithout {
-        /// Which one is down.
+        /// The replica that is down.
         replica: ReplicaId,
     },
 }
@@ -42,14 +42,14 @@ impl fmt::Display for LeadershipOrder {
     }
 }
 
-/// An order was carried out.
+/// The response to a leadership request that was executed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrderDone {
-    /// Who leads now, if anybody is known to.
+    /// The current leader, if one is known.
     pub leader: Option<ReplicaId>,
-    /// A replica was drained and leads all the same, for no other one could.
+    /// True if the drained replica is still the leader, because no other replica could take over.
     pub still_leads: bool,
-    /// For a person.
+    /// A human-readable description of the outcome.
     pub message: String,
 }
 

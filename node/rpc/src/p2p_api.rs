@@ -1,4 +1,5 @@
-//! The `p2p_*` methods that are about the network itself. Those about the pool are the same as under `node_*`.
+//! The `p2p_*` JSON-RPC methods about the network itself. The `p2p_*` methods about the transaction pool share their
+//! implementation with `node_*`.
 //!
 //! Source: npm @aztec/stdlib 4.1.2, `src/interfaces/p2p.ts`.
 
@@ -10,13 +11,14 @@ use serde_json::{Value, json};
 use crate::call::{Outcome, Params, Whole, result};
 use crate::chain_api::checkpoint_header;
 
-/// The p2p network as the public port shows it. The node implements it, so that this crate does not depend on libp2p.
+/// A read-only view of the p2p network for the public port. The `ollin` binary implements it, so that this crate does not depend
+/// on libp2p.
 pub trait P2pView: Send + Sync {
-    /// Returns this replica's node record.
+    /// Returns this replica's Ethereum Node Record (ENR).
     fn enr(&self) -> String;
     /// Returns the id and the score of each peer.
     fn peers(&self) -> Vec<(String, f64)>;
-    /// Returns the attestations that are known of a slot.
+    /// Returns the known attestations for a slot.
     fn attestations(&self, slot: Slot) -> Vec<Attestation>;
 }
 
@@ -25,7 +27,8 @@ pub(crate) fn get_peers(network: Option<&dyn P2pView>) -> Outcome {
     result(peers.map(|(id, score)| json!({ "id": id, "score": score, "status": "connected" })).collect::<Value>())
 }
 
-/// Returns the attestations of a slot, or only those under the archive root that the second parameter names.
+/// Returns the attestations for a slot. If the second parameter gives an archive root, only the attestations for that root are
+/// returned.
 pub(crate) fn get_attestations(network: Option<&dyn P2pView>, params: &Params) -> Outcome {
     let (Whole(slot), archive): (_, Option<Fr>) = (params.get(0)?, params.get(1)?);
     let all = network.into_iter().flat_map(|network| network.attestations(Slot::new(slot)));

@@ -1,4 +1,4 @@
-//! What the binary hands to each of the two ports.
+//! The data sources and settings that the `ollin` binary passes to the public port and the admin port.
 
 use std::sync::Arc;
 
@@ -12,33 +12,34 @@ use crate::limit::Limits;
 use crate::p2p_api::P2pView;
 use crate::view::{AdminConfig, ClusterStatus, L2Tips, NodeInfo, VersionHeaders};
 
-/// What the public port shows.
+/// The data sources and limits of the public port.
 #[derive(Clone)]
 pub struct Views {
-    /// Tips of the L2 chain.
+    /// The latest tips of the L2 chain.
     pub l2_tips: watch::Receiver<L2Tips>,
-    /// The cluster.
+    /// The latest cluster status.
     pub cluster: watch::Receiver<ClusterStatus>,
-    /// The node, fixed at start; none on a witness that reads nothing of L1. Without it there are no `node_*` methods.
+    /// The node's description, fixed at startup. It is `None` on a witness that does not read L1, which then serves no `node_*`
+    /// methods.
     pub node: Option<NodeDescription>,
-    /// Blocks, state and pool; there where `node` is.
+    /// The API for blocks, state and the transaction pool. It is set on replicas that have a `node` description.
     pub chain: Option<ChainApi>,
-    /// The p2p network, if this replica takes part in it.
+    /// The p2p network, if this replica has p2p enabled.
     pub p2p: Option<Arc<dyn P2pView>>,
-    /// Whether the node is ready, for `node_isReady`.
+    /// The value that `node_isReady` returns.
     pub ready: watch::Receiver<bool>,
-    /// Renders the metrics in Prometheus' text format.
+    /// A function that renders the metrics in Prometheus' text format.
     pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
-    /// Bounds.
+    /// The size, time and connection limits of the server.
     pub limits: Limits,
 }
 
-/// What a node is, and what it says of that in the headers of every answer.
+/// The static information about this node, for `node_getNodeInfo` and for the version headers of responses.
 #[derive(Clone)]
 pub struct NodeDescription {
-    /// For `node_getNodeInfo`.
+    /// The result of `node_getNodeInfo`.
     pub info: Arc<NodeInfo>,
-    /// Headers.
+    /// The version headers that are added to responses.
     pub version: VersionHeaders,
 }
 
@@ -48,14 +49,14 @@ impl Views {
     }
 }
 
-/// What the admin port shows and where its commands go.
+/// The data sources, the API key and the command channel of the admin port.
 pub struct AdminViews {
-    /// The public views.
+    /// The same data sources that the public port uses.
     pub views: Views,
-    /// For `nodeAdmin_getConfig`.
+    /// The result of `nodeAdmin_getConfig`.
     pub config: AdminConfig,
-    /// Who may ask.
+    /// The API key that requests must present.
     pub key: AdminKey,
-    /// Where commands go; bounded.
+    /// The bounded channel on which operators' commands are sent to the `ollin` binary.
     pub commands: mpsc::Sender<AdminCommand>,
 }

@@ -1,4 +1,5 @@
-//! Processor time for calls that read the disk, hash or execute: one core in all, however many clients ask. The rest is the slot's.
+//! Limits the CPU time of JSON-RPC calls that read the disk, hash or execute code. Together they use at most one core, however
+//! many clients there are, which leaves the rest for the replica's duties.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,12 +8,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::call::CallError;
 
-/// Each rests as long as it has worked, and so takes half a core.
+/// The number of workers. After each job a worker sleeps for as long as the job took, so it uses at most half a core.
 const WORKERS: usize = 2;
-/// Work that took longer has waited for a disk or a stopped process.
+/// The maximum sleep after a job. A job that took longer was waiting for the disk or was suspended, rather than using the CPU.
 const LONGEST_REST: Duration = Duration::from_secs(2);
 
-/// Turns on blocking threads, in the order in which they are asked for.
+/// A limiter that runs jobs on blocking threads, a few at a time and in order of arrival.
 #[derive(Clone, Debug)]
 pub(crate) struct Workers {
     turns: Arc<Semaphore>,
@@ -30,12 +31,15 @@ impl Workers {
         self.run_holding(None, work).await
     }
 
-    /// For work that may take a second and much memory. It gets one worker only, so that transactions and receipts pass meanwhile.
+    /// Runs a job that may take a second and use much memory. Such jobs share a single worker, so that transactions and receipts
+    /// are still served meanwhile.
     pub(crate) async fn run_long<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, CallError> {
         self.run_holding(Arc::clone(&self.long_turn).acquire_owned().await.ok(), work).await
     }
 
-    /// The turn goes with the work, not with the request: a client that hangs up frees nothing.
+    /// Runs a job on a blocking thread, and then sleeps for as long as the job took.
+    ///
+    /// The thread holds the permits, not the request, so a client cannot free a worker by disconnecting.
     async fn run_holding<T: Send + 'static>(
         &self,
         long_turn: Option<OwnedSemaphorePermit>,

@@ -1,5 +1,5 @@
-//! The real servers on loopback, against answers observed on the official 4.1.2 server
-//! (npm @aztec/foundation 4.1.2, `src/json-rpc/server/safe_json_rpc_server.ts`, run with a handler of its own).
+//! Runs Ollin's HTTP servers on loopback, and compares their responses with those observed on the official 4.1.2 server (npm
+//! @aztec/foundation 4.1.2, `src/json-rpc/server/safe_json_rpc_server.ts`, run with a custom handler).
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
@@ -532,7 +532,7 @@ async fn a_silent_connection_and_a_slow_body_are_ended() {
     server.stop().await;
 }
 
-/// Each of its many streams could hold an answer in the server's memory.
+/// Checks that HTTP/2 is rejected. Each of an HTTP/2 connection's many streams could keep a response in the server's memory.
 #[tokio::test]
 async fn http_2_is_not_served() {
     let server = Server::public().await;

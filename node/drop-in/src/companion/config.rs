@@ -1,4 +1,4 @@
-//! The settings of a companion, and why they may be refused.
+//! The companion's settings, and the errors from validating them.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -14,69 +14,60 @@ use super::replica::{Endpoint, Replica};
 use crate::config::{PortsError, read_certificates};
 use crate::secrets::Secrets;
 
-/// The number of lines that a companion's file of secrets may have: the node's own, and a second one while that secret is replaced.
+/// The maximum number of secrets in a companion's secrets file: the node's secret, and a second one during rotation.
 const SECRETS: usize = 2;
 
-/// The replicas that a companion asks, and the ports at which its node reaches it.
+/// A companion's settings: the replicas that it forwards to, and the ports that it offers to its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompanionConfig {
-    /// `OLLIN_REPLICA_HOSTS`. The first one is preferred until another one has answered in its place.
+    /// The replicas' hosts (`OLLIN_REPLICA_HOSTS`). The first host is preferred until another replica has responded in its place.
     pub replica_hosts: Vec<ReplicaHost>,
-    /// `OLLIN_REPLICA_DATABASE_PORT`.
+    /// The database port of the replicas (`OLLIN_REPLICA_DATABASE_PORT`).
     pub replica_database_port: u16,
-    /// `OLLIN_REPLICA_SIGNER_PORT`. Without it the companion offers no signer.
+    /// The signer port of the replicas (`OLLIN_REPLICA_SIGNER_PORT`). If `None`, the companion opens no signer port.
     pub replica_signer_port: Option<u16>,
-    /// `OLLIN_DATABASE_NAME`, which `ollin cluster create` printed.
+    /// The name of the cluster's database, as printed by `ollin cluster create` (`OLLIN_DATABASE_NAME`).
     pub database_name: String,
-    /// `OLLIN_PORTS_AUTHORITY`, the only certificate authority that is trusted. It may be absent if all replicas are on loopback.
+    /// The PEM file of the only certificate authority that is trusted (`OLLIN_PORTS_AUTHORITY`). It is optional if all replicas
+    /// are on loopback.
     pub authority: Option<PathBuf>,
-    /// `OLLIN_PORTS_SECRET_FILE`, with the node's line.
+    /// The file that holds the node's `NAME SECRET` line (`OLLIN_PORTS_SECRET_FILE`).
     pub secret_file: PathBuf,
-    /// `OLLIN_PORTS_LISTEN_ADDRESS`, for all three ports.
+    /// The address on which the database, signer and status ports listen (`OLLIN_PORTS_LISTEN_ADDRESS`).
     pub listen: IpAddr,
-    /// `OLLIN_DATABASE_PORT`, to which the node connects.
+    /// The companion's own database port, to which the node connects (`OLLIN_DATABASE_PORT`).
     pub database_port: u16,
-    /// `OLLIN_SIGNER_PORT`, to which the node connects.
+    /// The companion's own signer port, to which the node connects (`OLLIN_SIGNER_PORT`).
     pub signer_port: u16,
-    /// `AZTEC_PORT`, for `/status` and `/metrics`.
+    /// The port that serves `/status` and `/metrics` (`AZTEC_PORT`).
     pub status_port: u16,
 }
 
-/// The host name or IP address of a replica, as its certificate bears it.
+/// The host name or IP address of a replica, as it appears in the replica's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaHost(pub(super) ServerName<'static>);
 
-/// Text that is neither a host name nor an IP address.
+/// An error from parsing text that is neither a host name nor an IP address.
 #[derive(Debug, thiserror::Error)]
 #[error("expected a host name or an IP address, without a port")]
 pub struct NoHost;
 
-/// The reason why a companion cannot start.
+/// An error that prevents a companion from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum CompanionError {
-    /// The node's secret would travel to another host without TLS.
+    /// A replica is on another host and no certificate authority is set, so the node's secret would be sent without TLS.
     #[error("OLLIN_REPLICA_HOSTS names {host}, which needs TLS: set OLLIN_PORTS_AUTHORITY to the cluster's ca.pem")]
     NoAuthority {
         /// The first host that is not on loopback.
         host: ReplicaHost,
     },
-    /// The authority's file cannot be read.
+    /// The certificate authority's PEM file cannot be read.
     #[error("OLLIN_PORTS_AUTHORITY is {}, where no certificate is found: name the cluster's ca.pem", path.display())]
-    AuthorityFile {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        source: pem::Error,
-    },
-    /// TLS does not accept the authority's certificate.
+    AuthorityFile { path: PathBuf, source: pem::Error },
+    /// The TLS library rejects the certificate authority's certificate.
     #[error("OLLIN_PORTS_AUTHORITY is {}, whose certificate cannot be used: name the cluster's ca.pem", path.display())]
-    AuthorityCertificate {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        source: rustls::Error,
-    },
-    /// The file of secrets or a port cannot be used.
+    AuthorityCertificate { path: PathBuf, source: rustls::Error },
+    /// The secrets file cannot be used, or a port cannot be opened.
     #[error(transparent)]
     Ports(#[from] PortsError),
 }
@@ -108,7 +99,7 @@ impl CompanionConfig {
 }
 
 impl ReplicaHost {
-    /// Joins the host with a port, as a URL has them.
+    /// Formats the host and a port as `host:port`, with brackets around an IPv6 address.
     pub(super) fn with_port(&self, port: u16) -> String {
         let host = self.to_string();
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }

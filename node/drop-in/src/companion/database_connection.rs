@@ -15,19 +15,19 @@ use crate::client_kind::COMPANION_NAME;
 use crate::database::{ASK_ELSEWHERE, FRAME_BYTES, NO_REPLICA, TOO_MANY_CONNECTIONS, WRONG_PASSWORD, Wire};
 use crate::secrets::Login;
 
-/// A connection on which the companion has logged in as its node.
+/// A connection to a replica's database port, logged in with the node's name and secret.
 pub(super) struct DatabaseConnection {
     pub(super) wire: Wire,
 }
 
-/// A replica's answer to a statement.
+/// A replica's response to an SQL statement.
 #[derive(Debug)]
 pub(super) struct StatementAnswer {
     /// The frames, exactly as the replica sent them.
     pub(super) frames: Bytes,
-    /// Whether they end with a fatal error, after which the node's connection ends too.
+    /// True if the frames end with a fatal error. The companion then closes the node's connection too.
     pub(super) is_fatal: bool,
-    /// The message of the answer's error, if it has one.
+    /// The message of the first error in the response, if any.
     pub(super) error: Option<String>,
 }
 
@@ -55,20 +55,22 @@ impl Connection for DatabaseConnection {
         let frames = self.wire.inbox.split_to(end.bytes).freeze();
         match end.error {
             Some(error) if error.code == ASK_ELSEWHERE => Err(Failure::ask_elsewhere(&error.message)),
-            // The replica's file of secrets has lost this node's line since the log-in, or the host runs another companion.
+            // Either the node's secret was removed from the replica's secrets file after the login, or the host is another
+            // companion rather than a replica.
             Some(error) if [WRONG_PASSWORD, NO_REPLICA].contains(&error.code.as_str()) => Err(refused_login(&error)),
             error => Ok(StatementAnswer { frames, is_fatal: end.is_fatal, error: error.map(|error| error.message) }),
         }
     }
 
     fn is_reusable(&mut self) -> bool {
-        // A read that ends at once has met the end of the stream, an error, or bytes that nobody asked for.
+        // An idle connection has nothing to read. A read that completes immediately means end of stream, an error or unexpected
+        // bytes.
         self.wire.inbox.is_empty() && unconstrained(self.wire.read_more()).now_or_never().is_none()
     }
 }
 
 impl DatabaseConnection {
-    /// Connects and logs in, with this `application_name`.
+    /// Connects to the replica and logs in, sending `application` as the `application_name`.
     pub(super) async fn open_as(application: &str, endpoint: &Endpoint, login: &Login) -> Result<Self, Failure> {
         let mut connection = Self { wire: connect(endpoint).await? };
         let parameters =
@@ -78,7 +80,7 @@ impl DatabaseConnection {
         Ok(connection)
     }
 
-    /// Answers the replica's SCRAM challenges until it is ready for statements.
+    /// Performs SCRAM authentication, and returns once the replica is ready for statements.
     async fn log_in(&mut self, login: &Login) -> Result<(), Failure> {
         let mut scram = ScramSha256::new(login.secret().as_bytes(), ChannelBinding::unsupported());
         loop {
@@ -89,14 +91,14 @@ impl DatabaseConnection {
                     self.send(|frame| frontend::sasl_initial_response(SCRAM_SHA_256, scram.message(), frame)).await?;
                 }
                 (b'R', [0, 0, 0, 11, ..]) => {
-                    // Hashing the secret takes milliseconds, in which other requests must go on.
+                    // Hashing the secret takes milliseconds, so it runs on a blocking thread to avoid delaying other requests.
                     let hashed = spawn_blocking(move || scram.update(&body[4..]).map(|()| scram));
                     scram = hashed.await.map_err(Failure::broken)??;
                     self.send(|frame| frontend::sasl_response(scram.message(), frame)).await?;
                 }
                 (b'R', [0, 0, 0, 12, proof @ ..]) => scram.finish(proof)?,
                 (b'R', [0, 0, 0, 0]) => {}
-                (b'R', _) => return Err(Failure::misconfigured("it is no replica, because it does not ask for SCRAM-SHA-256")),
+                (b'R', _) => return Err(Failure::misconfigured("the server is not a replica: it does not offer SCRAM-SHA-256")),
                 (b'E', fields) => return Err(refused_login(&ErrorFrame::read(fields))),
                 (b'Z', _) => return Ok(()),
                 _ => {}
@@ -123,7 +125,7 @@ impl DatabaseConnection {
     }
 }
 
-/// Connects, and starts TLS as PostgreSQL's clients do.
+/// Connects to the replica's database port and, if TLS is configured, negotiates it with PostgreSQL's `SSLRequest`.
 async fn connect(endpoint: &Endpoint) -> Result<Wire, Failure> {
     let mut stream = endpoint.connect(endpoint.database_port).await?;
     let Some(tls) = &endpoint.tls else { return Ok(Wire::new(stream, &[])) };

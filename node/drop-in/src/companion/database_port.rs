@@ -18,7 +18,7 @@ use crate::client_kind::ClientKind;
 use crate::database::{Client, Ended, SqlError, Wire, admit, close, report};
 use crate::listener::Arrival;
 
-/// The time that a node may take from the first byte of a request to its last.
+/// The maximum time between the first and the last byte of a node's request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves a connection until the node closes it.
@@ -36,7 +36,8 @@ async fn forward_requests(wire: &mut Wire, client: &Client, shared: &Shared) -> 
         let request = read_request(wire).await?;
         client.require_listed(&shared.access)?;
         if client.kind == ClientKind::Companion {
-            // A companion that names its own port as a replica's would forward each request for ever.
+            // Refuse requests from a companion. If a companion's own port were configured as a replica, it would forward each
+            // request to itself forever.
             return Err(SqlError::CompanionAsksCompanion.into());
         }
         shared.last_use.touch();
@@ -56,7 +57,8 @@ async fn forward_requests(wire: &mut Wire, client: &Client, shared: &Shared) -> 
     }
 }
 
-/// Reads the frames of one request. It waits for the first byte without a limit, because no idle connection is closed from here.
+/// Reads the frames of one request. The wait for the first byte has no timeout, because the companion never closes a node's idle
+/// connection.
 async fn read_request(wire: &mut Wire) -> Result<Bytes, Ended> {
     if wire.inbox.is_empty() {
         wire.read_more().await?;
@@ -71,7 +73,8 @@ async fn read_request(wire: &mut Wire) -> Result<Bytes, Ended> {
     }
 }
 
-/// Returns the only frame that the companion makes up in answer to a statement.
+/// Builds the error that the node gets when no replica gave a final response. This is the only result of a statement that the
+/// companion creates itself.
 fn error_frame(unanswered: &NoAnswer, peer: SocketAddr, shared: &Shared) -> Backend {
     if planted(Fault::UpdateMadeUp) {
         return Backend::CommandComplete(CommandComplete::new("UPDATE 0".to_owned()));

@@ -1,55 +1,58 @@
-//! The rule that decides when a copy of one request goes to which replica. It has no IO, and the time is an argument.
+//! Decides when the companion sends a copy of a request to which replica. This module does no IO, and takes the time as an
+//! argument.
 
 use std::time::Duration;
 
 use ollin_planted::{Fault, planted};
 
-/// The time after which the node gets an error.
+/// The maximum time that the companion spends on one request. If no replica has responded by then, the node gets an error.
 pub(super) const GIVE_UP_AFTER: Duration = Duration::from_secs(10);
-/// The pause before a replica that could not serve is asked again.
+/// The delay before a request is retried at a replica that was unavailable.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The progress of one request. Replicas are numbered in the order in which they are asked, and times count from the request's arrival.
+/// The state of one request that the companion is forwarding: which replicas have a copy, and when the next copy is due.
+///
+/// Replicas are numbered in the order in which they are tried. Times are measured from the request's arrival.
 #[derive(Debug)]
 pub(super) struct Dispatch {
     replicas: Vec<ReplicaState>,
-    /// The time without an answer after which the next replica gets a copy too.
+    /// The time to wait for a response before the request is also sent to the next replica.
     copy_delay: Duration,
     next_copy_at: Duration,
-    /// The replica after the one that was asked last.
+    /// The index after that of the replica that got the latest copy. The round-robin search for the next replica starts here.
     next_in_turn: usize,
     is_answered: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ReplicaState {
-    /// The replica may get a copy from this time on.
+    /// The replica may be sent a copy of the request at or after the time `from`.
     Free { from: Duration },
-    /// The replica has a copy, and owes its answer.
+    /// The replica was sent a copy of the request, and has not responded yet.
     Asked,
-    /// The replica does not accept this companion, so asking again would not help.
+    /// The replica rejects this companion's settings, so a retry would not help.
     Misconfigured,
 }
 
-/// The way in which one copy ended.
+/// The result of sending a copy of the request to one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// The replica gave a final answer, which may be a refusal.
+    /// The replica gave a final response, which may be a refusal.
     Answered,
-    /// The connection failed, or the replica said "ask elsewhere".
+    /// The connection failed, or the replica responded that it is unavailable.
     Unavailable,
-    /// The secret, the certificate or the database's name does not fit this replica.
+    /// The companion's secret, certificate authority or database name does not match this replica.
     Misconfigured,
 }
 
-/// The next thing that the caller does.
+/// The next step that the caller of `Dispatch::next` must take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
-    /// Send a copy to this replica.
+    /// The caller sends a copy of the request to the replica with this index.
     Send(usize),
-    /// Wait until this time, or until a copy ends.
+    /// The caller waits until this time, or until an outstanding copy succeeds or fails.
     WaitUntil(Duration),
-    /// Send nothing more. If no replica has answered, the node gets an error.
+    /// The caller sends no more copies. If no replica has given a final response, the node gets an error.
     Stop,
 }
 
@@ -59,7 +62,7 @@ impl Dispatch {
         Self { replicas, copy_delay, next_copy_at: Duration::ZERO, next_in_turn: 0, is_answered: false }
     }
 
-    /// Decides what to do now.
+    /// Returns the caller's next action, given the time since the request arrived.
     pub(super) fn next(&mut self, now: Duration) -> Action {
         let is_hopeless = self.replicas.iter().all(|state| *state == ReplicaState::Misconfigured);
         if (self.is_answered && !planted(Fault::AsksOnAfterRefusal)) || is_hopeless || now >= GIVE_UP_AFTER {
@@ -81,7 +84,7 @@ impl Dispatch {
         }
     }
 
-    /// Notes how the copy at `replica` ended.
+    /// Records the result of the copy that was sent to `replica`.
     pub(super) fn report(&mut self, replica: usize, outcome: Outcome, now: Duration) {
         self.next_copy_at = now;
         match outcome {
@@ -103,16 +106,17 @@ mod tests {
 
     const COPY_DELAY: Duration = Duration::from_millis(100);
 
-    /// The copies of one request, and the time at which the rule stopped.
+    /// The trace of one simulated request: the copies that were sent, and the time at which `Dispatch` stopped.
     #[derive(Debug, Default)]
     struct Run {
-        /// The time in milliseconds and the replica of each copy.
+        /// The send time in milliseconds and the replica of each copy.
         copies: Vec<(u128, usize)>,
         answered_by: Vec<usize>,
         stopped_at: Duration,
     }
 
-    /// Plays one request. The n-th copy ends after the time and with the outcome of the script's n-th entry; the script repeats.
+    /// Simulates one request. The n-th entry of `script` gives the duration in milliseconds and the outcome of the n-th copy. The
+    /// script repeats.
     fn play(replicas: usize, script: &[(u64, Outcome)]) -> Run {
         let (mut dispatch, mut script) = (Dispatch::new(replicas, COPY_DELAY), script.iter().cycle());
         let (mut run, mut now, mut pending) = (Run::default(), Duration::ZERO, BTreeMap::new());

@@ -1,29 +1,29 @@
-//! The reasons why a replica gave no final answer.
+//! Classifies the ways in which a companion's request to one replica can fail.
 
 use std::io;
 
 use super::dispatch::Outcome;
 use crate::activity::one_line;
 
-/// The number of characters of a replica's or a library's message that are kept.
+/// The maximum number of characters kept of an error message from a replica or a library.
 const MESSAGE_CHARACTERS: usize = 300;
 
-/// The reason why one copy of a request brought no final answer. Its text is one line, and holds no secret.
+/// The reason why a request to one replica produced no final response. The message is a single line and contains no secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Failure {
-    /// The replica could not be reached, or its connection broke or stayed silent.
+    /// The replica could not be reached, or the connection broke or timed out.
     #[error("{0}")]
     Connection(String),
-    /// The replica said that it cannot serve now.
+    /// The replica responded that it is currently unavailable.
     #[error("{0}")]
     AskElsewhere(String),
-    /// The secret, the certificate or the database's name does not fit this replica.
+    /// The companion's secret, certificate authority or database name does not match this replica.
     #[error("{0}")]
     Misconfigured(String),
 }
 
 impl Failure {
-    /// Describes a connection that does not follow the protocol.
+    /// Creates a `Connection` failure from an IO error, a timeout or a protocol violation.
     pub(super) fn broken(reason: impl ToString) -> Self {
         Self::Connection(one_line(&reason.to_string(), MESSAGE_CHARACTERS))
     }
@@ -43,7 +43,7 @@ impl Failure {
         }
     }
 
-    /// Returns the label of the metric that counts it.
+    /// Returns the `reason` label for the metric that counts failures.
     pub(super) const fn reason(&self) -> &'static str {
         match self {
             Self::Connection(_) => "connection",

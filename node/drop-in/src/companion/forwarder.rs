@@ -1,4 +1,4 @@
-//! Sending a request to the replicas until one of them gives a final answer.
+//! Sends a node's request to the replicas until one of them gives a final response.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -20,20 +20,22 @@ use super::pool::Connection;
 use super::replica::Replica;
 use crate::secrets::{Login, Secrets};
 
-/// All replicas of the cluster. Each lock is held for one read or update.
+/// The companion's client for all replicas of the cluster. Each of its locks is held for a single read or update.
 pub(super) struct Forwarder {
     pub(super) replicas: Vec<Arc<Replica>>,
-    /// The index of the replica whose answer was used last. A signer's call finds there the grant that its insert left.
+    /// The index of the replica whose response was used last, which is tried first.
+    ///
+    /// A node's signer call therefore reaches the replica that cached the grant of the preceding `INSERT`.
     preferred: AtomicUsize,
     latency: Mutex<Latency>,
-    /// The tasks that read and drop late answers, so that their connections can be kept.
+    /// The tasks that read and discard the responses of slower replicas, so that their connections can be reused.
     late_copies: Mutex<JoinSet<()>>,
 }
 
-/// The error for a request that no replica has answered. It names what each replica said last.
+/// The error for a request to which no replica gave a final response. Its message lists each replica's latest failure.
 #[derive(Debug)]
 pub(super) struct NoAnswer {
-    /// Each replica's host and latest failure; `None` if it was silent.
+    /// Each replica's host and latest failure. The failure is `None` if the replica did not respond.
     failures: Vec<(String, Option<Failure>)>,
 }
 
@@ -43,7 +45,7 @@ impl Forwarder {
         Self { replicas, preferred: AtomicUsize::new(0), latency: Mutex::default(), late_copies: Mutex::default() }
     }
 
-    /// Returns the first final answer that a replica gives to `request`.
+    /// Returns the first final response that any replica gives to `request`.
     pub(super) async fn forward<C: Connection>(&self, login: &Login, request: Bytes) -> Result<C::Answer, NoAnswer> {
         let (order, started, answered) = (self.order(), Instant::now(), CancellationToken::new());
         let mut dispatch = Dispatch::new(order.len(), self.latency.lock().copy_delay());
@@ -86,12 +88,12 @@ impl Forwarder {
         Ok(answer)
     }
 
-    /// Tells whether some replica answered its latest probe.
+    /// Checks whether at least one replica passed its latest health probe.
     pub(super) fn is_served(&self) -> bool {
         self.replicas.iter().any(|replica| replica.health().serves == Some(true))
     }
 
-    /// Returns the indexes of the replicas in the order in which a request asks them.
+    /// Returns the indexes of the replicas in the order in which a request tries them.
     ///
     /// The preferred replica comes first, and those whose latest probe failed come last.
     pub(super) fn order(&self) -> Vec<usize> {
@@ -117,7 +119,7 @@ impl Forwarder {
 }
 
 impl NoAnswer {
-    /// Tells whether every replica refused the secret, the certificate or the database's name.
+    /// Checks whether every replica failed because the secret, the certificate authority or the database name does not match.
     pub(super) fn is_misconfigured(&self) -> bool {
         self.failures.iter().all(|(_, failure)| matches!(failure, Some(Failure::Misconfigured(_))))
     }

@@ -1,51 +1,54 @@
-//! Finding where a request and its answer end in a stream of PostgreSQL's frames. The contents of a request are never read.
+//! Finds the boundaries of requests and responses in a stream of PostgreSQL frames. The contents of a request are never parsed.
 
 use crate::database::{FRAME_BYTES, SqlError};
 
-/// The size of a frame's type and length.
+/// The size of a frame's header: one byte for the type and four for the length.
 const HEAD_BYTES: usize = 5;
-/// The size of the largest answer. A node's answers are below 2 KiB; only the manual's query for duties by node can be large.
+/// The maximum size of a replica's response. Responses to a node are below 2 KiB. Only the operator's query for duties by node
+/// can return more.
 const ANSWER_BYTES: usize = 1 << 20;
 
-/// The bytes that a node has sent so far.
+/// The result of scanning the bytes received from a node for a complete request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Request {
     /// More bytes are needed.
     Partial,
-    /// The first so many bytes are the frames up to `Sync`, or one simple `Query`. A replica answers them with one `ReadyForQuery`.
+    /// The given number of leading bytes form a complete request: all frames up to `Sync`, or one simple `Query`. A replica's
+    /// response to it ends with one `ReadyForQuery`.
     Whole(usize),
-    /// The node closes the connection.
+    /// The node sent `Terminate` to close the connection.
     Terminate,
 }
 
-/// The end of a replica's answer.
+/// A summary of a complete response found in the bytes received from a replica.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct AnswerEnd {
-    /// The size of the answer.
+    /// The length of the response in bytes.
     pub(super) bytes: usize,
-    /// The answer's first error, if it has one.
+    /// The first error in the response, if any.
     pub(super) error: Option<ErrorFrame>,
-    /// Whether the answer ends with a fatal error, after which the replica closes the connection.
+    /// True if the response ends with a fatal error, after which the replica closes the connection.
     pub(super) is_fatal: bool,
 }
 
 /// The fields of an `ErrorResponse` that the companion reads.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ErrorFrame {
-    /// The SQLSTATE.
+    /// The SQLSTATE error code.
     pub(super) code: String,
     pub(super) message: String,
     is_fatal: bool,
 }
 
-/// One frame: its type, and its bytes after the length.
+/// One PostgreSQL frame: its type byte, and the body that follows the length field.
 pub(super) struct Frame<'a> {
     pub(super) kind: u8,
     pub(super) body: &'a [u8],
 }
 
 impl<'a> Frame<'a> {
-    /// Returns the frame that starts at `offset`, or `None` if it is not whole yet. It must end within the first `limit` bytes.
+    /// Returns the frame that starts at `offset`, or `None` if it is still incomplete. Fails if the frame would end beyond the
+    /// first `limit` bytes.
     pub(super) fn at(bytes: &'a [u8], offset: usize, limit: usize) -> Result<Option<Self>, SqlError> {
         let Some(([kind, length @ ..], rest)) = bytes[offset..].split_first_chunk::<HEAD_BYTES>() else { return Ok(None) };
         let length = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
@@ -57,7 +60,7 @@ impl<'a> Frame<'a> {
         Ok(rest.get(..body_bytes).map(|body| Self { kind: *kind, body }))
     }
 
-    /// Returns its size with type and length.
+    /// Returns the size of the frame in bytes, including its header.
     pub(super) const fn size(&self) -> usize {
         HEAD_BYTES + self.body.len()
     }
@@ -73,17 +76,18 @@ impl ErrorFrame {
     }
 }
 
-/// Finds the end of the first request in the bytes of a node.
+/// Finds the end of the first request in the bytes received from a node.
 pub(super) fn find_request(bytes: &[u8]) -> Result<Request, SqlError> {
     let mut end = 0;
     while let Some(frame) = Frame::at(bytes, end, FRAME_BYTES)? {
         end += frame.size();
         match frame.kind {
             b'S' => return Ok(Request::Whole(end)),
-            // After an error a replica skips every frame up to `Sync`, so it would never answer a `Query` that follows other frames.
+            // Accept `Query` only as the first frame. After an error a replica skips every frame up to `Sync`, so it might never
+            // respond to a later `Query`.
             b'Q' if end == frame.size() => return Ok(Request::Whole(end)),
             b'X' => return Ok(Request::Terminate),
-            // Parse, Bind, Describe, Execute, Close and Flush.
+            // These are the frame types Parse, Bind, Describe, Execute, Close and Flush.
             b'P' | b'B' | b'D' | b'E' | b'C' | b'H' => {}
             _ => return Err(SqlError::NO_QUERY),
         }
@@ -91,7 +95,8 @@ pub(super) fn find_request(bytes: &[u8]) -> Result<Request, SqlError> {
     Ok(Request::Partial)
 }
 
-/// Finds the end of the first answer in the bytes of a replica: a `ReadyForQuery`, or a fatal error.
+/// Finds the end of the first response in the bytes received from a replica. A response ends with `ReadyForQuery` or a fatal
+/// error.
 pub(super) fn find_answer(bytes: &[u8]) -> Result<Option<AnswerEnd>, SqlError> {
     let (mut end, mut first_error) = (0, None);
     while let Some(frame) = Frame::at(bytes, end, ANSWER_BYTES)? {

@@ -1,4 +1,4 @@
-//! Hostile frames from a node and from a replica.
+//! Fuzz tests for the companion's parsing of frames from a node and from a replica.
 
 use ollin_fuzz::Fuzz;
 
@@ -7,7 +7,8 @@ use super::tests::{error, frame, ready};
 use crate::database::FRAME_BYTES;
 use crate::database::fuzz::{ANNOUNCED, answers_of_a_replica, statement_frames};
 
-/// A second answer to one request would stay on the connection, and the next request would get it.
+/// Checks that a replica sends at most one response per request. A second response would stay on the connection and be taken for
+/// that of the next request.
 #[test]
 fn a_replica_gives_at_most_one_answer_to_a_request_and_nothing_after_it() {
     Fuzz::new("companion-request").seeds(statement_frames()).free_bytes(ANNOUNCED).run(|bytes| {

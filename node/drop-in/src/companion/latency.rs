@@ -1,17 +1,20 @@
-//! The usual time that the replicas take to answer.
+//! Tracks the replicas' typical response time, which determines how long the companion waits before it also tries the next
+//! replica.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The number of latest answers whose median counts as the usual time. A median ignores the few answers that waited for an election.
+/// The number of recent response times whose median is taken as the typical time. A median ignores the few responses that waited
+/// for an election.
 const SAMPLES: usize = 31;
 const SHORTEST_COPY_DELAY: Duration = Duration::from_millis(100);
-/// The longest delay still leaves several copies within the time that a request may take.
+/// The upper limit of the delay before the next replica is tried. It still allows several attempts within a request's overall
+/// timeout.
 const LONGEST_COPY_DELAY: Duration = Duration::from_millis(1500);
 
-/// The times of the latest answers.
+/// The response times of the most recent requests.
 #[derive(Debug, Default)]
 pub(super) struct Latency {
     times: VecDeque<Duration>,
@@ -19,7 +22,9 @@ pub(super) struct Latency {
 }
 
 impl Latency {
-    /// Notes an answer. Of requests that overlap only one counts, or a committee's attestations in one election would fill all samples.
+    /// Records a response time, unless the request overlapped the previously recorded one.
+    ///
+    /// Otherwise, a whole committee's attestations that waited for the same election would fill all samples.
     pub(super) fn record(&mut self, sent: Instant, answered: Instant) {
         if self.last_answered.is_some_and(|last| sent < last) {
             return;
@@ -31,7 +36,8 @@ impl Latency {
         self.last_answered = Some(answered);
     }
 
-    /// Returns how long a request waits before the next replica gets a copy: three times the usual time, within fixed bounds.
+    /// Returns how long to wait for a response before the request is also sent to the next replica. This is three times the
+    /// median response time, within fixed limits.
     pub(super) fn copy_delay(&self) -> Duration {
         let mut times = Vec::from(self.times.clone());
         times.sort_unstable();
@@ -44,7 +50,8 @@ impl Latency {
 mod tests {
     use super::*;
 
-    /// Returns the delay after bursts of requests, each with its number of requests and the time that they took.
+    /// Returns the copy delay after a series of bursts. Each burst is a number of simultaneous requests and their response time
+    /// in milliseconds.
     fn delay_ms(bursts: &[(usize, u64)]) -> u128 {
         let (mut latency, mut now) = (Latency::default(), Instant::now());
         for (requests, ms) in bursts {

@@ -1,4 +1,4 @@
-//! The kept connections to one port of one replica.
+//! The companion's pool of connections to one port of one replica.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -8,12 +8,13 @@ use super::failure::Failure;
 use super::replica::{Endpoint, Replica};
 use crate::secrets::Login;
 
-/// The number of connections that are in use at once, and the number that are kept. A replica takes 256 from all nodes together.
+/// The maximum number of connections in use at once, and also the maximum kept idle. A replica's port accepts 256 from all nodes
+/// together.
 const CONNECTIONS: usize = 48;
 
 /// A connection to a replica that carries one request at a time.
 pub(super) trait Connection: Sized + Send + 'static {
-    /// The replica's final answer, as the node gets it.
+    /// The replica's final response, in the form in which it is passed to the node.
     type Answer: Send + 'static;
 
     /// The name of the port in messages and metrics.
@@ -22,19 +23,20 @@ pub(super) trait Connection: Sized + Send + 'static {
     /// Returns the replica's pool for this kind of connection.
     fn pool(replica: &Replica) -> &Pool<Self>;
 
-    /// Connects to the replica under the node's secret.
+    /// Connects to the replica, using the node's secret.
     fn open(endpoint: &Endpoint, login: &Login) -> impl Future<Output = Result<Self, Failure>> + Send;
 
-    /// Sends a request and reads its whole answer. If the future is dropped before that, the connection must be dropped too.
+    /// Sends a request and reads the whole response. If the future is dropped before it completes, the connection must be dropped
+    /// too.
     fn exchange(&mut self, request: Bytes) -> impl Future<Output = Result<Self::Answer, Failure>> + Send;
 
-    /// Tells whether the connection is still open, and nothing unread is waiting on it.
+    /// Checks whether the connection is still open and has no unread data.
     fn is_reusable(&mut self) -> bool;
 }
 
-/// Connections that owe no answer, each with the secret under which it was opened.
+/// A pool of idle connections, each stored with the login that opened it. No connection in the pool has a response outstanding.
 pub(super) struct Pool<C> {
-    /// The lock is held only to add or remove connections.
+    /// The idle connections, most recently used last. The lock is held only to add or remove connections.
     idle: Mutex<Vec<(Login, C)>>,
     in_use: Semaphore,
 }
@@ -44,12 +46,12 @@ impl<C: Connection> Pool<C> {
         Self { idle: Mutex::default(), in_use: Semaphore::new(CONNECTIONS) }
     }
 
-    /// Waits until one more connection may be in use.
+    /// Waits until the number of connections in use is below the limit, and returns a permit for one more.
     pub(super) async fn reserve(&self) -> SemaphorePermit<'_> {
         self.in_use.acquire().await.expect("the semaphore is never closed")
     }
 
-    /// Takes the most recently used connection that was opened under this secret and still works.
+    /// Takes the most recently used connection that was opened with `login` and is still usable.
     pub(super) fn take(&self, login: &Login) -> Option<C> {
         let mut idle = self.idle.lock();
         loop {
@@ -61,7 +63,7 @@ impl<C: Connection> Pool<C> {
         }
     }
 
-    /// Keeps a connection that owes no answer.
+    /// Returns a connection to the pool. The connection must have no response outstanding.
     pub(super) fn keep(&self, login: &Login, connection: C) {
         let mut idle = self.idle.lock();
         if idle.len() == CONNECTIONS {
@@ -70,7 +72,7 @@ impl<C: Connection> Pool<C> {
         idle.push((login.clone(), connection));
     }
 
-    /// Closes every idle connection that was not opened under one of these secrets.
+    /// Closes every idle connection that was not opened with one of `logins`.
     pub(super) fn retain(&self, logins: &[Login]) {
         self.idle.lock().retain(|(owner, _)| logins.contains(owner));
     }

@@ -1,4 +1,4 @@
-//! One replica as the companion knows it: where it is, the connections to it, and how it has answered lately.
+//! The companion's client for one replica, which holds the replica's address, connection pools and recent health.
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +21,8 @@ use super::signer_connection::SignerConnection;
 use crate::listener::tune;
 use crate::secrets::{Login, Secrets};
 
-/// The time after which a connection that owes an answer is closed. A replica that runs ends all waits of a request before this.
+/// The maximum wait for a replica's response, after which the connection is closed. A running replica responds sooner, because
+/// its own timeouts are shorter.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The frame of the simple query `SELECT 1`.
@@ -33,26 +34,27 @@ pub(super) struct Replica {
     pub(super) endpoint: Endpoint,
     pub(super) database: Pool<DatabaseConnection>,
     pub(super) signer: Pool<SignerConnection>,
-    /// Whether the latest use of the database port showed that the replica belongs to this cluster.
+    /// True if the replica accepted the database name at the latest use of its database port, which shows that it belongs to this
+    /// cluster.
     is_name_accepted: AtomicBool,
-    /// The lock is held for one read or update.
+    /// The replica's recent health. The lock is held for a single read or update.
     health: Mutex<Health>,
 }
 
-/// The address of a replica, and what it must prove.
+/// The address of a replica, with the database name and the TLS settings that verify its identity.
 pub(super) struct Endpoint {
     pub(super) host: ReplicaHost,
     pub(super) database_port: u16,
     pub(super) signer_port: Option<u16>,
     pub(super) database_name: String,
-    /// `None` only for a replica on loopback.
+    /// The TLS client that verifies the replica's certificate. It is `None` only for a replica on loopback.
     pub(super) tls: Option<TlsConnector>,
 }
 
 /// The results of a replica's latest probe and requests.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Health {
-    /// Whether the replica answered the latest probe; `None` before the first probe has ended.
+    /// True if the latest health probe succeeded. `None` until the first probe has finished.
     pub(super) serves: Option<bool>,
     /// The latest failure of a probe or a request, and its time.
     pub(super) last_error: Option<(String, Instant)>,
@@ -68,7 +70,10 @@ impl Replica {
         self.health.lock().clone()
     }
 
-    /// Sends one copy of a request. Returns `None` if the request was `answered` elsewhere before this copy could be sent.
+    /// Sends one copy of a request to this replica.
+    ///
+    /// Returns `None` if `answered` was cancelled before the copy was sent, which means that the request no longer needs a
+    /// response.
     pub(super) async fn ask<C: Connection>(
         &self,
         login: &Login,
@@ -90,7 +95,8 @@ impl Replica {
         Some(outcome)
     }
 
-    /// Probes the replica under each secret once a second, so that a wrong port, certificate or secret shows before a duty needs it.
+    /// Probes the replica with each secret once a second, so that a wrong port, certificate or secret is noticed before a duty
+    /// depends on it.
     pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {
         let mut ticks = interval(PROBE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -100,12 +106,12 @@ impl Replica {
             self.database.retain(&logins);
             self.signer.retain(&logins);
             let outcomes = join_all(logins.iter().map(|login| self.probe(login))).await;
-            // While a secret is replaced, a replica may know only one of the two.
+            // One successful probe is enough. During a secret rotation, a replica may know only one of the two secrets.
             self.note_probe(outcomes.into_iter().reduce(Result::or).and_then(Result::err));
         }
     }
 
-    /// Asks both ports whether they would serve a duty now.
+    /// Checks that the replica's database port, and its signer port if configured, would serve a duty now.
     async fn probe(&self, login: &Login) -> Result<(), Failure> {
         self.probe_database(login).await?;
         if self.endpoint.signer_port.is_none() {
@@ -125,9 +131,10 @@ impl Replica {
         error.map_or(Ok(()), |message| Err(self.note_failure::<DatabaseConnection>(Failure::ask_elsewhere(&message))))
     }
 
-    /// Makes sure that the replica belongs to this cluster before its signer port is used.
+    /// Verifies that the replica belongs to this cluster, by checking that its database port accepts the database name.
     ///
-    /// A signer's call does not name the cluster, and a cluster made by `ollin cluster recover` has the old one's authority and secrets.
+    /// This must precede any use of the signer port. A signer call does not name the cluster, and a cluster created by `ollin
+    /// cluster recover` has the same certificate authority and secrets as the old cluster.
     async fn require_accepted_name(&self, login: &Login) -> Result<(), Failure> {
         let is_accepted = || self.is_name_accepted.load(Ordering::Relaxed);
         if is_accepted() {
@@ -136,7 +143,7 @@ impl Replica {
         self.probe_database(login).await.or_else(|failure| if is_accepted() { Ok(()) } else { Err(failure) })
     }
 
-    /// Keeps a failure as the replica's latest error, and returns it.
+    /// Stores a failure as the replica's latest error, and returns it.
     fn note_failure<C: Connection>(&self, failure: Failure) -> Failure {
         self.health.lock().last_error = Some((format!("{} port: {failure}", C::PORT), Instant::now()));
         failure
@@ -149,12 +156,12 @@ impl Replica {
             return;
         }
         match failure {
-            Some(failure) => tracing::warn!(replica, "a replica does not serve: {failure}"),
-            None => tracing::info!(replica, "a replica serves"),
+            Some(failure) => tracing::warn!(replica, "a replica is unavailable: {failure}"),
+            None => tracing::info!(replica, "a replica is available"),
         }
     }
 
-    /// Runs one request within [`ANSWER_TIMEOUT`], and notes what its outcome shows about the replica.
+    /// Runs one request within [`ANSWER_TIMEOUT`], and updates the replica's latest error and `is_name_accepted` from the result.
     async fn exchange<C: Connection>(
         &self,
         login: &Login,
@@ -163,13 +170,13 @@ impl Replica {
     ) -> Result<Option<C::Answer>, Failure> {
         let outcome = timeout(ANSWER_TIMEOUT, self.exchange_on_connection::<C>(login, request, answered)).await;
         let outcome = outcome.unwrap_or_else(|_| {
-            // The host may have vanished, and then its other connections look open too.
+            // Drop all idle connections after a timeout. If the host has vanished, they would still appear to be open.
             self.database.retain(&[]);
             self.signer.retain(&[]);
             Err(Failure::broken(format!("no answer within {} s", ANSWER_TIMEOUT.as_secs())))
         });
         match &outcome {
-            // A replica answers, and says "ask elsewhere", only after it has accepted the database's name.
+            // A replica sends a response, including "ask elsewhere", only after it has accepted the database name.
             Ok(Some(_)) | Err(Failure::AskElsewhere(_)) if C::PORT == DatabaseConnection::PORT => {
                 self.is_name_accepted.store(true, Ordering::Relaxed);
             }
@@ -192,7 +199,7 @@ impl Replica {
             None => C::open(&self.endpoint, login).await?,
         };
         let outcome = if answered.is_cancelled() {
-            // Opening the connection took its time, and no copy may follow a final answer.
+            // The request finished while the connection was being opened. No copy may be sent after a final response.
             None
         } else if planted(Fault::LateAnswerReused) {
             answered.run_until_cancelled(connection.exchange(request)).await
@@ -201,7 +208,7 @@ impl Replica {
         };
         match &outcome {
             None | Some(Ok(_) | Err(Failure::AskElsewhere(_))) => pool.keep(login, connection),
-            // The replica's process has probably ended, and its other connections with it.
+            // The replica's process has probably exited, so drop the idle connections to it too.
             Some(Err(Failure::Connection(_))) => pool.retain(&[]),
             Some(Err(Failure::Misconfigured(_))) => {}
         }

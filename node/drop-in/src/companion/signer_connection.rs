@@ -17,7 +17,7 @@ use crate::listener::Stream;
 use crate::secrets::Login;
 use crate::signer::ASK_ELSEWHERE;
 
-/// The size of the largest answer. The list of 20,000 accounts fits into it.
+/// The maximum size of a replica's response. It is large enough for a list of 20,000 accounts.
 const ANSWER_BYTES: usize = 1 << 20;
 
 /// An HTTP/1.1 connection whose requests carry the node's secret as their path.
@@ -29,7 +29,7 @@ pub(super) struct SignerConnection {
     _driver: JoinSet<hyper::Result<()>>,
 }
 
-/// A replica's answer to a signer's call, exactly as it was sent.
+/// A replica's response to a signer call, exactly as it was sent.
 #[derive(Debug)]
 pub(super) struct CallAnswer {
     pub(super) status: StatusCode,

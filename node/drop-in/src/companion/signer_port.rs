@@ -42,7 +42,8 @@ impl Backend for Shared {
         !self.stop.is_cancelled()
     }
 
-    /// Never asks for that: the node could send its next call at the very moment of the closing, and would not repeat it.
+    /// Never completes, so an idle connection is not closed. The node could send its next call just as the connection closes, and
+    /// would not retry it.
     async fn wants_closed(&self, _: ClientKind) {
         std::future::pending().await
     }

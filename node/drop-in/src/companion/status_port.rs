@@ -1,4 +1,4 @@
-//! The companion's `/status` and `/metrics`.
+//! Serves the companion's `/status` and `/metrics` endpoints.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::replica::Replica;
 use crate::listener::Arrival;
 use crate::signer::{HEAD_BYTES, JSON, TEXT, response};
 
-/// Answers one request, within the time that a client has for a log-in at the other ports.
+/// Serves one HTTP request. The login timeout of the other ports limits the whole exchange.
 pub(super) async fn serve(arrival: Arrival, shared: Arc<Shared>) {
     let Arrival { stream, peer, mut guest } = arrival;
     let service = service_fn(|request| std::future::ready(Ok::<_, Infallible>(respond(&request, &shared))));

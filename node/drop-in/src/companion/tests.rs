@@ -1,4 +1,5 @@
-//! A whole companion between a node and replicas whose answers each test gives by hand, in orders that real replicas cannot be made to keep.
+//! Tests of a complete companion against mock replicas. Each test supplies the responses by hand, in an order that real replicas
+//! cannot be forced to follow.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -42,14 +43,14 @@ fn endpoint(port: u16) -> Endpoint {
     Endpoint { host: "127.0.0.1".parse().unwrap(), database_port: port, signer_port: None, database_name: "db".into(), tls: None }
 }
 
-/// A request that has reached a replica, and the way to answer it.
+/// A request that a mock replica has received, with the channel for its response.
 struct Received {
     replica: usize,
     request: Vec<u8>,
     answer: oneshot::Sender<Vec<u8>>,
 }
 
-/// A companion without probes, its replicas, and a node that is logged in.
+/// The test fixture: a companion without health probes, its mock replicas, and a logged-in node.
 struct Setup {
     shared: Arc<Shared>,
     node: DatabaseConnection,
@@ -92,7 +93,8 @@ impl Setup {
         timeout(PATIENCE, self.received.recv()).await.unwrap().unwrap()
     }
 
-    /// Reads the node's next answer. Every request that a replica gets meanwhile is answered by `replicas`.
+    /// Reads the next response that the node receives. Meanwhile, the closure `replicas` responds to each request that reaches a
+    /// mock replica.
     async fn answer(&mut self, mut replicas: impl FnMut(&Received) -> Option<Vec<u8>>) -> Vec<u8> {
         let (wire, mut unanswered) = (&mut self.node.wire, Vec::new());
         loop {
@@ -117,7 +119,7 @@ async fn accept_as_replica(listener: TcpListener, replica: usize, received: mpsc
     }
 }
 
-/// Asks for no password, and answers requests in their order.
+/// Serves a connection as a mock replica, which requires no password and responds to requests in order.
 async fn serve_as_replica(mut stream: TcpStream, replica: usize, received: mpsc::Sender<Received>) -> Option<()> {
     let mut startup = vec![0; usize::try_from(stream.read_u32().await.ok()?).ok()? - 4];
     stream.read_exact(&mut startup).await.ok()?;
@@ -169,10 +171,11 @@ async fn a_late_answer_never_reaches_the_next_request() {
     other.answer.send(done("first")).unwrap();
     assert_eq!(setup.answer(|_| None).await, done("first"));
 
-    // The preferred replica cannot serve the second request, which so goes to the one that still owes the first answer.
+    // The preferred replica rejects the second request, so the companion tries the slow replica, whose first response is still
+    // outstanding.
     setup.send(&query("second")).await;
     drop(setup.next_request().await.answer.send([error("ERROR", "57P03"), ready()].concat()));
-    // Whichever replica gets the next copy, the slow one has been sent the second request by then.
+    // By the time the next copy arrives at either replica, the companion has sent the second request to the slow replica.
     let next = setup.next_request().await;
     drop(slow.send(done("first, late")));
     if next.replica == slow_replica {

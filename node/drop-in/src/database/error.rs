@@ -1,4 +1,4 @@
-//! Errors as PostgreSQL's clients know them.
+//! The errors of the database port, and their mapping to PostgreSQL's SQLSTATE codes.
 
 use alloy_primitives::Address;
 use ollin_consensus::{DropInRefusal, Duty, HoldError};
@@ -10,17 +10,17 @@ use crate::client_kind::ClientKind;
 use crate::desk::{Unavailable, is_unavailability};
 use crate::listener::CONNECTIONS;
 
-/// The SQLSTATE by which a companion learns that this replica cannot serve, and that it may ask another one.
+/// The SQLSTATE that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: &str = "57P03";
 pub(crate) const TOO_MANY_CONNECTIONS: &str = "53300";
 pub(crate) const WRONG_PASSWORD: &str = "28P01";
-/// The SQLSTATE by which a companion refuses another companion.
+/// The SQLSTATE with which a companion rejects a request from another companion.
 pub(crate) const NO_REPLICA: &str = "08004";
 
-/// Why a statement or a connection is refused.
+/// An error for which the database port rejects a statement or a connection.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SqlError {
-    #[error("Ollin answers the statements of official nodes of {family}, and this is none: {beginning}")]
+    #[error("Ollin answers the statements of official nodes of {family}, and this is not one of them: {beginning}")]
     Statement { family: Family, beginning: String },
     #[error("Ollin is no SQL database, and answers little beyond the statements of official nodes; not this one: {beginning}")]
     NotOfANode { beginning: String },
@@ -32,7 +32,7 @@ pub(crate) enum SqlError {
     Count { found: usize, expected: usize },
     #[error("the node is on rollup {found}, and this cluster signs for rollup {bound}: each rollup needs a cluster of its own")]
     OtherRollup { found: Address, bound: Address },
-    #[error("no transaction is begun here: nothing in the signing log can be migrated or dropped")]
+    #[error("no transaction can be started here: nothing in the signing log can be migrated or dropped")]
     ReadOnly,
     #[error("the signature for {0} must not be used: its slot is closed, or its attester is frozen")]
     Withdrawn(Duty),
@@ -42,7 +42,7 @@ pub(crate) enum SqlError {
     DropIn(#[from] DropInRefusal),
     #[error(transparent)]
     Log(#[from] HoldError),
-    #[error("wrong user or password: they are a line of OLLIN_PORTS_SECRET_FILE")]
+    #[error("wrong user or password: they must match a line of OLLIN_PORTS_SECRET_FILE")]
     Login,
     #[error("this port demands TLS: add sslmode=verify-full to the URL")]
     NoTls,
@@ -68,15 +68,16 @@ pub(crate) enum SqlError {
 }
 
 impl SqlError {
-    pub(crate) const NO_FRAME: Self = Self::Protocol("no frame of the PostgreSQL protocol, version 3");
-    pub(crate) const NO_QUERY: Self = Self::Protocol("a frame that belongs to no query");
+    pub(crate) const NO_FRAME: Self = Self::Protocol("not a valid frame of the PostgreSQL protocol, version 3");
+    pub(crate) const NO_QUERY: Self = Self::Protocol("unexpected frame outside a query");
 
-    /// For status and metrics.
+    /// Returns the short reason code under which the status and the metrics count this error.
     pub(super) const fn reason(&self) -> &'static str {
         self.class().1
     }
 
-    /// `severity` is `ERROR`, or `FATAL` where the connection ends.
+    /// Builds the `ErrorResponse` frame for this error. `severity` is `FATAL` if the connection is about to be closed, and
+    /// `ERROR` otherwise.
     pub(crate) fn response(&self, severity: &str, client: ClientKind) -> PgWireBackendMessage {
         let message = self.to_string();
         let hint = matches!(self, Self::Statement { .. } | Self::NotOfANode { .. })
@@ -85,13 +86,13 @@ impl SqlError {
         PgWireBackendMessage::ErrorResponse(ErrorResponse::new(fields.map(|(code, text)| (code, text.to_owned())).collect()))
     }
 
-    /// Returns the SQLSTATE that such a client gets.
+    /// Returns the SQLSTATE for the given kind of client.
     fn code(&self, client: ClientKind) -> &'static str {
         let is_unavailable = matches!(self, Self::Unavailable(_)) || matches!(self, Self::Log(error) if is_unavailability(error));
         if is_unavailable && client == ClientKind::Companion { ASK_ELSEWHERE } else { self.class().0 }
     }
 
-    /// Returns the SQLSTATE for a direct client, and the reason.
+    /// Returns the SQLSTATE for a client that is not a companion, and the reason code for the status and the metrics.
     const fn class(&self) -> (&'static str, &'static str) {
         match self {
             Self::Statement { .. } => ("0A000", "statement"),

@@ -1,4 +1,6 @@
-//! What each statement does. No delete withdraws protection: only the watermark forgets.
+//! Executes the recognised SQL statements against the signing log.
+//!
+//! No `DELETE` removes slashing protection. Records are removed only when the watermark passes them.
 
 use alloy_primitives::Address;
 use ollin_protocol::official::Family;
@@ -11,11 +13,12 @@ use super::session::{Answer, Portal};
 use super::statement::Statement;
 use crate::desk::{Desk, Unavailable};
 
-/// Duties that the guide's queries look at: an hour of a whole committee is some 3,000.
+/// The maximum number of recent duties that the monitoring queries from Aztec's high-availability guide scan. A whole committee
+/// has about 3,000 duties per hour.
 const LISTED: usize = 20_000;
 const NOTHING_DELETED: Answer = Answer::Done("DELETE 0");
 
-/// Executes a companion's probe, which succeeds only while this replica would take an insert.
+/// Executes a companion's health probe, which succeeds only while this replica would accept an `INSERT`.
 pub(super) async fn probe(desk: &Desk, portal: &Portal) -> Result<Answer, SqlError> {
     desk.availability()?;
     execute(desk, portal).await
@@ -36,10 +39,11 @@ pub(super) async fn execute(desk: &Desk, portal: &Portal) -> Result<Answer, SqlE
             let (signature, held) = (parameters.signature()?, parameters.held()?);
             let is_taken = held.rollup == desk.chain()?.rollup && desk.update(held.duty, signature).await?;
             if !is_taken {
-                // A replica that has halted meanwhile cannot tell whether the signature is withdrawn, so a companion may ask another.
+                // If this replica has halted meanwhile, it cannot tell whether the signature may be used. Report it as
+                // unavailable, so that a companion may try another replica.
                 desk.log.ready().map_err(Unavailable::from)?;
             }
-            // A node of 4.x uses its signature after `UPDATE 0`, and throws it away after an error.
+            // A 4.x node still uses its signature after `UPDATE 0`. Only an error makes it discard the signature.
             if !is_taken && family == Family::V4 && desk.log.is_withdrawn(&held.duty) {
                 return Err(SqlError::Withdrawn(held.duty));
             }
@@ -52,7 +56,7 @@ pub(super) async fn execute(desk: &Desk, portal: &Portal) -> Result<Answer, SqlE
         }
         Statement::DeleteOtherRollups => require_rollup(desk, parameters.rollup()?).map(|()| NOTHING_DELETED)?,
         Statement::DeleteStuck => {
-            // It comes every two slots, duties or not: a sign of life.
+            // A node sends this cleanup statement every two slots even without duties, so it serves as a heartbeat.
             desk.hear(&parameters.node()?);
             NOTHING_DELETED
         }

@@ -1,4 +1,4 @@
-//! Hostile frames, log-ins, statements and parameters.
+//! Fuzz tests for the database port's frames, logins, statements and parameters.
 
 use alloy_primitives::{Address, B256};
 use bytes::{Bytes, BytesMut};
@@ -19,7 +19,8 @@ use crate::client_kind::ClientKind;
 use crate::desk::Inserted;
 use crate::secrets::Login;
 
-/// pgwire reserves room for as many parameters as a `Bind` announces: up to 65,535 of 32 bytes, for a moment.
+/// The extra memory, in bytes, that a fuzz case may allocate. pgwire briefly allocates 32 bytes for each parameter that a `Bind`
+/// announces, up to 65,535 of them.
 pub(crate) const ANNOUNCED: usize = 3 << 20;
 
 fn encoded(messages: impl IntoIterator<Item = Frontend>) -> Vec<u8> {
@@ -43,7 +44,7 @@ pub(crate) fn statement_frames() -> impl Iterator<Item = Vec<u8>> {
     })
 }
 
-/// Returns the bytes that a replica sends for these frames, with one made-up row for each statement.
+/// Returns the bytes that a replica would send in response to `frames`, with one dummy row for each statement.
 pub(crate) fn answers_of_a_replica(frames: &[u8]) -> BytesMut {
     let (mut inbox, mut answers) = (BytesMut::from(frames), BytesMut::new());
     let mut session = Session::new(ClientKind::Direct, Names::default());

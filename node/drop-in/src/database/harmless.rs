@@ -1,8 +1,9 @@
-//! Statements that people, drivers and health checks send to any PostgreSQL. They read nothing of the signing log and change nothing.
+//! Handles the statements that people, drivers and health checks send to any PostgreSQL server, such as `SELECT 1`. These
+//! statements do not read the signing log and change nothing.
 
 use pgwire::api::Type;
 
-/// The settings that a client is told when it logs in. libpq's `target_session_attrs` reads the last two.
+/// The server settings that are sent to a client at login. libpq reads the last two to evaluate `target_session_attrs`.
 pub(super) const REPORTED_SETTINGS: [(&str, &str); 9] = [
     ("server_version", "15.0 (Ollin)"),
     ("server_encoding", "UTF8"),
@@ -14,35 +15,35 @@ pub(super) const REPORTED_SETTINGS: [(&str, &str); 9] = [
     ("default_transaction_read_only", "off"),
     ("in_hot_standby", "off"),
 ];
-/// The settings that only `SHOW` tells.
+/// The server settings that are not sent at login, but can be read with `SHOW`.
 const OTHER_SETTINGS: [(&str, &str); 4] = [
     ("transaction_read_only", "off"),
     ("transaction_isolation", "read committed"),
     ("server_version_num", "150000"),
     ("search_path", "public"),
 ];
-/// The tables that the migrations of an official node make.
+/// The tables that an official node's database migrations create.
 const TABLES: [&str; 3] = ["pgmigrations", "schema_version", "validator_duties"];
-/// The number of values in one `SELECT`.
+/// The maximum number of values in one `SELECT`.
 const VALUES: usize = 16;
 
-/// The names under which a client has logged in.
+/// The user name and the database name with which a client logged in.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Names {
     pub(super) user: String,
     pub(super) database: String,
 }
 
-/// The answer to a harmless statement.
+/// A recognised statement that neither reads nor changes the signing log, together with its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Harmless {
     /// The statement is empty, or only a comment.
     Empty,
-    /// A command that has no effect here, with its tag.
+    /// The statement is a command without effect here, such as `SET`. The value is the command tag to return.
     Command(&'static str),
-    /// One row of values.
+    /// The statement returns one row with these values.
     Values(Vec<Value>),
-    /// The list of tables that `psql` shows for `\dt`.
+    /// The statement is the query with which `psql` lists tables for `\dt`.
     Tables,
 }
 
@@ -51,12 +52,12 @@ pub(super) enum Harmless {
 pub(super) struct Value {
     column: String,
     kind: Type,
-    /// `None` stands for the time at which the statement is executed.
+    /// The value as text. `None` stands for the time at which the statement is executed.
     text: Option<String>,
 }
 
 impl Harmless {
-    /// Recognises a statement, whatever its case, comments and white space.
+    /// Parses a harmless statement, ignoring case, comments and white space. Returns `None` for any other statement.
     pub(super) fn of(text: &str, names: &Names) -> Option<Self> {
         let text = normalized(text);
         let (first, rest) = text.split_once(' ').unwrap_or((&text, ""));
@@ -77,7 +78,7 @@ impl Harmless {
         }
     }
 
-    /// Returns the names and types of the answer's columns.
+    /// Returns the names and types of the result's columns.
     pub(super) fn columns(&self) -> Vec<(&str, Type)> {
         match self {
             Self::Empty | Self::Command(_) => Vec::new(),
@@ -86,7 +87,7 @@ impl Harmless {
         }
     }
 
-    /// Returns the answer's rows. `now` is the present in UTC, as PostgreSQL writes a timestamp.
+    /// Returns the result's rows. `now` is the current UTC time in PostgreSQL's timestamp format.
     pub(super) fn rows(&self, now: &str) -> Vec<Vec<Option<String>>> {
         match self {
             Self::Empty | Self::Command(_) => Vec::new(),
@@ -99,7 +100,7 @@ impl Harmless {
 }
 
 impl Value {
-    /// Reads one item of a `SELECT`: an expression, and perhaps `AS` and a name.
+    /// Parses one item of a `SELECT` list: an expression, optionally followed by `AS` and a name.
     fn of(item: &str, names: &Names) -> Option<Self> {
         let (expression, alias) =
             item.split_once(" as ").map_or((item, None), |(left, right)| (left, Some(right.trim_matches('"'))));
@@ -125,10 +126,11 @@ impl Value {
     }
 }
 
-/// Tells whether an unknown statement may come from an official node of another release, which would then lose its duties.
+/// Checks whether an unknown statement may come from an unsupported release of the official node, which would then miss its
+/// duties.
 ///
-/// A node passes its values as parameters, and changes its tables. A person who reads a table, and a tool that reads the catalogue,
-/// put no duty at risk.
+/// A node passes its values as parameters and writes to its tables. A person who reads a table, or a tool that reads the system
+/// catalogue, puts no duty at risk.
 pub(super) fn looks_like_a_nodes(text: &str) -> bool {
     let lower = text.to_ascii_lowercase();
     let has_word =
@@ -143,7 +145,8 @@ fn setting(name: &str) -> Option<Value> {
     Some(Value { column: (*column).to_owned(), kind: Type::TEXT, text: Some((*text).to_owned()) })
 }
 
-/// Recognises the query of `\dt` and `\d` without a pattern. Its middle differs between the releases of `psql`.
+/// Checks whether this is the query that `psql` sends for `\dt` or `\d` without a pattern. Only fragments are compared, because
+/// the query differs between `psql` releases.
 fn lists_tables(select: &str) -> bool {
     select.starts_with(r#"n.nspname as "schema", c.relname as "name", case c.relkind"#)
         && select.contains(r#"as "owner" from pg_class c"#)
@@ -151,7 +154,8 @@ fn lists_tables(select: &str) -> bool {
         && !select.contains("operator(")
 }
 
-/// Returns the text with single spaces and in lower case outside of strings, without comments, `pg_catalog.` and the last semicolons.
+/// Normalises an SQL text. It collapses white space, lower-cases everything outside string literals, and removes comments,
+/// `pg_catalog.` and trailing semicolons.
 fn normalized(text: &str) -> String {
     let (mut kept, mut rest, mut is_in_string) = (String::new(), text, false);
     while let Some(character) = rest.chars().next() {

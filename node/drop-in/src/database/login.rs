@@ -1,4 +1,4 @@
-//! From a connection to a client that is known: TLS, SCRAM-SHA-256, the database's name.
+//! Logs a client in at the database port: negotiates TLS, authenticates with SCRAM-SHA-256, and checks the database name.
 
 use std::io;
 use std::time::Duration;
@@ -22,23 +22,27 @@ use crate::client_kind::ClientKind;
 use crate::listener::Access;
 use crate::secrets::Login;
 
-/// Before a wrong password is answered.
+/// The delay before the response to a wrong password.
 const PENALTY: Duration = Duration::from_secs(1);
 
-/// A client whose log-in has succeeded.
+/// A client whose login has succeeded.
 pub(super) struct LoggedIn {
-    /// The secret that it has proven; `None` where the ports have no secrets.
+    /// The login with which the client authenticated, or `None` if no secrets file is configured.
     pub(super) login: Option<Login>,
     pub(super) kind: ClientKind,
     pub(super) names: Names,
 }
 
-/// The name of a cluster's database, by which a node never strays to another cluster behind the same host name.
+/// Returns the name of a cluster's database, which is derived from the cluster id.
+///
+/// The name is checked at login, so a node cannot accidentally use another cluster behind the same host name.
 pub fn database_name(cluster_id: &str) -> String {
     format!("ollin-{cluster_id:.8}")
 }
 
-/// Answers the requests for encryption. Exactly their bytes are read, so that nothing sent in the clear counts as sent under TLS.
+/// Handles the client's requests for encryption, and starts TLS if it is both requested and configured.
+///
+/// Only the eight bytes of each request are read, so that plaintext sent after it is never treated as if it had arrived over TLS.
 pub(super) async fn negotiate(mut stream: TcpStream, tls: Option<&TlsAcceptor>) -> Option<Wire> {
     let mut head = [0; 8];
     loop {
@@ -57,13 +61,14 @@ pub(super) async fn negotiate(mut stream: TcpStream, tls: Option<&TlsAcceptor>) 
     }
 }
 
-/// Reads the start-up frame, and has the client prove its secret.
+/// Reads the startup frame, authenticates the client and checks the database name.
 pub(super) async fn log_in(wire: &mut Wire, access: &Access, database: &str) -> Result<LoggedIn, Ended> {
-    // The only other frame that can come first cancels a statement, and none takes long.
+    // The only other valid first frame is a cancel request. It is ignored, because no statement runs for long.
     let Frontend::Startup(startup) = wire.receive().await? else { return Err(Ended::Closed) };
     wire.stage = Stage::Password;
     if access.tls.is_some() && !wire.is_encrypted {
-        // HAProxy's `pgsql-check` has no TLS, and passes when it is asked for a password. SCRAM's first message tells nothing of one.
+        // Request a password before rejecting the client. HAProxy's `pgsql-check` uses no TLS, and passes once it sees that
+        // request. SCRAM's first message reveals nothing about the password.
         ask(wire, Authentication::SASL(vec![SCRAM_SHA_256_METHOD.to_owned()])).await?;
         return Err(SqlError::NoTls.into());
     }

@@ -1,4 +1,4 @@
-//! A statement's parameters, from text to types that cannot be wrong.
+//! Parses the text parameters of an SQL statement into validated types.
 
 use std::str::FromStr;
 
@@ -17,19 +17,20 @@ const INDEX: (&str, &str) = ("block_index_within_checkpoint", "0 to 2^31-1 for a
 const DUTY_TYPE: (&str, &str) =
     ("duty_type", "BLOCK_PROPOSAL, CHECKPOINT_PROPOSAL, ATTESTATION, ATTESTATIONS_AND_SIGNERS, GOVERNANCE_VOTE or SLASHING_VOTE");
 
-/// Reads parameters in their order. No error repeats a value.
+/// A reader that parses a statement's parameters in order. Its errors never include a parameter's value.
 pub(super) struct Parameters<'a>(std::slice::Iter<'a, Option<Bytes>>);
 
-/// The parameters of an insert.
+/// The parsed parameters of an official node's `INSERT`.
 #[derive(Debug)]
 pub(super) struct InsertParameters {
     pub(super) rollup: Address,
     pub(super) insert: Insert,
-    /// Block number and, in 5/6, checkpoint number: repeated in the row, and no part of a duty.
+    /// The block number and, for nodes of 5 and 6, the checkpoint number. They are echoed in the result row, but do not identify
+    /// the duty.
     pub(super) numbers: Vec<u64>,
 }
 
-/// What an update and a delete name.
+/// The parameters with which an `UPDATE` or a `DELETE` identifies a duty and the node's lock on it.
 pub(super) struct Held {
     pub(super) rollup: Address,
     pub(super) duty: Duty,
@@ -59,7 +60,8 @@ impl<'a> Parameters<'a> {
         Ok(Held { rollup, duty: Duty { slot, kind, attester }, token: self.token()? })
     }
 
-    /// `None` for text that is no signature, and so is not the attester's.
+    /// Parses the signature parameter. Text that is not a well-formed signature yields `None`, and is treated like a wrong
+    /// signature.
     pub(super) fn signature(&mut self) -> Result<Option<Signature>, SqlError> {
         self.next(("signature", "text"), |text| Some(hexadecimal(text)))
     }
@@ -93,7 +95,7 @@ impl<'a> Parameters<'a> {
     }
 }
 
-/// The official name of a kind of duty.
+/// Returns the value that official nodes use for this kind of duty in the `duty_type` column.
 pub(super) const fn duty_type(kind: DutyKind) -> &'static str {
     match kind {
         DutyKind::BlockProposal { .. } => "BLOCK_PROPOSAL",

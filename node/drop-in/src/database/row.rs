@@ -1,4 +1,4 @@
-//! The log's records as rows of the table `validator_duties`, all values as text.
+//! Formats records of the signing log as rows of the official `validator_duties` table, with all values as text.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,11 +11,13 @@ use crate::desk::{Insert, Inserted};
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// `None` is NULL.
+/// One result row, with each value as text. `None` is SQL's NULL.
 pub(super) type Row = Vec<Option<String>>;
 
-/// The answer to an insert. Whatever a node must leave alone for good is `signed`, and no error: after an error it throws away the
-/// signatures of all its attesters in that attestation.
+/// Builds the result row for an official node's `INSERT`.
+///
+/// A duty that the node must never sign is reported with the status `signed` rather than as an error. After an error, the node
+/// would discard the signatures of all its attesters for that attestation.
 pub(super) fn inserted(asked: &InsertParameters, inserted: &Inserted, now_ms: u64) -> Row {
     let Insert { duty, hash, node, token } = &asked.insert;
     let (status, record) = match inserted {
@@ -32,7 +34,7 @@ pub(super) fn inserted(asked: &InsertParameters, inserted: &Inserted, now_ms: u6
         (_, None) => ("ollin: not claimed here by an official node".to_owned(), String::new(), "f"),
     };
     let hash = if let Inserted::OtherRoot(record) = inserted { record.hash.unwrap_or(*record.root.get()) } else { *hash };
-    // Only what would be granted now shows its signature (safety rule R4).
+    // Reveal the signature only if the same claim would be granted now (safety rule R4).
     let signature = if let Inserted::Signed(record) = inserted { record.signature.map(|one| one.to_string()) } else { None };
     let index = if let DutyKind::BlockProposal { index } = duty.kind { index.to_string() } else { "-1".to_owned() };
     let started = timestamp(holder.map_or(now_ms, |holder| holder.since_ms));
@@ -45,7 +47,7 @@ pub(super) fn inserted(asked: &InsertParameters, inserted: &Inserted, now_ms: u6
     row
 }
 
-/// The ten duties that were begun last.
+/// Returns the rows of the ten duties that nodes started most recently.
 pub(super) fn latest(duties: &[(Duty, DutyRecord)]) -> Vec<Row> {
     let mut held: Vec<_> = duties.iter().filter_map(|(duty, record)| Some((duty, record, record.held_by()?))).collect();
     held.sort_by_key(|(_, _, holder)| Reverse(holder.since_ms));
@@ -63,7 +65,7 @@ pub(super) fn latest(duties: &[(Duty, DutyRecord)]) -> Vec<Row> {
     rows.collect()
 }
 
-/// How many duties of each type each node has begun and signed in the last hour.
+/// Returns one row per duty type and node, with the number of duties that the node started and signed in the last hour.
 pub(super) fn by_node(duties: &[(Duty, DutyRecord)], now_ms: u64) -> Vec<Row> {
     let mut counts = BTreeMap::<_, (u64, u64)>::new();
     for (duty, record) in duties {
@@ -78,7 +80,7 @@ pub(super) fn by_node(duties: &[(Duty, DutyRecord)], now_ms: u64) -> Vec<Row> {
     values.map(|values| values.map(Some).into()).collect()
 }
 
-/// In UTC.
+/// Formats Unix time in milliseconds as a PostgreSQL timestamp in UTC.
 pub(super) fn timestamp(ms: u64) -> Option<String> {
     let at = OffsetDateTime::from_unix_timestamp_nanos(i128::from(ms) * 1_000_000).ok()?;
     Some(format!("{} {:02}:{:02}:{:02}.{:03}", at.date(), at.hour(), at.minute(), at.second(), at.millisecond()))

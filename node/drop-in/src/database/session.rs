@@ -1,4 +1,4 @@
-//! The simple and the extended query protocol, as a state machine without IO.
+//! Implements PostgreSQL's simple and extended query protocols as a state machine without IO.
 
 use std::collections::BTreeMap;
 
@@ -20,39 +20,40 @@ use super::statement::Statement;
 use crate::activity::excerpt;
 use crate::client_kind::ClientKind;
 
-/// Prepared statements of a connection, and bytes of the name of one. Official nodes use the unnamed one alone.
+/// The maximum number of prepared statements per connection. Official nodes use only the unnamed statement.
 const PREPARED: usize = 64;
 const NAME_BYTES: usize = 63;
 const NO_PORTAL: SqlError = SqlError::Protocol("nothing is bound to that portal");
 
-/// What a connection has prepared and bound.
+/// The protocol state of one database connection, including its prepared statements and its portal.
 pub(super) struct Session {
     client: ClientKind,
     names: Names,
     prepared: BTreeMap<Option<String>, Statement>,
-    /// The last one that was bound, with its name. It is executed once.
+    /// The most recently bound portal and its name. A portal can be executed only once.
     portal: Option<(Option<String>, Portal)>,
     mode: Mode,
 }
 
-/// A statement with as many parameters as it takes.
+/// A statement with its parameter values, ready to execute. PostgreSQL calls this a portal.
 pub(super) struct Portal {
     pub(super) family: Family,
     pub(super) statement: Statement,
     pub(super) values: Vec<Option<Bytes>>,
 }
 
-/// What the caller does after a frame. After `Execute`, and after an error, it calls [`Session::conclude`].
+/// The caller's next step after the session has processed a frame. After `Execute`, and after an error, the caller must call
+/// [`Session::conclude`].
 pub(super) enum Next {
     Read,
     Execute(Portal),
     End,
 }
 
-/// What a statement came to.
+/// The result of a successfully executed statement.
 pub(super) enum Answer {
     Rows(Vec<Row>),
-    /// The command tag, such as `DELETE 0`.
+    /// The statement returned no rows. The value is its command tag, such as `DELETE 0`.
     Done(&'static str),
     /// The statement was empty.
     Empty,
@@ -60,12 +61,12 @@ pub(super) enum Answer {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
-    /// No frame has come since the last `ReadyForQuery`.
+    /// No frame has arrived since the last `ReadyForQuery`.
     Ready,
     Extended,
-    /// A `Query` is under way, which needs no `Sync`.
+    /// A simple `Query` is in progress. It completes without a `Sync`.
     Simple,
-    /// Everything up to the next `Sync` is skipped.
+    /// An error occurred, so all frames up to the next `Sync` are skipped.
     Failed,
 }
 
@@ -136,14 +137,14 @@ impl Session {
     fn ready(&mut self, out: &mut Vec<Backend>) {
         (self.mode, self.portal) = (Mode::Ready, None);
         if self.client == ClientKind::Companion {
-            // The next request on this connection may come from another connection of the node.
+            // A companion pools its connections, so the next request may come from a different connection of the node.
             self.prepared.clear();
         }
         out.push(Backend::ReadyForQuery(ReadyForQuery::new(TransactionStatus::Idle)));
     }
 
     fn parse(&mut self, parse: Parse, family: Family) -> Result<Backend, SqlError> {
-        // A refused text must not leave the one before it under its name.
+        // Remove the old statement first, so that it does not stay prepared under this name if the new text is rejected.
         self.prepared.remove(&parse.name);
         if self.prepared.len() >= PREPARED || parse.name.as_ref().is_some_and(|name| name.len() > NAME_BYTES) {
             return Err(SqlError::Protocol("too many prepared statements, or too long a name"));

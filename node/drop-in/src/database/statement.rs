@@ -1,4 +1,5 @@
-//! The statements that are understood, by their very text: a release that changes one may have changed its meaning.
+//! Recognises the supported SQL statements by their exact text. If a release of the official node changes a statement's text, its
+//! meaning may have changed too.
 //!
 //! Source: npm @aztec/validator-ha-signer 4.1.2 and aztec-node v6, `src/db/schema.ts`; npm node-pg-migrate 8.0.4, its runner; the checks
 //! of Aztec's guide "High Availability Sequencers".
@@ -10,7 +11,7 @@ use pgwire::api::Type;
 
 use super::harmless::Harmless;
 
-/// What a text means.
+/// An SQL statement that the database port supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Statement {
     Insert,
@@ -24,13 +25,13 @@ pub(super) enum Statement {
     Begin,
     LatestDuties,
     DutiesByNode,
-    /// One value that never changes.
+    /// The statement is a query that always returns this single value in this column.
     Constant(&'static Column, &'static str),
-    /// A statement of a person or a tool, which no node sends.
+    /// The statement comes from a person or a tool, such as `SELECT 1`. No node sends it.
     Harmless(Arc<Harmless>),
 }
 
-/// A column's name, and the type that decides what JavaScript makes of its text.
+/// A column's name and PostgreSQL type. The type determines how the node's JavaScript driver converts the text.
 pub(super) type Column = (&'static str, Type);
 
 static LOCKED: Column = ("lockObtained", Type::BOOL);
@@ -38,7 +39,7 @@ static UNLOCKED: Column = ("lockReleased", Type::BOOL);
 static TABLE: Column = ("table_name", Type::NAME);
 static CONSTRAINT: Column = ("constraint_name", Type::NAME);
 
-/// The columns of the insert's row; 4.x lacks `checkpoint_number`.
+/// The columns of the row that an `INSERT` returns. The 4.x schema has no `checkpoint_number`.
 const ROW: [Column; 16] = [
     ("rollup_address", Type::VARCHAR),
     ("validator_address", Type::VARCHAR),
@@ -59,7 +60,8 @@ const ROW: [Column; 16] = [
 ];
 
 impl Statement {
-    /// Recognises a statement of a node, or a query of the manual. White space and the last semicolon make no difference.
+    /// Recognises a statement of an official node, or a monitoring query from Aztec's high-availability guide. Differences in
+    /// white space and trailing semicolons are ignored.
     pub(super) fn of(text: &str, family: Family) -> Option<Self> {
         let text = text.trim_end().trim_end_matches(';');
         let found = texts(family).iter().find(|(_, known)| text.split_ascii_whitespace().eq(known.split(' ')));
@@ -78,7 +80,7 @@ impl Statement {
         }
     }
 
-    /// Empty for a statement that returns no rows.
+    /// Returns the names and types of the result's columns. The list is empty for a statement that returns no rows.
     pub(super) fn columns(&self, family: Family) -> Vec<(&str, Type)> {
         let text = |name| (name, Type::VARCHAR);
         match self {
@@ -107,7 +109,7 @@ impl Statement {
     }
 }
 
-/// A family's statements, the most frequent first.
+/// Returns the statements supported for a family of official nodes, with their SQL texts, the most frequent first.
 pub(super) fn texts(family: Family) -> &'static [(Statement, String)] {
     static V4: LazyLock<Vec<(Statement, String)>> = LazyLock::new(|| table(Family::V4));
     static V5: LazyLock<Vec<(Statement, String)>> = LazyLock::new(|| table(Family::V5));
@@ -184,7 +186,7 @@ fn insert(family: Family) -> String {
     )
 }
 
-/// The condition that names a duty, by the numbers of its parameters.
+/// Returns the SQL condition that selects one duty. The arguments are the numbers of the `$n` placeholders.
 fn duty([rollup, attester, slot, kind, index]: [u8; 5]) -> String {
     format!(
         "rollup_address = ${rollup} AND validator_address = ${attester} AND slot = ${slot} AND duty_type = ${kind} \

@@ -1,4 +1,7 @@
-//! Frames in and out. pgwire reads and writes them; its own server takes a gigabyte from a stranger, so their size is judged here.
+//! Reads and writes PostgreSQL frames on a connection.
+//!
+//! pgwire encodes and decodes the frames. This module limits their size, because pgwire's own server accepts up to a gigabyte
+//! from an unauthenticated client.
 
 use std::io;
 use std::time::Duration;
@@ -15,23 +18,23 @@ use crate::listener::Stream;
 pub(crate) const FRAME_BYTES: usize = 64 << 10;
 const GUEST_FRAME_BYTES: usize = 8 << 10;
 const READ_BYTES: usize = 4 << 10;
-/// Answers that are gathered for one write.
+/// The number of queued outgoing frames at which they are written, even if more requests are waiting.
 const OUTBOX: usize = 64;
-/// How long a client may leave its answers unread.
+/// The timeout for a write, which expires if the client does not read its responses.
 const WRITE: Duration = Duration::from_secs(10);
 
 /// A connection that carries PostgreSQL's frames.
 pub(crate) struct Wire {
     stream: Box<dyn Stream>,
-    /// The bytes that were read and not yet used.
+    /// The bytes that have been received but not yet consumed.
     pub(crate) inbox: BytesMut,
-    /// Written before the next wait for the client.
+    /// The queued outgoing frames. They are written before the next wait for client data.
     pub(crate) outbox: Vec<PgWireBackendMessage>,
     pub(super) stage: Stage,
     pub(super) is_encrypted: bool,
 }
 
-/// How far a client has come, which decides how its bytes are read.
+/// The protocol phase of a connection, which determines the frame format and the size limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     Startup,
@@ -39,15 +42,15 @@ pub(super) enum Stage {
     Statements,
 }
 
-/// Why a conversation is over.
+/// The reason why a database connection ends.
 pub(crate) enum Ended {
-    /// There is nobody to tell.
+    /// The connection is closed or broken, or ends without an error message to the client.
     Closed,
     Fatal(SqlError),
 }
 
 impl Wire {
-    /// `read` is what has been taken from the stream already.
+    /// Wraps a stream. `read` holds any bytes that were already read from it.
     pub(crate) fn new(stream: impl Stream + 'static, read: &[u8]) -> Self {
         Self { stream: Box::new(stream), inbox: read.into(), outbox: Vec::new(), stage: Stage::Startup, is_encrypted: false }
     }
@@ -65,7 +68,7 @@ impl Wire {
         }
     }
 
-    /// Adds at least one byte to the inbox. The end of the stream is an error.
+    /// Reads at least one more byte into the inbox. The end of the stream is an error.
     pub(crate) async fn read_more(&mut self) -> io::Result<()> {
         self.inbox.reserve(READ_BYTES);
         match self.stream.read_buf(&mut self.inbox).await? {
@@ -89,7 +92,7 @@ impl Wire {
         timeout(WRITE, write).await?
     }
 
-    /// Says why the connection ends, if the client is still there.
+    /// Sends a fatal error to the client, if it is still connected, and closes the connection.
     pub(super) async fn dismiss(mut self, error: &SqlError) {
         self.outbox.push(error.response("FATAL", ClientKind::Direct));
         if self.flush().await.is_ok() {
@@ -98,9 +101,9 @@ impl Wire {
     }
 }
 
-/// Takes the next frame off `inbox`, if it is there whole.
+/// Removes and returns the next frame from `inbox`, or returns `None` if the frame is still incomplete.
 pub(super) fn decode(inbox: &mut BytesMut, stage: Stage) -> Result<Option<PgWireFrontendMessage>, SqlError> {
-    // Only the first frame has no type in front of its length.
+    // Every frame except the startup frame has a type byte before its length.
     let Some(length) = inbox.get(usize::from(stage != Stage::Startup)..).and_then(<[u8]>::first_chunk) else { return Ok(None) };
     let bytes = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
     let limit = if stage == Stage::Statements { FRAME_BYTES } else { GUEST_FRAME_BYTES };

@@ -1,4 +1,4 @@
-//! An official node's insert: a claim, or a look at another node's.
+//! Handles an official node's `INSERT`, which either claims a duty or returns the state of another node's claim.
 
 use std::time::{Duration, Instant};
 
@@ -10,13 +10,14 @@ use tokio::time::sleep;
 use super::Desk;
 use super::refusal::FinalRefusal;
 
-/// How long an insert waits for its slot to come within the horizon.
+/// The maximum time that an `INSERT` waits for its slot to come within the horizon, the newest slot that may be claimed.
 const EARLY: Duration = Duration::from_secs(2);
 const EARLY_PAUSE: Duration = Duration::from_millis(25);
-/// The time after which a holder that has recorded nothing counts as silent. A waiting node gives up after 3 s.
+/// The time after which a duty's holder that has reported no signature counts as silent, so that another node may take over. A
+/// waiting node gives up after 3 s.
 const SILENT: Duration = Duration::from_secs(2);
 
-/// What a node wants to sign.
+/// An official node's request to sign a message hash for a duty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Insert {
     pub(crate) duty: Duty,
@@ -25,22 +26,25 @@ pub(crate) struct Insert {
     pub(crate) token: Token,
 }
 
-/// What it is told.
+/// The outcome of an official node's `INSERT`.
 #[derive(Debug)]
 pub(crate) enum Inserted {
-    /// It may sign.
+    /// The node may sign.
     Granted,
-    /// Another node is signing the same.
+    /// Another node is currently signing the same root.
     Held(DutyRecord),
-    /// The same is signed.
+    /// The same root has already been signed.
     Signed(DutyRecord),
-    /// The duty is bound to another root, signed or not.
+    /// The duty is bound to a different root, which may or may not have been signed.
     OtherRoot(DutyRecord),
     Refused(FinalRefusal),
 }
 
 impl Desk {
-    /// An error is what may pass: no leader, no quorum, a slot beyond the horizon.
+    /// Handles a node's `INSERT`, and counts the outcome.
+    ///
+    /// A permanent refusal is returned as `Inserted::Refused`. An `Err` is a condition that may be temporary, such as no leader,
+    /// no quorum, or a slot beyond the horizon.
     pub(crate) async fn insert(&self, insert: &Insert) -> Result<Inserted, HoldError> {
         self.hear(&insert.node);
         let inserted = self.decide(insert).await?;
@@ -80,7 +84,8 @@ impl Desk {
                     self.grants.put(duty, grant);
                     return Ok(Inserted::Granted);
                 }
-                // This replica has now applied as much as the leader had, so its own state shows who won, or why nobody may.
+                // This replica has now caught up with the leader's state at the refusal. Its own state therefore shows which node
+                // holds the duty, or why no node may have it.
                 Err(LogError::Refused(HoldRefusal::Held | HoldRefusal::OtherRoot)) => {
                     if let Some(refusal) = self.builder_refusal(&hold, &root) {
                         return Ok(Inserted::Refused(refusal));
@@ -95,7 +100,11 @@ impl Desk {
         }
     }
 
-    /// The answers that permit nothing need no entry, so that the polls of waiting nodes cost the log nothing.
+    /// Returns the outcome of an `INSERT` if local state is enough to decide it, or `None` if the duty must be claimed in the
+    /// log.
+    ///
+    /// Only outcomes that do not permit signing are decided locally. Nodes that poll while they wait therefore add no log
+    /// entries.
     fn without_log(&self, insert: &Insert, root: SigningRoot, record: Option<DutyRecord>) -> Option<Inserted> {
         if record.as_ref().is_some_and(|record| record.root != root) {
             return record.map(Inserted::OtherRoot);
@@ -105,7 +114,7 @@ impl Desk {
         }
         let record = record.filter(|_| self.log.refusal(&insert.duty, &root).is_none())?;
         match record.held_by() {
-            // Its first answer was lost on the way.
+            // The holder is retrying because the response to its first `INSERT` was lost.
             Some(holder) if holder.token == insert.token => None,
             _ if is_for_every_node(insert.duty.kind) => None,
             _ if record.signature.is_some() => Some(Inserted::Signed(record)),
@@ -115,14 +124,19 @@ impl Desk {
         }
     }
 
-    /// Returns a final refusal if safety rule R28 keeps the node from the slot. A refusal of the guard comes first: it names a remedy.
+    /// Returns a final refusal if safety rule R28 (one node builds a slot) excludes this node from the slot.
+    ///
+    /// If the guard also refuses the duty, the guard's refusal is returned instead, because it names a fix.
     fn builder_refusal(&self, hold: &Hold, root: &SigningRoot) -> Option<FinalRefusal> {
         let of_builder = self.log.builder_refusal(hold)?;
         let of_guard = self.log.refusal(&hold.duty, root).and_then(|refusal| FinalRefusal::of(&refusal.into()));
         Some(of_guard.unwrap_or_else(|| FinalRefusal::of_builder(&of_builder)))
     }
 
-    /// The holder's time may be of a replica whose clock is ahead, so the wait that was seen here counts too.
+    /// Checks whether the node that holds a duty has been silent for longer than `SILENT`.
+    ///
+    /// The holder's timestamp may come from a replica whose clock is ahead, so the waiting time measured on this replica counts
+    /// too.
     fn is_silent(&self, holder: &Holder) -> bool {
         let waited = self.holders_seen.age(&holder.token);
         if waited.is_none() {
@@ -132,10 +146,11 @@ impl Desk {
     }
 }
 
-/// Tells whether every node that asks for the bound root may sign it at once.
+/// Checks whether several nodes may sign the bound root of this kind of duty at the same time, which is true only for
+/// attestations.
 ///
-/// Peers ignore a second copy of an attestation, and an attestation makes nobody a builder. So it still reaches the proposer when the
-/// first node dies before it sends, or has no peers.
+/// Peers ignore a duplicate attestation, and attesting does not make a node the slot's builder. With several signers, the
+/// attestation still reaches the proposer if the first node crashes before sending it, or has no peers.
 const fn is_for_every_node(kind: DutyKind) -> bool {
     matches!(kind, DutyKind::Attestation)
 }

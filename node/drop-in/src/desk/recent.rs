@@ -1,14 +1,15 @@
-//! Values that are kept for a moment.
+//! A small cache whose entries expire after a short time.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// Far more than are under way at a time; beyond it, all are forgotten.
+/// The maximum number of entries, far more than the requests in flight at any time. When it is reached, the whole cache is
+/// cleared.
 const ENTRIES: usize = 4096;
 
-/// A bounded map whose values expire. Losing one may cost a round trip, and nothing else.
+/// A bounded map whose values expire. Losing an entry costs at most one extra round trip.
 pub(super) struct Recent<K, V> {
     kept: Duration,
     entries: Mutex<BTreeMap<K, (V, Instant)>>,
@@ -19,7 +20,7 @@ impl<K: Ord, V> Recent<K, V> {
         Self { kept, entries: Mutex::default() }
     }
 
-    /// Returns the value of before.
+    /// Inserts a value, and returns the key's previous value unless that has expired.
     pub(super) fn put(&self, key: K, value: V) -> Option<V> {
         let mut entries = self.entries.lock();
         if entries.len() >= ENTRIES {
@@ -28,7 +29,7 @@ impl<K: Ord, V> Recent<K, V> {
         self.fresh(entries.insert(key, (value, Instant::now()))?)
     }
 
-    /// How long ago a key was put.
+    /// Returns the time since `key` was last inserted.
     pub(super) fn age(&self, key: &K) -> Option<Duration> {
         self.entries.lock().get(key).map(|(_, since)| since.elapsed())
     }

@@ -1,4 +1,6 @@
-//! Recording signatures behind the answers to their updates. One that is lost lets another node sign the same root again.
+//! Writes the signatures that official nodes report to the log in the background, after their `UPDATE` has been answered.
+//!
+//! If a signature is lost before it is written, another node may sign the same root again.
 
 use std::time::{Duration, Instant};
 
@@ -8,15 +10,18 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 const QUEUE: usize = 4096;
-/// Signatures that go to the leader side by side.
+/// The maximum number of signatures sent to the leader concurrently.
 const BATCH: usize = 256;
-/// A node's next claim follows its update at once, and should not wait for this sync. Well below the 100 ms between a waiting node's polls.
+/// The delay before a batch of signatures is written to the log.
+///
+/// A node's next claim immediately follows its `UPDATE`, and should not queue behind this write's disk sync. The delay is well
+/// below the 100 ms between the polls of a waiting node.
 const GATHER: Duration = Duration::from_millis(25);
 
-/// Takes signatures to the log.
+/// The background task that writes reported signatures to the signing log in batches.
 pub(crate) struct Recorder {
     unrecorded: mpsc::Receiver<UnrecordedSignature>,
-    /// The time that one batch may take. It outlasts a change of leader.
+    /// The timeout for writing one batch. It is long enough to cover a change of leader.
     timeout: Duration,
 }
 
@@ -26,7 +31,7 @@ impl Recorder {
         (sender, Self { unrecorded, timeout })
     }
 
-    /// Runs until the sender is gone and all that it sent is recorded, or cannot be.
+    /// Runs until the channel's sender is dropped and the queued signatures have been recorded, or recording them has failed.
     pub(crate) async fn run(mut self) {
         while let Some(first) = self.unrecorded.recv().await {
             if self.unrecorded.len() < BATCH {

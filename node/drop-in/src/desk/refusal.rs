@@ -1,13 +1,13 @@
-//! Refusals for good, in an operator's words.
+//! Describes permanent refusals of a duty in messages for operators.
 
 use ollin_consensus::{BuilderRefusal, HoldRefusal, Refusal};
 use ollin_protocol::units::Slot;
 
-/// Why a duty will never be granted as it was asked for.
+/// The reason why a duty will never be granted as it was requested.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 pub(crate) struct FinalRefusal {
-    /// For status and metrics.
+    /// The short reason code under which the status and the metrics count this refusal.
     pub(crate) reason: &'static str,
     text: String,
 }
@@ -21,7 +21,8 @@ impl FinalRefusal {
         Self { reason: "builder", text: refusal.to_string() }
     }
 
-    /// `None` for what may pass, and for the loser of a race.
+    /// Converts a refusal from the log into a permanent refusal. Returns `None` if the refusal may be temporary, or if another
+    /// claim for the duty merely came first.
     pub(super) fn of(refusal: &HoldRefusal) -> Option<Self> {
         if let HoldRefusal::SameHash { .. } = refusal {
             return Some(Self { reason: "same_hash", text: format!("{refusal}; a rollup without a committee is not served") });

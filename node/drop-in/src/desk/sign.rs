@@ -1,4 +1,5 @@
-//! An official node's call of its signer: a key is touched for what the log binds, and for what no duty can be (safety rule R26).
+//! Handles an official node's signer calls. A key signs only a message that the log binds to a duty, or a message that cannot
+//! belong to any duty (safety rule R26).
 
 use std::time::Instant;
 
@@ -12,18 +13,18 @@ use ollin_protocol::units::{SigningRoot, Slot};
 use super::refusal::FinalRefusal;
 use super::{Desk, Unavailable, is_unavailability};
 
-/// What a signer is asked for, its domain checked and its digest computed here.
+/// A message that a node wants signed. For typed data, this replica has validated the domain and computed the digest itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Message {
-    /// The hash of `eth_sign`.
+    /// The message is a hash passed to `eth_sign`, which adds the Ethereum message prefix.
     Prefixed(B256),
-    /// Typed data of the rollup.
+    /// The message is EIP-712 typed data in the rollup contract's domain.
     Rollup { primary: RollupType, payload_hash: B256, digest: SigningRoot },
-    /// Typed data of one of the two proposer contracts.
+    /// The message is EIP-712 typed data for the slashing proposer or the governance proposer contract.
     Vote { kind: DutyKind, slot: Slot, digest: SigningRoot },
 }
 
-/// Why nothing was signed.
+/// An error from a request to sign a message.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotSigned {
     #[error(transparent)]
@@ -39,9 +40,9 @@ pub(crate) enum NotSigned {
          attester that is bound as drop-in"
     )]
     NoDuty(Address),
-    #[error("that hash is bound under {0}, which the message is not")]
+    #[error("that hash is bound under {0}, but the message does not match that duty")]
     OtherDuty(Duty),
-    #[error("{0} is granted no more: its slot is being closed, or its attester is frozen")]
+    #[error("{0} is no longer granted: its slot is being closed, or its attester is frozen")]
     Withdrawn(Duty),
     #[error(transparent)]
     Refused(#[from] FinalRefusal),
@@ -52,7 +53,8 @@ pub(crate) enum NotSigned {
 }
 
 impl NotSigned {
-    /// Tells whether the fault is this replica's own, so that a companion may ask another one. Every other error is final.
+    /// Checks whether the error is specific to this replica, so that a companion may try another replica. Every other error is
+    /// final.
     pub(crate) fn is_unavailability(&self) -> bool {
         match self {
             Self::Unavailable(_) | Self::KeyMissing(_) => true,
@@ -71,22 +73,26 @@ impl NotSigned {
 }
 
 impl Desk {
-    /// The drop-in attesters whose keys are here. A released one stays listed: a node does not start if one of its keystore is missing.
+    /// Returns the drop-in attesters whose keys this replica holds.
+    ///
+    /// Released attesters stay in the list, because a node refuses to start if an attester in its keystore is missing from the
+    /// signer.
     pub(crate) fn accounts(&self) -> Vec<Address> {
         let drop_in = self.parts.log.attesters().into_iter().filter(|(_, standing)| standing.usage == Usage::DropIn);
         drop_in.map(|(address, _)| address).filter(|address| self.keystore(*address).is_ok()).collect()
     }
 
-    /// Fails if attesters are bound for official nodes, and this replica has the key of none.
+    /// Fails if the cluster has unreleased drop-in attesters, but this replica holds none of their keys.
     ///
-    /// Its list of accounts is then empty, and a node that got that list would refuse to start.
+    /// The replica's account list would then be empty, and a node that received that list would refuse to start.
     pub(crate) fn require_some_key(&self) -> Result<(), NotSigned> {
         let attesters = self.parts.log.attesters().into_iter();
         let in_use = attesters.filter(|(_, standing)| standing.usage == Usage::DropIn && standing.released.is_none());
         in_use.map(|(address, _)| self.keystore(address).map(drop)).reduce(Result::or).unwrap_or(Ok(()))
     }
 
-    /// Whether keys are here and none of them can sign, as when this host does not reach the operator's remote signer.
+    /// Checks whether this replica has keys of drop-in attesters and all of them are failing, for example because the operator's
+    /// remote signer is unreachable.
     pub(crate) fn signers_fail(&self) -> bool {
         let Some(keystore) = &self.parts.keystore else { return false };
         let mut ours =
@@ -94,7 +100,10 @@ impl Desk {
         ours.peek().is_some() && ours.all(|address| keystore.signer_fault(&address).is_some())
     }
 
-    /// `typed_data` is the text that `message` was read from, for the operator's own remote signer.
+    /// Signs `message` with the attester's key, if the log binds the message to a duty or the message cannot belong to any duty.
+    ///
+    /// `typed_data` is the JSON text from which `message` was parsed. It is passed on if the key is at the operator's remote
+    /// signer.
     pub(crate) async fn sign(
         &self,
         attester: Address,
@@ -109,11 +118,12 @@ impl Desk {
         }
         let grant = self.grant(attester, message, deadline).await?;
         let signed = keystore.sign_as_asked(grant, typed_data, deadline).await.map_err(Box::new)?;
-        // A remote signer takes its time, in which a slot may be closed.
+        // Check the grant again, because the slot may have been closed while a remote signer was working.
         if self.log.may_leave(&signed.duty, &signed.root) {
             return Ok(signed.signature);
         }
-        // A replica that has halted meanwhile cannot tell whether the signature is withdrawn, so a companion may ask another.
+        // If this replica has halted meanwhile, it cannot tell whether the signature may be used. Report it as unavailable, so
+        // that a companion may try another replica.
         self.log.ready().map_err(Unavailable::from)?;
         Err(NotSigned::Withdrawn(signed.duty))
     }
@@ -142,7 +152,7 @@ impl Desk {
 }
 
 impl Message {
-    /// What the node has put into its row.
+    /// Returns the hash that the node sent as `message_hash` in its `INSERT` for this message.
     pub(crate) const fn hash(&self) -> B256 {
         match self {
             Self::Prefixed(hash) => *hash,
@@ -158,7 +168,7 @@ impl Message {
         }
     }
 
-    /// Whether all that the message shows fits the duty under which its hash was claimed.
+    /// Checks whether the message's form, type and slot (if it has one) match the duty under which its hash was claimed.
     fn is_of(&self, duty: &Duty, family: Family) -> bool {
         match (*self, family.form(duty.kind)) {
             (Self::Prefixed(_), HashForm::Prefixed) => true,
@@ -173,7 +183,10 @@ impl Message {
 mod tests {
     use super::*;
 
-    /// Else whoever may insert could claim any digest as a vote, an exit's or a transaction's, and have it signed by `eth_sign`.
+    /// Checks that a claimed digest is signed only for typed data of that exact duty.
+    ///
+    /// Otherwise, any client that may insert could claim an arbitrary digest as a vote, such as the digest of an exit or a
+    /// transaction, and have `eth_sign` sign it.
     #[test]
     fn a_bound_digest_is_signed_only_for_whoever_shows_typed_data_of_that_very_duty() {
         let (slot, digest) = (Slot::new(7), SigningRoot::new(B256::ZERO));

@@ -1,23 +1,26 @@
-//! How long the ports wait for a leader. Both times follow Raft's timers, so that they outlast an election.
+//! Computes how long the ports wait for a leader. Both timeouts are derived from Raft's timers, so that they outlast an election.
 
 use std::time::Duration;
 
 const SHORTEST: Duration = Duration::from_secs(3);
-/// The longest wait of a request. The manual gives nodes a `query_timeout` of 4 s, and a companion closes a connection after as long.
-/// The rest of the 4 s is for the way to the replica and back.
+/// The upper limit of a request's total waiting time.
+///
+/// Ollin's manual sets a node's `query_timeout` to 4 s, and a companion also times out after 4 s. The remainder of the 4 s is
+/// left for the network round trip.
 const LONGEST_REQUEST: Duration = Duration::from_millis(3750);
 
-/// The waits of one replica.
+/// The timeouts of one replica's database and signer ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Waits {
-    /// The limit for all waits of one request together.
+    /// The maximum total waiting time of one request.
     pub(crate) request: Duration,
-    /// The time without a leader after which the replica closes its ports, so that nodes ask another one.
+    /// The time without a leader after which the replica closes its ports, so that nodes use another replica.
     pub(crate) leader: Duration,
 }
 
 impl Waits {
-    /// Leaves room for two elections, since the first one may end in a split vote. `election` is the longest time to the first.
+    /// Computes timeouts that allow for two elections, since the first may end in a split vote. `election` is the longest time
+    /// until the first election starts.
     pub(crate) fn for_election_time(election: Duration) -> Self {
         let leader = election.saturating_mul(2).max(SHORTEST);
         Self { request: leader.min(LONGEST_REQUEST), leader }

@@ -1,4 +1,4 @@
-//! Hostile files of secrets.
+//! A fuzz test for the parser of the secrets file.
 
 use ollin_fuzz::Fuzz;
 

@@ -1,4 +1,4 @@
-//! The calls of an official node's remote signer.
+//! Parses the JSON-RPC calls that an official node sends to its remote signer.
 //!
 //! Source: npm @aztec/node-keystore 4.1.2, `src/signer.ts`.
 
@@ -12,10 +12,10 @@ use crate::client_kind::ClientKind;
 use crate::desk::NotSigned;
 
 pub(super) const BODY_BYTES: usize = 64 << 10;
-/// The code by which a companion learns that this replica cannot serve, and that it may ask another one.
+/// The JSON-RPC error code that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: i32 = -32002;
 
-/// A call that is served.
+/// A JSON-RPC call that the signer port supports.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Call {
     Accounts,
@@ -23,7 +23,7 @@ pub(super) enum Call {
     SignTypedData(Address, String),
 }
 
-/// Why a call has no result.
+/// An error from parsing or executing a call at the signer port.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CallError {
     #[error("the body is over 64 KiB: if it is a transaction, give the node a publisher key of its own")]
@@ -45,7 +45,7 @@ pub(super) enum CallError {
 }
 
 impl CallError {
-    /// Returns the JSON-RPC code that such a client gets.
+    /// Returns the JSON-RPC error code for the given kind of client.
     pub(super) fn code(&self, client: ClientKind) -> i32 {
         match self {
             Self::NotSigned(error) if client == ClientKind::Companion && error.is_unavailability() => ASK_ELSEWHERE,
@@ -57,7 +57,7 @@ impl CallError {
         }
     }
 
-    /// For status and metrics.
+    /// Returns the short reason code under which the status and the metrics count this error.
     pub(super) const fn reason(&self) -> &'static str {
         let Self::NotSigned(not_signed) = self else { return "call" };
         match not_signed {
@@ -70,7 +70,7 @@ impl CallError {
     }
 }
 
-/// The id that the answer repeats, and the call.
+/// Parses a request body. Returns the JSON-RPC id to echo in the response, and the call.
 pub(super) fn read(body: &[u8]) -> (Value, Result<Call, CallError>) {
     match serde_json::from_slice::<Value>(body) {
         Ok(request) => (id(&request), call(&request)),
@@ -78,7 +78,7 @@ pub(super) fn read(body: &[u8]) -> (Value, Result<Call, CallError>) {
     }
 }
 
-/// Returns the id that the answer to a body repeats.
+/// Returns the JSON-RPC id of a request body, to echo in the response.
 pub(crate) fn call_id(body: &[u8]) -> Value {
     id(&serde_json::from_slice(body).unwrap_or_default())
 }

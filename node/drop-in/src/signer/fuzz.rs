@@ -1,4 +1,4 @@
-//! Hostile calls and typed data.
+//! Fuzz and rejection tests for signer calls and EIP-712 typed data.
 
 use alloy_primitives::{Address, B256, address, b256};
 use ollin_fuzz::Fuzz;

@@ -1,4 +1,5 @@
-//! The HTTP side of a signer port, which replicas and companions share: TLS, the secret in the path, and the limits of a request.
+//! The HTTP layer of the signer port, shared by replicas and companions. It handles TLS, checks the secret in the URL path, and
+//! enforces the request limits.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -23,36 +24,36 @@ use crate::client_kind::ClientKind;
 use crate::listener::{Access, Arrival, Stream};
 use crate::secrets::Login;
 
-/// The time that a body may take to arrive.
+/// The timeout for receiving a request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
-/// The largest size of request line and headers together.
+/// The maximum combined size of the request line and the headers.
 pub(crate) const HEAD_BYTES: usize = 16 << 10;
 pub(crate) const JSON: &str = "application/json";
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 
-/// The part behind a signer port: a replica signs, and a companion forwards.
+/// The handler behind a signer port. A replica's handler signs, and a companion's handler forwards the call to the replicas.
 pub(crate) trait Backend: Sync {
-    /// Answers the body of a call.
+    /// Handles the body of a JSON-RPC call, and returns the HTTP status and the response body.
     fn answer(&self, caller: &Caller, body: Bytes) -> impl Future<Output = (StatusCode, Bytes)> + Send;
 
-    /// Returns the place where refusals are counted and logged.
+    /// Returns the tracker that counts and logs refusals.
     fn activity(&self) -> &Activity;
 
-    /// Tells whether a health check passes.
+    /// Returns true if the `/upcheck` health check should succeed.
     fn is_up(&self) -> bool;
 
-    /// Tells whether a connection stays open after its answer.
+    /// Returns true if a connection should stay open after a response.
     fn keeps_connections(&self) -> bool;
 
-    /// Returns when the connection of such a client is to be closed. A call that is under way is answered first.
+    /// Completes when a connection from this kind of client should be closed. A call in progress still gets its response.
     fn wants_closed(&self, kind: ClientKind) -> impl Future<Output = ()> + Send;
 }
 
-/// The sender of a request that has shown a secret.
+/// The authenticated sender of a request.
 pub(crate) struct Caller {
-    /// The name in the file of secrets, or the client's address where the ports have no secrets.
+    /// The caller's name in the secrets file, or its network address if no secrets file is configured.
     pub(crate) name: String,
-    /// `None` where the ports have no secrets.
+    /// The caller's login, or `None` if no secrets file is configured.
     pub(crate) login: Option<Login>,
     pub(crate) kind: ClientKind,
 }
@@ -62,11 +63,11 @@ struct Connection<'a, B> {
     peer: SocketAddr,
     access: &'a Access,
     backend: &'a B,
-    /// The kind of the client, once a request has shown a secret.
+    /// The kind of client, set by the first authenticated request.
     known: SetOnce<ClientKind>,
 }
 
-/// Serves a connection until its client closes it, or the backend wants it closed.
+/// Serves an HTTP connection until the client closes it, or the backend requests that it be closed.
 pub(crate) async fn serve_http(arrival: Arrival, access: &Access, backend: &impl Backend) {
     let Arrival { stream, peer, mut guest } = arrival;
     let stream: Box<dyn Stream> = match &access.tls {
@@ -109,7 +110,7 @@ impl<B: Backend> Connection<'_, B> {
             self.backend.activity().refused("login", &format!("a wrong secret at the signer port, from {}", self.peer));
             return refusal(StatusCode::NOT_FOUND);
         };
-        // Only the first request of a connection sets it.
+        // Only the first request of a connection sets the client kind, so the error on later requests is ignored.
         let _ = self.known.set(caller.kind);
         if request.method() != Method::POST {
             return refusal(StatusCode::METHOD_NOT_ALLOWED);
@@ -118,7 +119,8 @@ impl<B: Backend> Connection<'_, B> {
         let (status, answer) = match timeout(BODY_TIMEOUT, Limited::new(&mut body, BODY_BYTES).collect()).await {
             Ok(Ok(whole)) => self.backend.answer(&caller, whole.to_bytes()).await,
             Ok(Err(_)) => {
-                // A client that is still sending would see a reset, and not the reason.
+                // Read the rest of the oversized body first. A client that is still sending would otherwise see a connection
+                // reset instead of the error.
                 drop(timeout(BODY_TIMEOUT, async { while let Some(Ok(_)) = body.frame().await {} }).await);
                 (StatusCode::OK, refuse(self.backend.activity(), &caller, &Value::Null, &CallError::TooLarge))
             }
@@ -132,7 +134,8 @@ impl<B: Backend> Connection<'_, B> {
         let path = request.uri().path();
         let kind = ClientKind::named(request.headers().get(USER_AGENT).map_or(&[], HeaderValue::as_bytes));
         let Some(secrets) = &self.access.secrets else {
-            // A companion always sends its node's secret, also to a replica that asks for none.
+            // Accept any path from a companion. It always sends its node's secret as the path, even to a replica that requires no
+            // secret.
             return (path == "/" || kind == ClientKind::Companion).then(|| Caller {
                 name: self.peer.to_string(),
                 login: None,
@@ -144,7 +147,7 @@ impl<B: Backend> Connection<'_, B> {
     }
 }
 
-/// Reports a refused call, and returns the body of its JSON-RPC error.
+/// Counts and logs a refused call, and returns the body of its JSON-RPC error.
 pub(super) fn refuse(activity: &Activity, caller: &Caller, id: &Value, error: &CallError) -> Bytes {
     activity.refused(error.reason(), &format!("a call of {} at the signer port: {error}", caller.name));
     error_body(id, error.code(caller.kind), &error.to_string())
@@ -157,13 +160,15 @@ pub(crate) fn response(status: StatusCode, content_type: &'static str, body: imp
     response
 }
 
-/// Recognises Web3Signer's `GET /upcheck`, also when a tool has appended it to the signer's URL. It needs no secret, and checks none.
+/// Checks whether this is Web3Signer's health check, `GET /upcheck`, which needs no secret.
+///
+/// A tool may append `/upcheck` to the signer's URL, so any path prefix is accepted. A secret in the prefix is not checked.
 fn is_health_check(request: &Request<Incoming>) -> bool {
     let path = request.uri().path().trim_end_matches('/');
     [Method::GET, Method::HEAD, Method::OPTIONS].contains(request.method()) && path.ends_with("/upcheck")
 }
 
-/// Returns an empty answer after which the connection is closed.
+/// Returns an empty response that also closes the connection.
 fn refusal(status: StatusCode) -> Response<Full<Bytes>> {
     closing(response(status, TEXT, ""))
 }

@@ -1,4 +1,5 @@
-//! EIP-712 typed data, judged against a closed list of types and domains. The digest comes from our own definitions, never the caller's.
+//! Validates EIP-712 typed data against a fixed list of types and domains. The digest is computed from Ollin's own type
+//! definitions, never from the caller's.
 //!
 //! Source: npm @aztec/ethereum 4.1.2, `src/contracts/{empire_base,tally_slashing_proposer}.ts`; for 5 and 6, `ollin_protocol::official`.
 
@@ -14,12 +15,12 @@ use serde_json::{Value, json};
 use crate::activity::excerpt;
 use crate::desk::{Chain, Message};
 
-/// The members of a struct: type and name.
+/// The members of an EIP-712 struct, each as a pair of type and name.
 type Members = &'static [(&'static str, &'static str)];
 
 const DOMAIN: Members = &[("string", "name"), ("string", "version"), ("uint256", "chainId"), ("address", "verifyingContract")];
 
-/// Whose typed data a cluster signs.
+/// The node family, chain and contracts that determine which EIP-712 domains this cluster signs for.
 #[derive(Clone, Copy)]
 pub(super) struct Domains {
     pub(super) family: Family,
@@ -28,14 +29,14 @@ pub(super) struct Domains {
     pub(super) governance_proposer: Option<Address>,
 }
 
-/// Why typed data is not signed, whatever is bound.
+/// An error from validating typed data. Such data is never signed, regardless of the state of the signing log.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TypedDataError {
     #[error("the typed data is not JSON: {0}")]
     Json(#[from] serde_json::Error),
     #[error("typed data of the type {primary:?} is not signed for nodes of {family}")]
     Type { primary: String, family: Family },
-    #[error("the typed data defines {0} otherwise than official nodes do")]
+    #[error("the typed data defines {0} differently from official nodes")]
     Definition(&'static str),
     #[error("typed data of another domain: expected {name:?}, version 1, chain {chain_id}, contract {contract}")]
     Domain { name: &'static str, chain_id: u64, contract: Address },
@@ -98,7 +99,7 @@ impl Domains {
         if !is_named || (field(domain, "chainId")?, field(domain, "verifyingContract")?) != (chain_id, contract) {
             return Err(TypedDataError::Domain { name, chain_id, contract });
         }
-        // Libraries derive the definition from the domain's fields where it is left out.
+        // The `EIP712Domain` definition is optional. If it is omitted, libraries derive it from the domain's fields.
         if typed["types"].get("EIP712Domain").is_some() {
             require_definition(typed, "EIP712Domain", DOMAIN)?;
         }
@@ -106,13 +107,15 @@ impl Domains {
     }
 }
 
-/// The operator's own remote signer hashes by the caller's definitions.
+/// Checks that the caller defines the type `name` exactly as expected.
+///
+/// The typed data may be forwarded to the operator's remote signer, which computes the hash from the caller's definitions.
 fn require_definition(typed: &Value, name: &'static str, members: Members) -> Result<(), TypedDataError> {
     let expected: Value = members.iter().map(|(kind, name)| json!({"name": name, "type": kind})).collect();
     if typed["types"][name] == expected { Ok(()) } else { Err(TypedDataError::Definition(name)) }
 }
 
-/// Numbers come as such or as decimal strings.
+/// Parses the field `name` of a JSON object. A number may be given as a JSON number or as a decimal string.
 fn field<T: FromStr>(of: &Value, name: &'static str) -> Result<T, TypedDataError> {
     let text = of[name].as_str().map(str::to_owned).or_else(|| of[name].as_u64().map(|number| number.to_string()));
     text.and_then(|text| text.parse().ok()).ok_or(TypedDataError::Field(name))

@@ -1,4 +1,4 @@
-//! Blocks and their headers.
+//! The JSON-RPC methods for blocks and block headers.
 
 use ollin_archiver::StoredBlock;
 use ollin_protocol::field::Fr;
@@ -32,7 +32,9 @@ impl ChainApi {
         optional(self.archiver.block_by_archive(params.get(0)?)?.map(|block| json::header(&block.header)))
     }
 
-    /// The first block up to `last` for which a condition holds that, once true, stays true; the one behind `last` if there is none.
+    /// Finds, by binary search, the first block up to `last` whose header satisfies `holds`. Returns `last + 1` if there is none.
+    ///
+    /// Once `holds` is true for a block, it must be true for all later blocks.
     pub(super) fn first_block(&self, last: BlockNumber, holds: impl Fn(&BlockHeader) -> bool) -> Result<BlockNumber, CallError> {
         if holds(&self.archiver.genesis().header()) {
             return Ok(BlockNumber::new(0));
@@ -45,14 +47,16 @@ impl ChainApi {
                 earlier => (low, follows_gap) = (middle + 1, earlier.is_none()),
             }
         }
-        // A reorg is under way, or an earlier release has deleted old blocks.
+        // The preceding block is missing, so the result may be wrong. Either a reorg is in progress, or an earlier release
+        // deleted old blocks.
         if follows_gap {
             return Err(CallError::Refused(format!("This replica does not have block {}: ask another one", low - 1)));
         }
         Ok(BlockNumber::new(low))
     }
 
-    /// The block that the first parameter names: by number, by hash, or the latest. `None` for a hash that is not in the chain.
+    /// Resolves the first parameter (a block number, a block hash or `latest`) to a block number. Returns `None` for a hash that
+    /// is not in the chain.
     pub(super) fn number(&self, params: &Params) -> Result<Option<BlockNumber>, CallError> {
         let tip = self.archiver.latest()?.state;
         let number = match params.0.first() {
@@ -67,7 +71,7 @@ impl ChainApi {
 
     fn block(&self, number: BlockNumber) -> Result<Option<StoredBlock>, CallError> {
         if number == BlockNumber::new(0) {
-            // As official nodes show it: nothing but the header.
+            // Like official nodes, return the genesis block with only its header filled in.
             return Ok(Some(StoredBlock { header: self.archiver.genesis().header(), ..StoredBlock::default() }));
         }
         Ok(self.archiver.block(number)?)

@@ -1,4 +1,4 @@
-//! Checkpoints as L1 has them, by number and by epoch.
+//! The JSON-RPC methods for checkpoints published on L1, by number and by epoch.
 
 use alloy_primitives::Address;
 use ollin_archiver::{StoredBlock, StoredCheckpoint};
@@ -35,7 +35,9 @@ impl ChainApi {
         }))
     }
 
-    /// From the blocks alone: a withdrawal may be claimed long after its checkpoint was pruned.
+    /// Returns an epoch's L2-to-L1 messages, grouped by checkpoint, block and transaction.
+    ///
+    /// Only blocks are read, because a withdrawal may be claimed long after its checkpoint was deleted from the store.
     pub(super) fn get_l2_to_l1_messages(&self, params: &Params) -> Outcome {
         let messages = |block: &StoredBlock| {
             let effects = self.archiver.effects(block)?.ok_or(CallError::Unavailable)?;
@@ -44,7 +46,7 @@ impl ChainApi {
         list(self.blocks_of_epoch(params)?.chunk_by(same_checkpoint).map(|blocks| list(blocks.iter().map(messages))))
     }
 
-    /// One for each member of its committee. None where no committee had to attest.
+    /// Returns a checkpoint's attestation entries, one per committee member. The list is empty if no committee had to attest.
     pub(super) fn committee_entries(&self, checkpoint: &StoredCheckpoint) -> Vec<CommitteeEntry> {
         let members = usize::try_from(self.l1.constants().target_committee_size).unwrap_or(usize::MAX);
         checkpoint.attestations.unpack(members).unwrap_or_default()
@@ -53,7 +55,8 @@ impl ChainApi {
     fn published(&self, number: CheckpointNumber) -> Outcome {
         let Some(checkpoint) = self.checkpoint(number)? else { return Ok(None) };
         let blocks = list(checkpoint.blocks().map(|block| self.whole(block)));
-        // A reorg between the reads would leave the checkpoint with too few blocks, or with another's.
+        // Check that the checkpoint is still in the chain. A reorg between the reads could have removed or replaced some of its
+        // blocks.
         if self.archiver.block_by_archive(checkpoint.archive.root)?.is_none() {
             return Ok(None);
         }
@@ -84,7 +87,10 @@ impl ChainApi {
         ])
     }
 
-    /// `None` beyond the tip. A pruned one is refused: a client takes an empty list for the chain's end.
+    /// Returns a checkpoint, or `None` if it is beyond the tip.
+    ///
+    /// An old checkpoint that is no longer stored is an error, because a client would take an empty result for the end of the
+    /// chain.
     fn checkpoint(&self, number: CheckpointNumber) -> Result<Option<StoredCheckpoint>, CallError> {
         let (finalized, checkpoint) = (self.tips().finalized.checkpoint.number, self.archiver.checkpoint(number)?);
         if checkpoint.is_none() && number < finalized {
@@ -112,7 +118,8 @@ fn same_checkpoint(one: &StoredBlock, other: &StoredBlock) -> bool {
     one.checkpoint == other.checkpoint
 }
 
-/// Official nodes name no signer, and write the `v` of an empty signature with one digit.
+/// Formats an attestation as official nodes do. A signed entry has the zero address, and an empty signature's `v` has only one
+/// hex digit.
 fn attestation(entry: CommitteeEntry) -> Value {
     let (address, signature) = match entry {
         CommitteeEntry::Signed(signature) => (Address::ZERO, hex::encode(signature.to_rsv65())),

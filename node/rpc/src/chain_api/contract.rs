@@ -1,4 +1,4 @@
-//! Contracts and their functions.
+//! The JSON-RPC methods for contracts and their functions.
 
 use ollin_execution::{Allowed, Target, protocol_class, protocol_instance};
 use serde_json::{Value, json};
@@ -27,7 +27,8 @@ impl ChainApi {
         result(self.mempool.pool().runtime().allow_list().entries().map(allowed).collect::<Value>())
     }
 
-    /// Official nodes use the names in their own log and in no answer. A replica logs no calls, and keeps none.
+    /// Validates the function signatures and discards them. Official nodes use them only in their own log output, and a replica
+    /// does not log calls.
     pub(super) fn register_contract_function_signatures(&self, params: &Params) -> Outcome {
         params.items::<String>(0, MAX_NAMES).map(|_| None)
     }

@@ -1,4 +1,4 @@
-//! The protocol's values as the official client's schemas read them.
+//! Converts protocol values to the JSON that the official client's schemas expect.
 //!
 //! Source: npm @aztec/stdlib 4.1.2, the `schema` of each class.
 
@@ -12,7 +12,9 @@ use serde_json::{Value, json};
 
 use crate::call::{Outcome, list, object, result};
 
-/// Effect by effect: with their padding they may be a thousand times larger than in the blobs.
+/// Serialises a block with its transaction effects.
+///
+/// The effects are serialised one at a time, because padding can make them a thousand times larger than they are in the blobs.
 pub(super) fn block(block: &StoredBlock, effects: &[TxEffect]) -> Outcome {
     object([
         ("archive", result(snapshot(&block.archive))),
@@ -107,7 +109,8 @@ pub(super) fn instance(instance: &ContractInstance, current_class_id: Fr) -> Val
     })
 }
 
-/// Functions that were broadcast one by one are not kept.
+/// Converts a contract class to JSON. The function lists are always empty, because individually broadcast functions are not
+/// stored.
 pub(super) fn class(class: &ContractClass) -> Value {
     json!({
         "version": 1,
@@ -128,7 +131,7 @@ pub(super) fn selector(selector: u32) -> String {
     format!("{selector:#010x}")
 }
 
-/// Most schemas take a member that is absent, and none that is `null`.
+/// Removes the `null` members of a JSON object. Most official schemas accept an absent member but reject `null`.
 pub(super) fn without_nulls(mut object: Value) -> Value {
     if let Some(members) = object.as_object_mut() {
         members.retain(|_, member| !member.is_null());

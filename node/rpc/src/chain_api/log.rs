@@ -1,4 +1,5 @@
-//! Logs by tag and by filter. Both read an index, so that a question costs what its answer holds, however long the chain is.
+//! The JSON-RPC methods that query contract logs by tag or by filter. Both kinds use an index, so the cost of a query depends on
+//! the size of its result and not on the length of the chain.
 //!
 //! Source: npm @aztec/archiver 4.1.2, `src/store/log_store.ts`.
 
@@ -11,11 +12,11 @@ use super::{ChainApi, MAX_NAMES, json};
 use crate::call::{CallError, Outcome, Params, list, object, page, result};
 use crate::log_filter::LogFilter;
 
-/// Logs of one tag in a page. A wallet asks on until a page has fewer.
+/// The number of logs per page for one tag. A wallet requests further pages until a page has fewer logs.
 const TAG_PAGE_LOGS: usize = 10;
-/// The last page of a tag that is served: those before it have to be counted through.
+/// The highest page number served for a tag. It is limited because reaching a page requires scanning all earlier pages.
 const LAST_TAG_PAGE: usize = 1_000;
-/// Logs in the answer to a filter.
+/// The maximum number of logs in the response to a filter query.
 const FILTER_LOGS: usize = 1_000;
 
 impl ChainApi {
@@ -38,13 +39,15 @@ impl ChainApi {
         self.by_filter(&filter, Topic::Class { contract: filter.contract_address })
     }
 
-    /// The parameters from `first` on are the tags, the page, and a block that must be in the chain.
+    /// Returns one page of logs for each tag. The parameters, starting at position `first`, are the tags, the page number, and
+    /// the hash of a block that must be in the chain.
     fn by_tags(&self, params: &Params, first: usize, topic: impl Fn(Fr) -> Topic) -> Outcome {
         let (tags, page) = (params.items(first, MAX_NAMES)?, params.get::<Option<usize>>(first + 1)?.unwrap_or(0));
         if page > LAST_TAG_PAGE {
             return Err(CallError::Param { position: first + 1, message: format!("Page must be at most {LAST_TAG_PAGE}") });
         }
-        // Before and after: a wallet relies on having all logs up to that block, which may come or go while they are read.
+        // Check the block both before and after reading. A wallet relies on getting all logs up to that block, and the block may
+        // be added or removed during the read.
         let anchor = params.get(first + 2)?;
         self.require_block(anchor)?;
         let logs = list(tags.into_iter().map(|tag| self.of_tag(topic(tag), page * TAG_PAGE_LOGS)));
@@ -99,7 +102,7 @@ impl ChainApi {
     }
 }
 
-/// With what a wallet needs to find the note that the log tells of.
+/// Converts a tagged log to JSON, with the transaction data that a wallet needs to find the note that the log refers to.
 fn tagged(MinedTx { block, effect, .. }: &MinedTx, log: Log<'_>) -> Value {
     json!({
         "txHash": effect.tx_hash,

@@ -1,4 +1,4 @@
-//! What a transaction's public calls would do in the next block.
+//! Simulates a transaction's public calls as if they ran in the next block.
 //!
 //! Source: npm @aztec/stdlib 4.1.2, `src/tx/public_simulation_output.ts`, `src/errors/simulation_error.ts`.
 
@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 use super::{ChainApi, json};
 use crate::call::{CallError, Outcome, Params, result};
 
-/// What wallets allow a transaction whose gas they estimate: twice as much as a block would. It bounds time and memory.
+/// The maximum L2 gas of a simulation, which bounds its time and memory. This is the limit that wallets set for gas estimation,
+/// twice what a transaction may use in a block.
 ///
 /// Source: npm @aztec/constants 4.1.2, `GAS_ESTIMATION_L2_GAS_LIMIT`.
 const MAX_L2_GAS: u32 = 13_080_000;
@@ -34,7 +35,8 @@ impl ChainApi {
             (read(params)?, self.archiver.latest()?, self.l1.constants());
         let (block, timestamp) = (state.block().saturating_add(1), self.l1.schedule().slot_start(slot));
         let [chain_id, version] = [rollup.chain_id, rollup.rollup_version].map(Fr::from_u64);
-        // No validator has compared them, and contracts are to read the chain's.
+        // Overwrite the transaction's chain id and rollup version. They have not been validated, and contracts must see the
+        // chain's real values.
         (tx.data.constants.chain_id, tx.data.constants.rollup_version) = (chain_id, version);
         let conditions = Conditions { block, timestamp, gas_fees, mana_limit: rollup.mana_limit };
         let executed = match Block::new(state.fork(), conditions, self.runtime.clone())
@@ -54,13 +56,14 @@ impl ChainApi {
 
 fn read(params: &Params) -> Result<(Tx, Payment), CallError> {
     let (tx, skips_fee): (Tx, Option<bool>) = (params.get(0)?, params.get(1)?);
-    // The teardown's limit is part of this one: execution refuses a transaction that has not set it aside.
+    // This limit also covers the teardown phase, because execution rejects a transaction whose limit does not include its
+    // teardown gas.
     let limit = tx.data.constants.gas_settings.gas_limits.l2_gas;
     if limit > MAX_L2_GAS {
         let words = format!("Transaction total gas limit {limit} exceeds maximum gas limit {MAX_L2_GAS} for simulation");
         return Err(CallError::Refused(words));
     }
-    // Official nodes waive nothing where there are no public calls.
+    // Official nodes never waive the fee of a transaction without public calls.
     let is_waived = skips_fee == Some(true) && matches!(tx.data.end, KernelEnd::Public(_));
     Ok((tx, if is_waived { Payment::Waived } else { Payment::Enforced }))
 }
@@ -89,7 +92,7 @@ fn revert_reason(revert: &Revert) -> Value {
             json!({ "contractAddress": called.contract, "functionSelector": called.selector.map(json::selector) }),
         )
     };
-    // A wallet needs a function to blame.
+    // A wallet needs at least one function in the error stack, so an empty stack gets a placeholder.
     let nobody = revert.cause.stack.is_empty().then_some(Function { contract: Fr::ZERO, selector: None });
     json!({
         "originalMessage": message(revert),
@@ -99,9 +102,10 @@ fn revert_reason(revert: &Revert) -> Value {
     })
 }
 
-/// The official words for what compiled contracts run into, since applications look for them.
+/// Returns the revert message. Errors that compiled contracts can hit use the official node's wording, because applications match
+/// on it.
 fn message(Revert { cause, duplicate }: &Revert) -> String {
-    // The wallet appends the text that the revert data stands for.
+    // The wallet decodes the revert data and appends the assertion's text to this prefix.
     let End::Halted(halt) = cause.end else { return "Assertion failed: ".to_owned() };
     match (halt, cause.stack.first().map(|failed| failed.contract), duplicate) {
         (Halt::DuplicateNullifier, None, Some(nullifier)) => format!("Attempted to emit duplicate siloed nullifier {nullifier}."),

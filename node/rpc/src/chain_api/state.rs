@@ -1,4 +1,5 @@
-//! Values in the five trees after a block, and the witnesses with which a wallet proves them.
+//! The JSON-RPC methods that read the five world state trees as of a block, and return the Merkle witnesses that a wallet needs
+//! for its proofs.
 
 use ollin_protocol::field::{Fr, fields_to_bytes};
 use ollin_protocol::genesis::public_data_slot;
@@ -18,7 +19,7 @@ impl ChainApi {
             "latestBlockHash": tip.leaf_node(Tree::Archive, tip.block().get())?,
             "finalizedBlockNumber": finalized,
             "oldestHistoricBlockNumber": self.archiver.state().oldest()?,
-            // All five are written in one batch.
+            // The five trees are always in sync, because they are written in one batch.
             "treesAreSynched": true,
         }))
     }
@@ -57,7 +58,9 @@ impl ChainApi {
         membership(&self.state(params)?, Tree::NoteHash, params.get(1)?)
     }
 
-    /// In the archive that the named block's header holds, which is the one before that block.
+    /// Returns the Merkle witness of a block hash in the archive tree.
+    ///
+    /// The tree is the one that the requested block's header commits to, which is the archive as of the preceding block.
     pub(super) fn get_block_hash_membership_witness(&self, params: &Params) -> Outcome {
         let Some(parent) = self.anchor(params)?.previous() else { return Ok(None) };
         let state = self.state_at(parent)?;
@@ -71,10 +74,11 @@ impl ChainApi {
         result([index.to_string(), sibling_path(&state, Tree::L1ToL2Message, index)?])
     }
 
-    /// The state after the block that the first parameter names.
+    /// Returns the world state after the block given by the first parameter.
     fn state(&self, params: &Params) -> Result<View, CallError> {
         let state = self.state_at(self.anchor(params)?)?;
-        // A reorg between the two reads may have put another block under the number of a hash.
+        // Resolve the parameter again. If it is a hash, a reorg since the first lookup may have put a different block at that
+        // number.
         self.anchor(params).map(|_| state)
     }
 
@@ -98,7 +102,8 @@ impl ChainApi {
         }
     }
 
-    /// By the sizes in the headers, which outlive the states.
+    /// Returns the block that added the leaf at `index` to `tree`. It searches the tree sizes in the block headers, because
+    /// headers are kept longer than old states.
     fn block_of_leaf(&self, state: &View, tree: Tree, index: u32) -> Result<BlockNumber, CallError> {
         if tree == Tree::Archive {
             return Ok(BlockNumber::new(index.into()));
@@ -119,12 +124,17 @@ fn low_leaf(state: &View, tree: Tree, key: Fr) -> Outcome {
     }))
 }
 
+/// Returns the Merkle membership witness of `leaf` in the official encoding, or a void result if the tree does not contain the
+/// leaf.
+///
 /// Source: npm @aztec/foundation 4.1.2, `src/trees/membership_witness.ts`.
 fn membership(state: &View, tree: Tree, leaf: Fr) -> Outcome {
     let Some(index) = state.find(tree, leaf)? else { return Ok(None) };
     result(json::buffer(&fields_to_bytes(&[vec![Fr::from_u64(index.into())], state.path(tree, index)?].concat())))
 }
 
+/// Returns the sibling path of the leaf at `index`, in the official base64 encoding.
+///
 /// Source: npm @aztec/foundation 4.1.2, `src/trees/sibling_path.ts`.
 fn sibling_path(state: &View, tree: Tree, index: u32) -> Result<String, ReadError> {
     Ok(json::buffer(&[u32::from(tree.height()).to_be_bytes().to_vec(), fields_to_bytes(&state.path(tree, index)?)].concat()))

@@ -1,4 +1,4 @@
-//! Transactions: sent, waiting, mined.
+//! The JSON-RPC methods that submit transactions and look up pending and mined transactions.
 
 use ollin_archiver::{MinedTx, Tips};
 use ollin_execution::Reasons;
@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use super::{ChainApi, MAX_ITEMS, json};
 use crate::call::{CallError, Outcome, Params, list, optional, result};
 
-/// By revert code.
+/// The values of a receipt's `executionResult`, indexed by revert code.
 const EXECUTION_RESULTS: [&str; 4] = ["success", "app_logic_reverted", "teardown_reverted", "both_reverted"];
-/// What an official node says of every hash that it does not know.
+/// The error text that an official node puts in the receipt of any unknown transaction hash.
 const DROPPED: &str = "Tx dropped by P2P node";
 
 #[derive(Deserialize)]
@@ -42,17 +42,19 @@ impl ChainApi {
     pub(super) fn get_tx_receipt(&self, params: &Params) -> Outcome {
         let hash: TxHash = params.get(0)?;
         let view = self.archiver.view().borrow().clone();
-        // Until L1 has been read once, the tips are those of genesis, whatever the store holds.
+        // Ignore the tips until L1 has been read once. Before that they point to genesis, whatever the store contains.
         let is_among_tips = |mined: &MinedTx| view.synced_at.is_none() || mined.block.number() <= view.tips.proposed.block;
-        // The pool first: what leaves it between the two looks is in the chain by then.
+        // Query the pool before the archiver. A transaction that is mined between the two lookups is then still found in the
+        // archiver.
         result(match (self.mempool.pool().standing(hash), self.archiver.transaction(hash)?) {
             (_, Some(mined)) if is_among_tips(&mined) => self.receipt(&mined, &view.tips),
-            // The store is a moment ahead of the tips, by which the wallet would choose the notes of its next transaction.
+            // A stored transaction stays pending until the tips include its block, which can take a moment. The wallet uses the
+            // tips to choose the notes for its next transaction.
             (_, Some(_)) | (Standing::Held, None) => json!({ "txHash": hash, "status": "pending" }),
             (Standing::Dropped(reason), None) => {
                 json!({ "txHash": hash, "status": "dropped", "error": format!("{DROPPED}: {reason}") })
             }
-            // A wallet takes `dropped` for final.
+            // Do not report `dropped` while the pool is out of date, because a wallet treats that status as final.
             (Standing::Unknown, None) if !self.mempool.pool().is_current() => return Err(CallError::Unavailable),
             (Standing::Unknown, None) => json!({ "txHash": hash, "status": "dropped", "error": DROPPED }),
         })
@@ -73,7 +75,7 @@ impl ChainApi {
         list(params.items(0, MAX_ITEMS)?.into_iter().filter_map(|hash| self.mempool.pool().body(hash)).map(result))
     }
 
-    /// What the best pending transaction offers.
+    /// Returns the priority fees that the highest-ranked pending transaction offers.
     pub(super) fn get_max_priority_fees(&self, _: &Params) -> Outcome {
         let best = self.mempool.pool().pending().into_iter().find_map(|hash| self.mempool.pool().body(hash));
         result(json::gas_fees(&best.map(|tx| tx.data.constants.gas_settings.max_priority_fees_per_gas).unwrap_or_default()))

@@ -1,4 +1,4 @@
-//! Validators' stats over the last epochs, from L1's committees and checkpoints.
+//! The JSON-RPC methods for validator statistics over recent epochs, computed from the committees and checkpoints on L1.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use crate::activity::{Activity, Stats, Turn};
 use crate::call::{CallError, Outcome, Params, Whole, object, result};
 use crate::committee::ByEpoch;
 
-/// The official default of `SENTINEL_HISTORY_LENGTH_IN_EPOCHS`.
+/// The number of epochs that the statistics cover. This is the official default of `SENTINEL_HISTORY_LENGTH_IN_EPOCHS`.
 const WINDOW_EPOCHS: u64 = 24;
 
-/// The slots that are judged, with what L1 says of them.
+/// The range of slots that the statistics cover, with their committees and the latest checkpoint on L1.
 struct Window {
     first: Slot,
     last: Slot,
@@ -36,7 +36,8 @@ impl ChainApi {
         self.workers.run_long(move || this.stats_of_one(&window, &params)).await?
     }
 
-    /// It ends two slots before L1's present one, as the official sentinel's does.
+    /// Returns the range of slots for the statistics. As on the official node, it ends two slots before the slot of the latest L1
+    /// block.
     async fn window(&self) -> Result<Window, CallError> {
         let (view, schedule) = (self.archiver.view().borrow().clone(), self.l1.schedule());
         let (head, length) = (view.synced_at.ok_or(PoolError::NotSynced)?, schedule.epoch_duration.saturating_mul(WINDOW_EPOCHS));
@@ -69,7 +70,7 @@ impl ChainApi {
         object([("validator", validator), ("allTimeProvenPerformance", proven), first, last, length])
     }
 
-    /// Of the proven epochs that begin in the window.
+    /// Returns a validator's missed and total duties for each proven epoch that starts within the window.
     fn proven_performance(&self, window: &Window, history: &[Turn]) -> Outcome {
         let schedule = self.l1.schedule();
         let proven = self.archiver.checkpoint(self.tips().proven.checkpoint.number)?.map(|last| schedule.epoch_of(last.slot()));
@@ -98,7 +99,7 @@ impl ChainApi {
     fn attestations_in(&self, window: &Window) -> Result<BTreeMap<Slot, Vec<CommitteeEntry>>, CallError> {
         let mut by_slot = BTreeMap::new();
         for number in (1..=window.tip.get()).rev() {
-            // One that is gone was unwound a moment ago.
+            // A missing checkpoint has just been unwound by a reorg or a prune.
             let checkpoint = self.archiver.checkpoint(CheckpointNumber::new(number))?.ok_or(CallError::Unavailable)?;
             if checkpoint.slot() < window.first {
                 break;
@@ -110,7 +111,7 @@ impl ChainApi {
 }
 
 impl Window {
-    /// What both answers say of it.
+    /// Returns the JSON members that describe the window in both statistics responses.
     fn members(&self) -> [(&'static str, Outcome); 3] {
         [("initialSlot", result(self.first)), ("lastProcessedSlot", result(self.last)), ("slotWindow", result(self.length))]
     }

@@ -1,4 +1,4 @@
-//! Orders of an operator: read from a request, handed on to the binary, answered with their outcome.
+//! Parses an operator's command from an HTTP request, passes it to the `ollin` binary, and responds with its outcome.
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -15,11 +15,13 @@ use super::response;
 use crate::admin::{AdminCommand, CommandRefused, CommandReply};
 use crate::limit::Limits;
 
-/// Longer than any order takes that waits for its moment in a slot.
+/// The timeout for an admin command. It is long enough for commands that wait for a suitable moment in a slot.
 pub(super) const DEADLINE: Duration = Duration::from_secs(180);
 
-/// Reads the order in a request's body; one without a body is the order `empty`, if there is one. `what` names it for whoever sent
-/// another thing.
+/// Parses the command in a request's body.
+///
+/// `empty` is the default, if any, for a request without a body. `what` describes the expected command in the error for a
+/// malformed body.
 pub(super) async fn read<T: DeserializeOwned>(
     request: Request<Body>,
     limits: &Limits,
@@ -36,7 +38,8 @@ pub(super) async fn read<T: DeserializeOwned>(
     order.map_err(|message| Box::new(refuse(StatusCode::BAD_REQUEST, "malformed", &format!("not {what}: {message}"))))
 }
 
-/// Hands a command on and waits for its outcome. `look` says what to do before it is given again if that stays unknown.
+/// Sends a command to the `ollin` binary and waits for its outcome. If the outcome stays unknown, the error includes `look`,
+/// which is advice on what to check before retrying.
 pub(super) async fn carry_out<T: Serialize>(
     commands: &mpsc::Sender<AdminCommand>,
     command: impl FnOnce(CommandReply<T>) -> AdminCommand,
@@ -45,7 +48,7 @@ pub(super) async fn carry_out<T: Serialize>(
     let (reply, outcome) = oneshot::channel();
     if let Err(error) = commands.try_send(command(reply)) {
         let (code, message) = match error {
-            mpsc::error::TrySendError::Full(_) => ("busy", "another admin command is at work: try again"),
+            mpsc::error::TrySendError::Full(_) => ("busy", "another admin command is in progress: try again"),
             mpsc::error::TrySendError::Closed(_) => ("stopping", "this replica is stopping: ask another one"),
         };
         return refuse(StatusCode::SERVICE_UNAVAILABLE, code, message);

@@ -1,4 +1,4 @@
-//! The two servers: public port and admin port.
+//! The HTTP servers of the public port and the admin port.
 
 mod command;
 pub(crate) mod request;
@@ -30,37 +30,38 @@ use crate::node_api::NodeApi;
 use crate::port::{AdminViews, Views};
 use request::{BodyRefusal, Route, read_within};
 
-/// The page that shows the cluster live. It holds everything it needs and reads `/cluster/status` of the port that served it.
+/// The HTML page that shows the live cluster status. It is self-contained, and polls `/cluster/status` on the port that served
+/// it.
 const CLUSTER_PAGE: &str = include_str!("../cluster_page.html");
-/// Shorter answers are not compressed, as on the official server.
+/// The response size above which compression is used, as on the official server.
 const COMPRESS_ABOVE_BYTES: u16 = 1024;
-/// Bytes of a question about duties: an interchange file, quoted.
+/// The maximum body size of a `/duties` request, which may contain a whole interchange file as a JSON string.
 const MAX_DUTIES_BYTES: usize = 96 << 20;
 
-/// Serves the public port until `shutdown`; open requests then get [`Limits::drain_timeout`].
+/// Serves the public port until `shutdown` is cancelled. Requests in progress then get [`Limits::drain_timeout`] to finish.
 ///
 /// # Errors
-/// What the listener reports.
+/// Returns any IO error from the listener.
 pub async fn serve_public(listener: TcpListener, views: Views, shutdown: CancellationToken) -> io::Result<()> {
     let limits = views.limits;
     let served = Arc::new(Served { version: views.headers(), budget: Budget::default(), views });
     serve(listener, Router::new().fallback(public).with_state(served), limits, shutdown).await
 }
 
-/// Serves the admin port until `shutdown`.
+/// Serves the admin port until `shutdown` is cancelled.
 ///
 /// # Errors
-/// What the listener reports.
+/// Returns any IO error from the listener.
 pub async fn serve_admin(listener: TcpListener, views: AdminViews, shutdown: CancellationToken) -> io::Result<()> {
     let limits = views.views.limits;
-    // While an order is carried out, its connection moves no byte.
+    // A connection is idle while its command runs, so the idle timeout must exceed the command timeout.
     let idle_timeout = limits.idle_timeout.max(command::DEADLINE + Duration::from_secs(20));
     let limits = Limits { idle_timeout, ..limits };
     let served = Arc::new(Served { version: views.views.headers(), budget: Budget::default(), views });
     serve(listener, Router::new().fallback(admin).with_state(served), limits, shutdown).await
 }
 
-/// Views with their headers rendered once.
+/// The state shared by a port's request handlers: the precomputed version headers, the memory budget and the data sources.
 struct Served<V> {
     version: HeaderMap,
     budget: Budget,
@@ -68,7 +69,7 @@ struct Served<V> {
 }
 
 async fn serve(listener: TcpListener, router: Router, limits: Limits, shutdown: CancellationToken) -> io::Result<()> {
-    // Answers are compressed on the runtime's threads, which the log's heartbeats share.
+    // Use the fastest compression level, because compression runs on the same runtime threads as Raft's heartbeats.
     let compression =
         CompressionLayer::new().gzip(true).quality(CompressionLevel::Fastest).compress_when(SizeAbove::new(COMPRESS_ABOVE_BYTES));
     let serving = axum::serve(BoundedListener::new(listener, &limits), router.layer(compression));
@@ -141,7 +142,7 @@ async fn json_rpc<A: Api>(api: &A, limits: &Limits, mut share: Share, request: R
 }
 
 async fn create_cluster(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, request: Request<Body>) -> Response {
-    let order = match command::read(request, limits, Some(json!({})), "an order to create a cluster").await {
+    let order = match command::read(request, limits, Some(json!({})), "a request to create a cluster").await {
         Ok(order) => order,
         Err(refused) => return *refused,
     };
@@ -150,7 +151,7 @@ async fn create_cluster(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, 
 }
 
 async fn order_leadership(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, request: Request<Body>) -> Response {
-    let what = "an order about leadership (use `ollin cluster transfer` or `drain`)";
+    let what = "a leadership request (use `ollin cluster transfer` or `drain`)";
     let order = match command::read(request, limits, None, what).await {
         Ok(order) => order,
         Err(refused) => return *refused,
@@ -169,12 +170,12 @@ async fn change_members(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, 
 }
 
 async fn upgrade(commands: &mpsc::Sender<AdminCommand>) -> Response {
-    command::carry_out(commands, |reply| AdminCommand::Upgrade { reply }, "ask again, it is safe").await
+    command::carry_out(commands, |reply| AdminCommand::Upgrade { reply }, "it is safe to retry").await
 }
 
 async fn answer_duties(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, request: Request<Body>) -> Response {
     let limits = Limits { body_bytes: MAX_DUTIES_BYTES, ..*limits };
-    let request = match command::read(request, &limits, None, "a question about duties").await {
+    let request = match command::read(request, &limits, None, "a request about duties").await {
         Ok(request) => request,
         Err(refused) => return *refused,
     };

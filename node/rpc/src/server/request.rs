@@ -1,4 +1,4 @@
-//! What a request asks for, and its body within bounds.
+//! Routes HTTP requests, and reads their bodies within the size and time limits.
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -13,7 +13,7 @@ use super::response;
 use crate::budget::Share;
 use crate::limit::Limits;
 
-/// Content types that the official body parser reads as JSON.
+/// The content types that the official server's body parser treats as JSON.
 ///
 /// Source: npm koa-bodyparser 4.4, `index.js`.
 const JSON_TYPES: [&str; 5] = [
@@ -24,7 +24,7 @@ const JSON_TYPES: [&str; 5] = [
     "application/scim+json",
 ];
 
-/// A place on a port.
+/// An HTTP endpoint of the public port or the admin port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Route {
     JsonRpc,
@@ -55,7 +55,8 @@ impl Route {
         Self::ClusterUpgrade,
     ];
 
-    /// The route of a request, or the answer to one that has none: not found, not allowed, or about CORS.
+    /// Returns the route of a request. The error is the response to send instead, for an unknown path, a wrong method or a CORS
+    /// preflight.
     pub(super) fn of(request: &Request, served: &[Self]) -> Result<Self, Box<Response>> {
         let (method, headers) = (request.method(), request.headers());
         if method == Method::OPTIONS && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD) {
@@ -70,7 +71,7 @@ impl Route {
         Err(Box::new(response::not_allowed(method, route.allow())))
     }
 
-    /// `GET /status` asks for no key.
+    /// Checks whether the request may skip the admin key check, which only `GET /status` may.
     pub(super) fn is_open(request: &Request) -> bool {
         request.method() == Method::GET && request.uri().path() == "/status"
     }
@@ -116,21 +117,21 @@ impl Route {
     }
 }
 
-/// Why a body has no meaning.
+/// An error from reading or parsing a request body.
 #[derive(Debug)]
 pub(crate) enum BodyRefusal {
-    /// Not JSON, or JSON that is neither object nor array.
+    /// The body is not JSON, or is JSON but neither an object nor an array.
     Malformed(String),
-    /// Too large, too slow, encoded in a way not read here, or cut.
+    /// The body is too large, arrived too slowly, has an unsupported encoding, or is truncated.
     Unread(String),
 }
 
-/// Reads and decodes the body. `None`: its content type is not JSON, or it is empty.
+/// Reads and parses a JSON request body. Returns `None` if the body is empty or its content type is not JSON.
 pub(crate) async fn read_body(request: Request<Body>, limits: &Limits) -> Result<Option<Value>, BodyRefusal> {
     decode(&read_text(request, limits).await?)
 }
 
-/// The same, if the port has the memory for it.
+/// Reads and parses a JSON request body like `read_body`, but fails if the port's memory budget cannot hold the parsed value.
 pub(crate) async fn read_within(
     request: Request<Body>,
     limits: &Limits,
@@ -154,8 +155,10 @@ async fn read_text(request: Request<Body>, limits: &Limits) -> Result<String, Bo
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Keeps at most `limit` bytes. What comes after is read and dropped for a while, so that the refusal reaches a client that is
-/// still writing.
+/// Reads a body of at most `limit` bytes.
+///
+/// If the body is larger, up to about `limit` further bytes are read and discarded, so that the error reaches a client that is
+/// still sending.
 async fn collect(mut body: Body, limit: usize) -> Result<Vec<u8>, BodyRefusal> {
     let mut bytes = Vec::new();
     let mut surplus = 0_usize;
@@ -178,7 +181,7 @@ pub(crate) fn decode(text: &str) -> Result<Option<Value>, BodyRefusal> {
     if text.is_empty() {
         return Ok(None);
     }
-    // The body parser is strict: it looks at the first character before it parses.
+    // Like the official body parser, check the first character before parsing, and accept only an object or an array.
     if !text.trim_start_matches([' ', '\t', '\n', '\r']).starts_with(['{', '[']) {
         return Err(BodyRefusal::Malformed("invalid JSON, only supports object and array".into()));
     }

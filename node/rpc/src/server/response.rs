@@ -1,4 +1,4 @@
-//! Answers with the official server's headers.
+//! Builds HTTP responses with the same headers as the official server.
 
 use axum::body::Body;
 use axum::http::header::{
@@ -17,26 +17,26 @@ const TEXT: &str = "text/plain; charset=utf-8";
 const HTML: &str = "text/html; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// Methods that the official router knows; others are not implemented at all.
+/// The HTTP methods that the official router recognises. On a known path, any other method gets `501 Not Implemented`.
 const KNOWN_METHODS: [Method; 7] =
     [Method::HEAD, Method::OPTIONS, Method::GET, Method::PUT, Method::PATCH, Method::POST, Method::DELETE];
 
-/// A plain text.
+/// Builds a plain text response.
 pub(super) fn text(status: StatusCode, text: &'static str) -> Response {
     with_cors(plain(status, TEXT, Body::from(text)))
 }
 
-/// A page for a browser. It is of this origin only: no CORS.
+/// Builds an HTML response. It has no CORS headers, because the page is meant for this origin only.
 pub(super) fn page(html: &'static str) -> Response {
     plain(StatusCode::OK, HTML, Body::from(html))
 }
 
-/// Metrics in Prometheus' text format.
+/// Builds a response with metrics in Prometheus' text format.
 pub(super) fn metrics(text: String) -> Response {
     plain(StatusCode::OK, PROMETHEUS, Body::from(text))
 }
 
-/// A JSON document.
+/// Builds a JSON response.
 pub(crate) fn json<T: Serialize>(status: StatusCode, document: &T) -> Response {
     match serde_json::to_vec(document) {
         Ok(bytes) => with_cors(plain(status, JSON, Body::from(bytes))),
@@ -47,7 +47,7 @@ pub(crate) fn json<T: Serialize>(status: StatusCode, document: &T) -> Response {
     }
 }
 
-/// A JSON-RPC answer.
+/// Builds the HTTP response for a JSON-RPC reply.
 pub(super) fn rpc(status: StatusCode, reply: &Reply, share: Share) -> Response {
     match reply.encode() {
         Ok(bytes) => with_cors(plain(status, JSON, Body::from(share.hold(bytes)))),
@@ -58,12 +58,12 @@ pub(super) fn rpc(status: StatusCode, reply: &Reply, share: Share) -> Response {
     }
 }
 
-/// Unknown path.
+/// Builds the response for an unknown path.
 pub(super) fn not_found() -> Response {
     text(StatusCode::NOT_FOUND, "Not Found")
 }
 
-/// Known path, other method.
+/// Builds the response for a known path that does not support the request's method.
 pub(super) fn not_allowed(method: &Method, allow: &'static str) -> Response {
     let mut response = if method == Method::OPTIONS {
         without_cors(text(StatusCode::OK, ""))
@@ -76,7 +76,7 @@ pub(super) fn not_allowed(method: &Method, allow: &'static str) -> Response {
     response
 }
 
-/// The browser's question before a request from another origin.
+/// Builds the response to a browser's CORS preflight request.
 pub(super) fn preflight(headers: &HeaderMap) -> Response {
     let mut response = with_cors(plain(StatusCode::NO_CONTENT, TEXT, Body::empty()));
     response.headers_mut().remove(CONTENT_TYPE);
@@ -87,13 +87,14 @@ pub(super) fn preflight(headers: &HeaderMap) -> Response {
     response
 }
 
-/// No valid admin key. As on the official server this answer carries neither CORS nor version headers.
+/// Builds the response for a missing or wrong admin key. As on the official server, it has neither CORS nor version headers.
 pub(super) fn unauthorized() -> Response {
     let fault = Answer::unattributed(-32000, "Unauthorized: invalid or missing API key");
     without_cors(json(StatusCode::UNAUTHORIZED, &fault))
 }
 
-/// The official server refuses a body before it comes to CORS.
+/// Removes the CORS header from a response. The official server rejects a bad body before it applies CORS, so such errors lack
+/// the header.
 pub(super) fn without_cors(mut response: Response) -> Response {
     response.headers_mut().remove(ACCESS_CONTROL_ALLOW_ORIGIN);
     response

@@ -1,4 +1,4 @@
-//! `GET /cluster/status`: the cluster as one replica sees it.
+//! The response of `GET /cluster/status`, which describes the cluster as one replica sees it.
 
 use alloy_primitives::{Address, B256};
 use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
@@ -11,77 +11,82 @@ use super::leadership::LeadershipSection;
 use super::official_nodes::OfficialNodesSection;
 use super::transactions::TransactionsSection;
 
-/// How many slots [`ClusterStatus::released`] holds at most, the newest last.
+/// The maximum number of slots in [`ClusterStatus::released`].
 pub const RECENT_SLOTS: usize = 32;
 
-/// The cluster as this replica sees it, now.
+/// The current state of the cluster, as one replica sees it.
 ///
-/// Both ports serve it as JSON at `GET /cluster/status`. The admin port serves all of it; the public port serves
-/// [`ClusterStatus::summary`], without the fields marked *admin*. No field ever holds a signing root of ours, a key, a password
-/// or an endpoint's path or query.
+/// Both HTTP ports serve it as JSON at `GET /cluster/status`. The admin port serves all fields. The public port serves
+/// [`ClusterStatus::summary`], which omits the fields marked *admin only*. No field ever contains a signing root of this cluster,
+/// a key, a password, or the path or query of an endpoint's URL.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterStatus {
-    /// Version of this program.
+    /// The version of Ollin that this replica runs.
     pub version: String,
-    /// Id of the cluster: 32 hex digits; `null` before the cluster file is read.
+    /// The cluster's id as 32 hex digits, or `null` before the cluster file has been read.
     pub cluster_id: Option<String>,
-    /// Phase of the signing log: `sealed` before creation, then `open`; free text for a person otherwise.
+    /// The phase of the signing log: `sealed` before the cluster is created, and `open` afterwards. Any other value is free-form,
+    /// human-readable text.
     pub phase: String,
-    /// The rules by which verdicts are made.
+    /// The rules version in force, and the versions that this replica supports.
     #[serde(default)]
     pub rules: RulesSection,
-    /// This replica.
+    /// The identity and role of the replica that reports this status.
     pub replica: ReplicaSection,
-    /// The leader as this replica knows it; `null` during an election.
+    /// The leader known to this replica, or `null` during an election.
     pub leader: Option<ReplicaId>,
-    /// Raft term.
+    /// The current Raft term.
     pub term: u64,
-    /// Positions in the log.
+    /// The last, committed and applied indexes of this replica's Raft log.
     pub log: LogPosition,
-    /// Nothing new is bound at or below this slot.
+    /// The floor. No new duty is bound at or below this slot.
     pub floor: Option<Slot>,
-    /// Nothing is granted at or below this slot, not even what is bound: the cluster's memory had a gap.
+    /// The last closed slot. No claim at or below it is granted, even for a duty that is already bound, because the cluster may
+    /// have lost claims for those slots.
     #[serde(default)]
     pub closed: Option<Slot>,
-    /// Every claim at or below this slot is refused.
+    /// The watermark. Every claim at or below this slot is refused.
     pub watermark: Option<Slot>,
-    /// All members, this one included.
+    /// All members of the cluster, including this replica.
     pub members: Vec<Member>,
-    /// Attesters that this cluster signs for.
+    /// The attesters that this cluster signs for.
     pub attesters: Vec<Address>,
-    /// View of L1.
+    /// The state of this replica's L1 endpoints, and the latest L1 block.
     pub l1: L1Section,
-    /// Tips of the L2 chain.
+    /// The tips of the L2 chain.
     pub l2_tips: L2Tips,
-    /// Pool, world state and the last block; `null` on a replica that only signs, or reads nothing of L1.
+    /// The transaction pool, the world state and the latest block. It is `null` on a replica that only signs or does not read L1.
     #[serde(default)]
     pub transactions: Option<TransactionsSection>,
-    /// Absent where neither a port is set nor an attester is bound for them.
+    /// The status of signing for official nodes. Absent if no database or signer port is configured and no attester is bound as
+    /// drop-in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub official_nodes: Option<OfficialNodesSection>,
-    /// Accounts that pay for L1 transactions.
+    /// The accounts that pay for L1 transactions, with their balances.
     pub publishers: Vec<PublisherBalance>,
-    /// What was released for the last [`RECENT_SLOTS`] slots in which anything was, oldest first.
+    /// The last [`RECENT_SLOTS`] slots for which the cluster sent out signatures, oldest first.
     pub released: Vec<ReleasedSlot>,
-    /// Why this replica does not grant at all (a damaged log, for instance); `null` when it may.
+    /// The reason why this replica has stopped granting claims, such as a damaged log. It is `null` if the replica has not
+    /// halted.
     pub halted: Option<String>,
-    /// Attesters whose keys have signed elsewhere: nothing is signed for them until `ollin attester unfreeze`.
+    /// The attesters that are frozen because their keys have signed elsewhere. Nothing is signed for them until an operator runs
+    /// `ollin attester unfreeze`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub frozen: Vec<FrozenAttester>,
-    /// What an operator should look at. Empty when all is well.
+    /// The problems that need an operator's attention. The list is empty when all is well.
     pub warnings: Vec<Warning>,
-    /// State of p2p.
+    /// The state of this replica's connection to the p2p network.
     pub p2p: P2pSection,
-    /// The last time that another replica came to lead, as this replica saw it; `null` if none did since its start.
+    /// The most recent change of leader that this replica has seen, or `null` if there was none since it started.
     pub last_failover: Option<LeaderChange>,
-    /// Who should lead.
+    /// The replicas' fitness to lead, and Raft's timers.
     pub leadership: LeadershipSection,
 }
 
 const ON_THE_ADMIN_PORT: &str = "the admin port says why";
 
 impl ClusterStatus {
-    /// What the public port shows: without addresses of replicas, endpoints and error texts.
+    /// Returns the status for the public port, with replica addresses, endpoint URLs and error texts removed.
     pub fn summary(&self) -> Self {
         let mut summary = self.clone();
         for member in &mut summary.members {
@@ -91,12 +96,12 @@ impl ClusterStatus {
             endpoint.url = None;
             endpoint.error = None;
         }
-        // Refusals quote what clients have sent, and name their addresses.
+        // Hide the refusals, because they quote client input and contain client addresses.
         if let Some(official) = &mut summary.official_nodes {
             official.nodes.clear();
             official.refusals.clear();
         }
-        // Errors of endpoints and of remote signers name hosts.
+        // Hide these messages, because errors from L1 endpoints and remote signers contain host names.
         for warning in &mut summary.warnings {
             if ["signer", "archiver", "official_refused"].contains(&warning.code.as_str()) {
                 ON_THE_ADMIN_PORT.clone_into(&mut warning.message);
@@ -106,176 +111,180 @@ impl ClusterStatus {
     }
 }
 
-/// The rules by which verdicts are made.
+/// The status of the rules version, which determines how the signing log decides claims.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RulesSection {
-    /// The version in force, as far as this replica has applied the log.
+    /// The rules version in force, according to the log entries that this replica has applied.
     pub version: u16,
-    /// The versions that this program supports, the oldest and the newest.
+    /// The oldest and the newest rules version that this replica's binary supports.
     pub supported: (u16, u16),
 }
 
-/// This replica.
+/// The identity and role of the replica that reports the status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaSection {
-    /// Its name.
+    /// The replica's number in `cluster.json`.
     pub id: ReplicaId,
-    /// Its Raft id; equal to the name of a first member, another one of a replica that was added or healed.
+    /// The replica's Raft id. It equals `id` for a founding member, and differs for a replica that was added or healed later.
     pub raft_id: u64,
-    /// Its part in Raft.
+    /// The replica's role in Raft.
     pub role: RoleWord,
-    /// Whether it acts for the attesters.
+    /// The state that shows whether this replica is the one that performs the attesters' duties.
     pub duty_state: DutyState,
-    /// Unix time of its start, in milliseconds.
+    /// The Unix time at which the replica started, in milliseconds.
     pub started_ms: u64,
-    /// Started without `--sequencer`: it builds nothing, and knows no tips of L2.
+    /// True if the replica was started without `--sequencer`. It then builds no blocks and does not know the L2 tips.
     #[serde(default)]
     pub signs_only: bool,
 }
 
-/// Part in Raft.
+/// A replica's role in Raft.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RoleWord {
-    /// Replicates to the others.
+    /// The replica leads, and replicates the log to the others.
     Leader,
-    /// Votes and follows.
+    /// The replica votes, and follows the leader.
     #[default]
     Follower,
-    /// Follows without a vote.
+    /// The replica follows the leader, but does not vote.
     Learner,
 }
 
-/// Whether a replica acts for the attesters.
+/// The state that shows whether a replica is the one that performs the attesters' duties.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DutyState {
-    /// Another one does.
+    /// The replica leaves the duties to another replica.
     #[default]
     Standby,
-    /// Elected, but earlier claims are still being applied.
+    /// The replica has been elected, but is still applying earlier claims.
     CatchingUp,
-    /// This one does.
+    /// The replica performs the duties.
     Active,
 }
 
-/// Positions in the log; `null` while it is empty.
+/// The main indexes of a replica's Raft log. Each is `null` while the log is empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPosition {
-    /// Last entry here.
+    /// The index of the last entry in this replica's log.
     pub last: Option<u64>,
-    /// Last entry known to be on a quorum's disks.
+    /// The index of the last entry known to be on the disks of a quorum.
     pub committed: Option<u64>,
-    /// Last entry in this replica's state.
+    /// The index of the last entry applied to this replica's state machine.
     pub applied: Option<u64>,
 }
 
 /// One member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Its name. One that is being healed is listed twice, under two Raft ids.
+    /// The member's number in `cluster.json`. A member that is being healed is listed twice, under two Raft ids.
     pub id: ReplicaId,
-    /// Its Raft id.
+    /// The member's Raft id.
     pub raft_id: u64,
-    /// *Admin.* Where the others reach it.
+    /// The address at which the other replicas reach this member. *Admin only.*
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// Whether it votes.
+    /// True if the member is a voter rather than a learner.
     pub voter: bool,
-    /// Whether it is a witness: it never acts and holds no key.
+    /// True if the member is a witness, which performs no duties and holds no key.
     pub witness: bool,
-    /// Whether it answered this replica lately; `null` when this replica does not know (only a leader hears from all).
+    /// True if the member responded to this replica recently. It is `null` if unknown, since only the leader is in contact with
+    /// all members.
     pub reachable: Option<bool>,
-    /// The versions of the rules that its program supports, the oldest and the newest; `null` if it has not said so lately.
+    /// The oldest and the newest rules version that the member supports, or `null` if it has not reported them recently.
     #[serde(default)]
     pub rules: Option<(u16, u16)>,
-    /// The release of its program; `null` if it has not said so lately.
+    /// The version of Ollin that the member runs, or `null` if it has not reported it recently.
     #[serde(default)]
     pub version: Option<String>,
-    /// Entries it is behind the leader; `null` unless this replica leads.
+    /// The number of log entries by which the member is behind the leader. It is `null` unless the reporting replica is the
+    /// leader.
     pub lag: Option<u64>,
 }
 
-/// View of L1.
+/// The state of a replica's L1 endpoints, and the latest L1 block that it has seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct L1Section {
-    /// Configured endpoints, in their order of use.
+    /// The configured L1 endpoints, in the order in which they are tried.
     pub endpoints: Vec<L1Endpoint>,
-    /// Height of the newest block seen.
+    /// The number of the latest L1 block seen.
     pub head: Option<L1BlockNumber>,
-    /// Its timestamp, in seconds.
+    /// The Unix timestamp of the latest L1 block, in seconds.
     pub head_timestamp: Option<u64>,
-    /// Wall clock minus that timestamp, in seconds, when the head was last read.
+    /// The local wall clock minus the latest L1 block's timestamp, in seconds, measured when that block was last read.
     pub clock_skew_s: Option<i64>,
 }
 
-/// One L1 endpoint.
+/// The status of one L1 RPC endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct L1Endpoint {
-    /// *Admin.* Scheme, host and port; never a path, a query or credentials.
+    /// The endpoint's scheme, host and port, without path, query or credentials. *Admin only.*
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
-    /// Whether it is in use when its turn comes.
+    /// True if the endpoint is considered healthy, so that requests do not skip it.
     pub healthy: bool,
-    /// Its newest block.
+    /// The number of the latest block that the endpoint reported.
     pub head: Option<L1BlockNumber>,
-    /// *Admin.* Why it was last passed over.
+    /// The error for which the endpoint was last skipped. *Admin only.*
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
-/// An account that pays for L1 transactions.
+/// The balance of an account that pays for L1 transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PublisherBalance {
-    /// The account.
+    /// The account's L1 address.
     pub address: Address,
-    /// What it holds, in wei, as a decimal string.
+    /// The balance in wei, serialised as a decimal string.
     #[serde(with = "decimal")]
     pub balance_wei: u128,
 }
 
-/// What left the cluster for one slot. Written only after the bytes left.
+/// A summary of the signatures that the cluster sent out for one slot. It is recorded only after they were sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleasedSlot {
-    /// The slot.
+    /// The slot that the signatures belong to.
     pub slot: Slot,
-    /// Kinds of duty signed for it.
+    /// The kinds of duty that were signed for the slot.
     pub kinds: Vec<DutyWord>,
-    /// L1 block that holds its checkpoint; `null` while (or if never) mined.
+    /// The L1 block that includes the slot's checkpoint, or `null` if the checkpoint has not been mined.
     pub landed_l1_block: Option<L1BlockNumber>,
-    /// Who led during it, in that order, as this replica saw it; several after a failover, the last of whom finished it.
+    /// The leaders that this replica saw during the slot, in order. There are several after a failover, and the last of them
+    /// finished the slot.
     pub led_by: Vec<ReplicaId>,
-    /// How this replica began it; `null` if it did not, or has restarted since.
+    /// The slot's protection against a failover, if this replica started building the slot. It is `null` otherwise, and after a
+    /// restart.
     #[serde(default)]
     pub protection: Option<ProtectionWord>,
 }
 
-/// Whether another replica could finish a slot when its checkpoint was claimed.
+/// An indication of whether another replica could have finished a slot at the time its checkpoint was claimed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProtectionWord {
-    /// One had executed the checkpoint.
+    /// Another replica had already executed the checkpoint.
     Ready,
-    /// None had in time: had this one died then, the slot might have been lost.
+    /// No other replica had executed the checkpoint in time. If the leader had crashed then, the slot might have been lost.
     Unprotected,
 }
 
-/// A change of leader, as one replica saw it: it looks four times a second.
+/// A change of leader as observed by one replica, which polls the leader's identity four times a second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderChange {
-    /// Who led before.
+    /// The previous leader.
     pub from: ReplicaId,
-    /// Who leads since.
+    /// The new leader.
     pub to: ReplicaId,
     /// The term of the new leader.
     pub term: u64,
-    /// Unix time of the first look that named the new leader, in milliseconds.
+    /// The Unix time at which the new leader was first observed, in milliseconds.
     pub at_ms: u64,
-    /// Milliseconds from the last look that named the old leader to that one.
+    /// The time from the last observation of the old leader to the first observation of the new leader, in milliseconds.
     pub gap_ms: u64,
 }
 
-/// A kind of duty, in a word.
+/// The name of a kind of duty, without a block index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "the words of docs/ARCHITECTURE.md")]
@@ -288,26 +297,27 @@ pub enum DutyWord {
     SlashingVote,
 }
 
-/// Something an operator should look at.
+/// A problem that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Warning {
-    /// For programs: `clock_skew`, `l1_endpoint`, `keystore_mode`, ...
+    /// The machine-readable code, such as `clock_skew`, `l1_endpoint` or `keystore_mode`.
     pub code: String,
-    /// For a person. Shown on the public port too: whoever writes it leaves out hosts, paths and everything secret.
+    /// The human-readable message. The public port shows it too, so it must not contain hosts, paths or secrets.
     pub message: String,
 }
 
-/// An attester that is frozen, and the signature that froze it. It was public before it was seen here.
+/// A frozen attester, with the signature from outside the cluster that caused the freeze. That signature was already public, so
+/// showing its root reveals nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FrozenAttester {
-    /// The attester.
+    /// The address of the frozen attester.
     pub attester: Address,
     /// The slot of the duty that was signed elsewhere.
     pub slot: Slot,
-    /// Its kind.
+    /// The kind of the duty that was signed elsewhere.
     pub kind: DutyWord,
-    /// The root that was signed there.
+    /// The signing root that was signed elsewhere.
     pub root: B256,
-    /// Where it was seen.
+    /// A description of where the signature was seen.
     pub seen: String,
 }

@@ -1,4 +1,4 @@
-//! Duties as an operator sees them: what is bound, what moved between clusters, what was missed.
+//! The types that show duties to an operator: bound duties, missed duties, and the results of imports and attester changes.
 
 use alloy_primitives::{Address, B256};
 use ollin_protocol::units::{BlockIndex, ReplicaId, Slot};
@@ -6,209 +6,216 @@ use serde::{Deserialize, Serialize};
 
 use super::DutyWord;
 
-/// What the signing log holds of its attesters, as one replica has applied it.
+/// The attesters and bound duties in the signing log, as far as one replica has applied it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DutyList {
     /// The cluster's id.
     pub cluster_id: String,
-    /// The replica that answers.
+    /// The replica that produced this list.
     pub replica: ReplicaId,
-    /// `unbound`, `bound`, `imported` or `open`.
+    /// The phase of the signing log: `unbound`, `bound`, `imported` or `open`.
     pub phase: String,
-    /// L1 chain id; `null` before the binding.
+    /// The L1 chain id, or `null` before the cluster is bound to a rollup.
     pub chain_id: Option<u64>,
-    /// The rollup contract; `null` before the binding.
+    /// The address of the rollup contract, or `null` before the cluster is bound to a rollup.
     pub rollup: Option<Address>,
-    /// Nothing new is bound at or below it.
+    /// The floor. No new duty is bound at or below this slot.
     pub floor: Option<Slot>,
-    /// Records at or below it are gone.
+    /// The watermark. The records of duties at or below this slot have been deleted.
     pub watermark: Option<Slot>,
-    /// Nothing is granted at or below it, not even what is bound: set after a gap in memory.
+    /// The last closed slot. No claim at or below it is granted, even for a duty that is already bound. Slots are closed when
+    /// claims may have been lost.
     pub closed: Option<Slot>,
-    /// The end of the audit: equal on every replica that has applied as much.
+    /// The head of the audit hash chain. It is the same on all replicas that have applied the same log entries.
     pub audit: AuditPosition,
-    /// Every attester ever bound.
+    /// The status of every attester that has ever been bound to the cluster.
     pub attesters: Vec<AttesterStanding>,
-    /// How many duties match; `duties` may hold fewer.
+    /// The total number of duties that match the query. `duties` may list fewer.
     pub total: usize,
     /// The newest matching duties, newest first.
     pub duties: Vec<ListedDuty>,
 }
 
-/// A place in the audit's chain.
+/// A position in the hash chain of audit records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditPosition {
-    /// Records so far.
+    /// The number of audit records so far.
     pub records: u64,
-    /// Hash of the last one, 64 hexadecimal digits.
+    /// The hash of the last record, as 64 hex digits.
     pub hash: String,
 }
 
-/// How one attester stands.
+/// The status of one attester in the signing log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttesterStanding {
-    /// Its address.
+    /// The attester's address.
     pub address: Address,
-    /// Whether official nodes build its duties.
+    /// True if the attester is bound as drop-in, which means that official nodes perform its duties.
     #[serde(default)]
     pub drop_in: bool,
-    /// Whether this replica's keystore holds its key; unknown where only a data directory was read.
+    /// True if this replica's keystore holds the attester's key. It is `null` if the list was read offline from a data directory.
     pub key: Option<bool>,
-    /// Its own floor, if it was added later.
+    /// The attester's own floor, if the attester was added after the cluster's creation.
     pub floor: Option<Slot>,
-    /// The last slot in which it may sign, once it was released.
+    /// The last slot in which the cluster may sign for the attester, if the attester has been released.
     pub released: Option<Slot>,
-    /// What its key has signed elsewhere, if that was seen: nothing is granted to it.
+    /// The duty that the attester's key was seen to sign outside the cluster. While this is set, the attester is frozen and no
+    /// claim is granted.
     pub frozen: Option<ListedDuty>,
-    /// Where that was seen.
+    /// A description of where the signature that froze the attester was seen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen: Option<String>,
-    /// Nothing is granted to it at or below this slot, not even what is bound: it was frozen, and an operator has answered.
+    /// The slot that was set when an operator unfroze the attester. No claim at or below it is granted, even for a duty that is
+    /// already bound.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thawed: Option<Slot>,
 }
 
-/// One bound duty.
+/// A duty that is bound to a signing root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedDuty {
-    /// The slot.
+    /// The duty's slot.
     pub slot: Slot,
-    /// The kind.
+    /// The kind of duty.
     pub kind: DutyWord,
-    /// Place of a block in its checkpoint; `null` for other kinds.
+    /// The block's index within its checkpoint, or `null` if the duty is not a block proposal.
     pub index: Option<BlockIndex>,
-    /// Whose duty.
+    /// The attester that the duty belongs to.
     pub attester: Address,
-    /// The root that it is bound to; `null` while the slot is not over, when it may not be released yet.
+    /// The signing root that the duty is bound to. It is `null` until the slot is over, because the signature may not have been
+    /// released yet.
     pub root: Option<B256>,
 }
 
-/// Duties of ours that did not come to their end, newest first.
+/// The duties that the cluster's attesters failed to complete, newest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MissedDuties {
-    /// The replica that answers: each records what it saw.
+    /// The replica that produced this list. Each replica records only what it observed itself.
     pub replica: ReplicaId,
-    /// The first slot that it has judged since it keeps this record; `null` before the first.
+    /// The first slot that the replica has checked for missed duties, or `null` if it has checked none yet.
     pub since: Option<Slot>,
-    /// The last slot that it has judged.
+    /// The last slot that the replica has checked for missed duties.
     pub until: Option<Slot>,
-    /// What was missed.
+    /// The missed duties, newest first.
     pub missed: Vec<MissedDuty>,
 }
 
-/// One missed duty, or several of one kind that were missed for one reason: those of a slot's attesters, and of the slots in which a
-/// replica did not run.
+/// A missed duty, or a group of duties of the same kind that were missed for the same reason.
+///
+/// A group covers several attesters in one slot, or a range of slots during which a replica was not running.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MissedDuty {
-    /// The slot; of several, the first.
+    /// The slot of the missed duty, or the first slot of a range.
     pub slot: Slot,
-    /// The last of the slots. Not every one between need have been missed.
+    /// The last slot of the range. Not every slot in the range necessarily has a missed duty.
     pub until: Slot,
-    /// How many duties: one for each attester and slot.
+    /// The number of missed duties, counting one per attester and slot.
     pub count: u64,
-    /// The kind; a missed checkpoint stands for its blocks and its bundle too.
+    /// The kind of duty. A missed checkpoint also stands for its blocks and its bundle.
     pub kind: DutyWord,
-    /// Whose duty.
+    /// The attesters that missed the duty.
     pub attesters: Vec<Address>,
-    /// Why, in a word.
+    /// The reason why the duty was missed.
     pub reason: MissReason,
-    /// What more is known, for a person; of several slots, of the last.
+    /// Human-readable details. For a range of slots, they describe the last slot.
     pub detail: String,
 }
 
-/// Why a duty was missed.
+/// The reason why a duty was missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MissReason {
-    /// No leader was known, or the claim found no quorum.
+    /// No leader was known, or the claim did not reach a quorum.
     NoQuorum,
-    /// Leadership changed in the slot, and too little of it was left.
+    /// The leader changed during the slot, and too little time was left.
     Failover,
-    /// Another replica led: it knows more.
+    /// Another replica was the leader, and its record has the details.
     LedElsewhere,
-    /// This replica could not lead: its disk, L1, archiver or clock, and no other one did.
+    /// This replica was unfit to lead because of its disk, L1 connection, archiver or clock, and no other replica led.
     Unfit,
-    /// This replica was not running, or still starting.
+    /// This replica was not running, or was still starting.
     NotRunning,
-    /// Whether a checkpoint landed in the slot is not known any more: it is older than the history that is kept here.
+    /// The slot is older than the history that this replica keeps, so it is no longer known whether a checkpoint landed in it.
     NotKept,
-    /// This replica had stopped granting.
+    /// This replica had halted, and granted no claims.
     Halted,
-    /// The cluster was not open yet.
+    /// The cluster was still sealed, which means that it had not been opened for signing yet.
     Sealed,
-    /// The slot is at or below the floor, or the watermark.
+    /// The slot is at or below the floor or the watermark.
     Floor,
-    /// The slot was closed after a gap in memory.
+    /// The slot was closed because the cluster may have lost claims for it.
     Closed,
-    /// The attester is frozen: its key has signed elsewhere.
+    /// The attester is frozen, because its key has signed elsewhere.
     Frozen,
-    /// The keystore holds an attester that the cluster does not sign for. What comes after a release is no duty of ours, and not missed.
+    /// The attester's key is in the keystore, but the cluster does not sign for that attester. Duties after an attester's release
+    /// do not count as missed.
     Unbound,
-    /// No endpoint of L1 answered.
+    /// No L1 endpoint responded.
     L1Down,
-    /// L1 was not read up to the slot in time.
+    /// This replica had not synced L1 up to the slot in time.
     L1Behind,
-    /// L1 does not take a proposal for the slot.
+    /// The rollup contract on L1 would not accept a proposal for the slot.
     NotProposable,
-    /// The timetable's deadline, or the slot, was over.
+    /// The timetable's deadline had passed, or the slot was over.
     Late,
-    /// There was nothing to build, and empty checkpoints are switched off.
+    /// There were no transactions to include, and empty checkpoints are disabled.
     NothingToBuild,
     /// The checkpoint could not be built.
     NotBuilt,
-    /// L1 moved under what was claimed: a reorg, a prune, changed fees.
+    /// The L1 state that the claimed payload depends on changed, through a reorg, a prune or a change of fees.
     InputChanged,
-    /// Another payload was bound and could not be adopted.
+    /// The duty was already bound to another payload, and this replica could not continue with that payload.
     Conflict,
-    /// Fewer attestations than L1 asks for.
+    /// Fewer attestations were collected than the rollup contract requires.
     TooFewAttestations,
-    /// A key failed.
+    /// Signing with a key failed.
     SignerFailed,
     /// L1's fees were above the configured caps.
     FeesAboveCap,
-    /// The transaction failed in simulation, was mined without effect, or could not be sent.
+    /// The L1 transaction failed in simulation, was mined without effect, or could not be sent.
     PublishFailed,
-    /// It was sent, and no block of the slot took it.
+    /// The L1 transaction was sent, but no L1 block within the slot included it.
     NotMined,
-    /// It had landed, and L1 took it back.
+    /// The checkpoint was included on L1, but a reorg removed it.
     LostToReorg,
     /// The duty needs the p2p network, and `P2P_ENABLED` is off.
     NoP2p,
-    /// No official node asked for it.
+    /// No official node requested the duty.
     NotAsked,
-    /// An official node asked for it, and never showed a signature.
+    /// An official node claimed the duty, but never reported a signature.
     NotSigned,
-    /// Another proposer's checkpoint, or one of its blocks, reached no replica.
+    /// No replica received the other proposer's checkpoint, or one of its blocks, so the cluster could not attest.
     NotHeard,
     /// No peer delivered all transactions of another proposer's block.
     TransactionsMissing,
-    /// Another proposer's block or checkpoint breaks a rule or a limit, or its execution gives another result.
+    /// Another proposer's block or checkpoint violates a rule or a limit, or re-executing it gives a different result.
     InvalidProposal,
 }
 
-/// What an import took over.
+/// The result of importing signing history from an interchange file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DutiesImported {
     /// The cluster's id.
     pub cluster_id: String,
-    /// Duties taken over.
+    /// The number of duties imported.
     pub duties: usize,
-    /// The attesters of the file.
+    /// The attesters listed in the file.
     pub attesters: Vec<Address>,
-    /// Attesters of this cluster that the file does not list.
+    /// The attesters of this cluster that the file does not list.
     pub unlisted: Vec<Address>,
-    /// The least floor from now on.
+    /// The stop line of the imported history. From now on, the cluster's floor is at least this slot.
     pub stop_line: Slot,
 }
 
-/// An attester that came or went.
+/// The result of adding, releasing or unfreezing an attester.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttesterMoved {
-    /// Its address.
+    /// The attester's address.
     pub attester: Address,
-    /// Added: nothing is signed for it at or below this slot. Released: nothing above it.
+    /// The slot at which the change takes effect. For an added or unfrozen attester, nothing is signed at or below it. For a
+    /// released attester, nothing is signed above it.
     pub slot: Slot,
-    /// When that slot is over, in seconds from 1970; absent where the replica reads nothing of L1.
+    /// The Unix time at which `slot` ends, in seconds. Absent if the replica does not read L1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub over_at: Option<u64>,
 }

@@ -1,4 +1,4 @@
-//! The four tips of the L2 chain.
+//! The four tips of the L2 chain: proposed, checkpointed, proven and finalized.
 
 use alloy_primitives::B256;
 use ollin_archiver::{Tip, Tips};
@@ -6,48 +6,49 @@ use ollin_protocol::units::{BlockNumber, CheckpointNumber};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Serialize, Serializer};
 
-/// Result of `node_getL2Tips`.
+/// The tips of the L2 chain, as returned by `node_getL2Tips`.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/block/l2_block_source.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct L2Tips {
-    /// The last block known, on L1 or not.
+    /// The latest known block, whether or not it has been published on L1.
     pub proposed: BlockRef,
-    /// The last checkpoint with a proof on L1.
+    /// The latest checkpoint with a proof on L1.
     pub proven: CheckpointTip,
-    /// The last proven checkpoint that L1 cannot undo.
+    /// The latest proven checkpoint that an L1 reorg can no longer undo.
     pub finalized: CheckpointTip,
-    /// The last checkpoint on L1.
+    /// The latest checkpoint published on L1.
     pub checkpointed: CheckpointTip,
 }
 
-/// A block by height and hash.
+/// A reference to an L2 block by number and hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockRef {
-    /// Height.
+    /// The block number.
     pub number: BlockNumber,
-    /// Hash of its header.
+    /// The hash of the block's header.
     pub hash: B256,
 }
 
-/// A checkpoint by height and hash.
+/// A reference to a checkpoint by number and hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckpointRef {
-    /// Height.
+    /// The checkpoint number.
     pub number: CheckpointNumber,
-    /// Hash of its header.
+    /// The hash of the checkpoint's header.
     pub hash: B256,
 }
 
-/// A tip that stands at the end of a checkpoint.
+/// A chain tip at the end of a checkpoint.
 ///
-/// It is written twice: `number` and `hash` at the top as the operators' guide reads them (`.result.proven.number`), and
-/// `block` and `checkpoint` as 4.1.2 does. The official client's schema ignores the first two.
+/// Its JSON has two forms side by side. The top-level `number` and `hash` are what Aztec's operator guide reads
+/// (`.result.proven.number`). `block` and `checkpoint` are what the official node 4.1.2 returns, and the official client ignores
+/// the top-level fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct CheckpointTip {
     /// The checkpoint's last block.
     pub block: BlockRef,
-    /// The checkpoint.
+    /// The checkpoint's number and hash.
     pub checkpoint: CheckpointRef,
 }
 

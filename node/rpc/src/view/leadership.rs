@@ -1,52 +1,53 @@
-//! Who should lead, as one replica sees it.
+//! The leadership section of the cluster status, which shows which replicas are fit to lead.
 
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-/// Fitness of all replicas, what this one makes of it, and whether Raft's timers fit.
+/// The fitness of all replicas, this replica's resulting leadership decision, and a check of Raft's timers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeadershipSection {
-    /// An operator drained this replica: it does not lead while another one can.
+    /// True if an operator has drained this replica. It then does not lead as long as another replica can.
     pub draining: bool,
-    /// What this replica does about its leadership, for a person; `null` unless it leads.
+    /// A human-readable description of this replica's decision to keep or hand over leadership. It is `null` unless this replica
+    /// is the leader.
     pub decision: Option<String>,
-    /// This replica first, then the others.
+    /// The fitness of each replica, starting with this replica.
     pub replicas: Vec<ReplicaFitness>,
-    /// Raft's timers.
+    /// Raft's timers, and the measured latencies that they are checked against.
     pub timers: TimersSection,
 }
 
-/// How well one replica could lead.
+/// One replica's fitness to lead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaFitness {
-    /// Which.
+    /// The replica that this entry describes.
     pub id: ReplicaId,
-    /// Its class; `null` before it reported anything.
+    /// The replica's fitness class, or `null` before its first report.
     pub class: Option<FitnessWord>,
-    /// What speaks against it, the gravest first; empty when it is fit.
+    /// The problems that lower the replica's fitness, most serious first. The list is empty if the replica is fit.
     pub reasons: Vec<String>,
-    /// Age of its report, in milliseconds.
+    /// The age of the replica's latest fitness report, in milliseconds.
     pub age_ms: Option<u64>,
-    /// The median round trip of a small frame to it, in microseconds.
+    /// The median round-trip time of a small message to the replica, in microseconds.
     pub round_trip_us: Option<u64>,
 }
 
-/// How well a replica could lead, the worst first.
+/// A class of fitness to lead. The variants are ordered from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FitnessWord {
-    /// It could not work a slot.
+    /// The replica could not perform a slot's duties.
     Unable,
-    /// It could, and an operator wants another one to.
+    /// The replica could lead, but an operator has drained it so that another replica leads.
     Draining,
-    /// It works, less well than it should.
+    /// The replica can lead, but works less well than it should.
     Degraded,
-    /// Nothing speaks against it.
+    /// The replica has no known problem.
     Fit,
 }
 
 impl FitnessWord {
-    /// The word itself.
+    /// Returns the class's lower-case name, as used in JSON.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Unable => "unable",
@@ -57,21 +58,22 @@ impl FitnessWord {
     }
 }
 
-/// Raft's timers, and what was measured for them.
+/// Raft's timer settings, and the measured latencies that they are checked against.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimersSection {
-    /// `one-region` or `multi-region`.
+    /// The name of the timer profile, `one-region` or `multi-region`.
     pub profile: String,
-    /// Time between a leader's heartbeats.
+    /// The interval between the leader's heartbeats, in milliseconds.
     pub heartbeat_ms: u64,
-    /// Least silence after which a follower campaigns, counted from the end of the lease.
+    /// The minimum time that a follower waits after the leader's lease has expired before it starts an election, in milliseconds.
     pub election_timeout_ms: u64,
-    /// How long a leader's word keeps voters from electing another one.
+    /// The leader's lease, in milliseconds. For this long after a message from the leader, a voter does not vote for another
+    /// candidate.
     pub lease_ms: u64,
-    /// The median sync of the log, in microseconds.
+    /// The median time to sync the log to disk, in microseconds.
     pub sync_us: Option<u64>,
-    /// The median round trip to the farthest voter, in microseconds.
+    /// The median round-trip time to the farthest voter, in microseconds.
     pub round_trip_us: Option<u64>,
-    /// Why the timers do not fit, for a person; empty when they do.
+    /// Human-readable reasons why the timers do not suit the measured latencies. The list is empty if they do.
     pub misfits: Vec<String>,
 }

@@ -1,4 +1,5 @@
-//! What is served, as types: the binary fills them, the servers and `ollin status` read them.
+//! The data types that a replica serves over HTTP. The `ollin` binary fills them in, the HTTP servers send them, and `ollin
+//! status` reads them.
 
 mod admin_config;
 mod cluster_status;

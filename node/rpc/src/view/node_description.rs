@@ -1,33 +1,33 @@
-//! What `node_getNodeInfo` says, and the version headers that every answer carries.
+//! The result of `node_getNodeInfo`, and the version headers that are added to HTTP responses.
 
 use alloy_primitives::{Address, B256};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 
-/// Result of `node_getNodeInfo`.
+/// The description of the node and its rollup, as returned by `node_getNodeInfo`.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/contract/interfaces/node-info.ts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeInfo {
-    /// The official version whose behaviour this is: `4.1.2`.
+    /// The version of the official node whose behaviour Ollin reproduces, `4.1.2`.
     pub node_version: String,
-    /// Chain id of L1.
+    /// The L1 chain id.
     pub l1_chain_id: u64,
-    /// Version number of the rollup.
+    /// The rollup's version number.
     pub rollup_version: u64,
-    /// Node record; absent without p2p.
+    /// The Ethereum Node Record (ENR) of this replica. Absent if p2p is disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enr: Option<String>,
-    /// Contracts on L1.
+    /// The addresses of Aztec's contracts on L1.
     pub l1_contract_addresses: L1ContractAddresses,
-    /// Contracts of the protocol on L2.
+    /// The addresses of the protocol's contracts on L2.
     pub protocol_contract_addresses: ProtocolContractAddresses,
-    /// Whether transactions need real proofs.
+    /// True if transactions must have real proofs.
     pub real_proofs: bool,
 }
 
-/// Contracts on L1. The optional ones are optional for the official client too.
+/// The addresses of Aztec's contracts on L1. The optional fields are optional in the official client too.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/l1_contract_addresses.ts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +59,7 @@ pub struct L1ContractAddresses {
     pub date_gated_relayer_address: Option<Address>,
 }
 
-/// Addresses that the protocol fixes on L2.
+/// The fixed addresses of the protocol's contracts on L2.
 ///
 /// Source: npm @aztec/protocol-contracts 4.1.2, `src/protocol_contract_data.ts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,27 +84,28 @@ impl Default for ProtocolContractAddresses {
     }
 }
 
-/// What tells an official client that this node speaks its version. A client rejects an answer whose header differs from its own.
+/// The HTTP response headers from which an official client checks that this node is compatible. The client rejects a response if
+/// a header differs from its own value.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/versioning/versioning.ts`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionHeaders {
-    /// Official package version, `4.1.2`.
+    /// The version of the official npm packages, `4.1.2`.
     pub package_version: String,
-    /// Chain id of L1.
+    /// The L1 chain id.
     pub l1_chain_id: u64,
-    /// The rollup contract.
+    /// The address of the rollup contract.
     pub l1_rollup_address: Address,
-    /// Version number of the rollup.
+    /// The rollup's version number.
     pub rollup_version: u64,
-    /// Hash over the protocol contracts.
+    /// The combined hash of the protocol's L2 contracts.
     pub l2_protocol_contracts_hash: B256,
-    /// Root of the tree of circuit keys.
+    /// The root of the tree of the circuits' verification keys.
     pub l2_circuits_vk_tree_root: B256,
 }
 
 impl VersionHeaders {
-    /// As HTTP headers, without what cannot be a header value.
+    /// Converts the fields to HTTP headers, skipping any value that is not valid in a header.
     pub(crate) fn to_headers(&self) -> HeaderMap {
         let pairs = [
             ("x-aztec-packageversion", self.package_version.clone()),

@@ -1,52 +1,53 @@
-//! What the status says of official nodes.
+//! The section of the cluster status about the official nodes that sign through the cluster.
 
 use alloy_primitives::Address;
 use ollin_protocol::official::Family;
 use serde::{Deserialize, Serialize};
 
-/// The cluster's drop-in attesters, and what this replica's two ports have seen since its start.
+/// The cluster's drop-in attesters, and the activity at this replica's database and signer ports since it started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OfficialNodesSection {
-    /// The nodes' family; `null` before the first drop-in attester.
+    /// The family of the official nodes, or `null` until the first drop-in attester is bound.
     pub family: Option<Family>,
-    /// The releases of that family whose statements this program understands.
+    /// The official releases in the nodes' family whose SQL statements this version of Ollin supports.
     pub releases: Option<String>,
-    /// The name of the database in their URL.
+    /// The database name that the official nodes must use in their database URL.
     pub database: String,
-    /// The attesters whose duties they build.
+    /// The drop-in attesters, whose duties the official nodes perform.
     pub attesters: Vec<Address>,
-    /// Whether this replica takes their connections.
+    /// True if this replica currently accepts connections from official nodes.
     pub ports_open: bool,
-    /// Why it does not.
+    /// The reason why the database and signer ports are closed, if they are.
     pub closed_because: Option<String>,
-    /// *Admin.* The nodes that have asked here, the latest first.
+    /// The official nodes that have sent requests to this replica, most recent first. *Admin only.*
     pub nodes: Vec<OfficialNode>,
-    /// *Admin.* What was refused here, by reason.
+    /// The requests that this replica refused, grouped by reason. *Admin only.*
     pub refusals: Vec<OfficialRefusal>,
-    /// By how much they have lately asked too early for this replica's clock, in milliseconds.
+    /// The time by which a node's recent claim arrived too early according to this replica's clock, in milliseconds.
     pub asked_early_ms: Option<u64>,
-    /// Whether L1 is read for signatures that the log does not account for: only the checkpoints of 4.1.2 can be.
+    /// True if L1 is monitored for signatures of the attesters that are not in the signing log. This is possible only for the
+    /// checkpoint format of Aztec 4.1.2.
     pub looks_for_foreign: bool,
 }
 
-/// An official node that has asked.
+/// An official node that has sent a request to this replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OfficialNode {
-    /// Its `VALIDATOR_HA_NODE_ID`.
+    /// The node's name, from its `VALIDATOR_HA_NODE_ID` setting.
     pub node: String,
-    /// Unix time of its last request, in milliseconds.
+    /// The Unix time of the node's last request, in milliseconds.
     pub last_asked_ms: u64,
 }
 
-/// The refusals of one reason.
+/// A summary of the official nodes' requests that were refused for the same reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OfficialRefusal {
-    /// For programs.
+    /// The machine-readable code of the reason.
     pub reason: String,
-    /// How many there were.
+    /// The number of refusals with this reason.
     pub count: u64,
-    /// The last one, for a person.
+    /// The human-readable message of the latest refusal.
     pub last: String,
-    /// Its Unix time, in milliseconds.
+    /// The Unix time of the latest refusal, in milliseconds.
     pub last_ms: u64,
 }

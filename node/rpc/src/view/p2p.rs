@@ -1,44 +1,44 @@
-//! The p2p network in the cluster's status.
+//! The p2p section of the cluster status.
 
 use std::collections::BTreeMap;
 
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-/// This replica's part in the p2p network.
+/// The state of this replica's connection to the p2p network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct P2pSection {
-    /// Whether this replica takes part.
+    /// True if this replica uses the p2p network.
     pub in_use: bool,
-    /// Why it does not.
+    /// The reason why this replica does not use the p2p network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// This replica's peer id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_id: Option<String>,
-    /// The address that this replica's record names. Without one it only dials out.
+    /// The address advertised in this replica's node record. Without an address, the replica makes only outgoing connections.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// Number of connected peers.
+    /// The number of connected peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peers: Option<usize>,
-    /// Number of peers in the gossip mesh, by topic.
+    /// The number of peers in the gossip mesh of each topic.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub mesh: BTreeMap<String, usize>,
-    /// The attestations of the latest slot that has any.
+    /// The attestation count of the latest slot that has any attestations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attestations: Option<AttestationTally>,
 }
 
-/// The attestations that one slot's checkpoint has got, whoever proposed it.
+/// The count of attestations for one slot's checkpoint, regardless of who proposed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttestationTally {
-    /// The slot.
+    /// The slot of the checkpoint.
     pub slot: Slot,
-    /// Number of committee members whose attestation is known here.
+    /// The number of committee members whose attestation is known to this replica.
     pub collected: usize,
-    /// Number that L1 asks for.
+    /// The number of attestations that the rollup contract requires.
     pub needed: usize,
-    /// Size of the committee.
+    /// The size of the committee.
     pub committee: usize,
 }

@@ -1,78 +1,80 @@
-//! Pool, world state and the last block, as one replica has them.
+//! The section of the cluster status about one replica's transaction pool, world state and latest block.
 
 use alloy_primitives::B256;
 use ollin_protocol::units::{BlockNumber, ReplicaId, Slot};
 use serde::{Deserialize, Serialize};
 
-/// What a full replica knows of transactions.
+/// The status of a full replica's transaction pool, world state and block execution.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransactionsSection {
-    /// Whether proofs are verified. On the `local` network they are not.
+    /// True if transaction proofs are verified. They are not verified on the `local` network.
     pub proofs_checked: bool,
-    /// What waits for a block.
+    /// The transactions that are waiting for a block.
     pub pool: PoolSection,
-    /// The five trees. While L1 is being read this is how far that has come; `null` if they cannot be read.
+    /// The latest block and the roots of the five world state trees, or `null` if they cannot be read. During a sync from L1,
+    /// this shows the progress.
     pub state: Option<StateSection>,
-    /// The newest block on L1.
+    /// The latest L2 block that has been published on L1.
     pub last_block: Option<LastBlock>,
-    /// The newest block with transactions that this process has built or repeated.
+    /// The latest block with transactions that this process has built or re-executed.
     pub last_executed: Option<LastExecuted>,
 }
 
-/// The pool.
+/// A summary of the transaction pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolSection {
-    /// Transactions.
+    /// The number of pending transactions.
     pub pending: usize,
-    /// Their bytes.
+    /// The total size of the pending transactions, in bytes.
     pub bytes: usize,
-    /// How long the oldest has waited.
+    /// The time for which the oldest pending transaction has waited, in milliseconds.
     pub oldest_ms: Option<u64>,
 }
 
-/// Height and roots of the world state.
+/// The block number and the tree roots of the world state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateSection {
-    /// The last block in it.
+    /// The latest block applied to the world state.
     pub block: BlockNumber,
-    /// Of block hashes.
+    /// The root of the archive tree, which holds the block hashes.
     pub archive: B256,
-    /// Of note hashes.
+    /// The root of the note hash tree.
     pub note_hashes: B256,
-    /// Of nullifiers.
+    /// The root of the nullifier tree.
     pub nullifiers: B256,
-    /// Of public data.
+    /// The root of the public data tree.
     pub public_data: B256,
-    /// Of messages from L1.
+    /// The root of the L1-to-L2 message tree.
     pub messages: B256,
 }
 
-/// A block on L1.
+/// A summary of an L2 block that has been published on L1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastBlock {
-    /// Its number.
+    /// The block number.
     pub number: BlockNumber,
-    /// Its slot.
+    /// The block's slot.
     pub slot: Slot,
-    /// Its transactions.
+    /// The number of transactions in the block.
     pub transactions: usize,
-    /// What they were billed for.
+    /// The total mana (Aztec's L2 gas) that the block's transactions were billed for.
     pub mana: u64,
 }
 
-/// A block that was executed here.
+/// A summary of a block that this replica executed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastExecuted {
-    /// Its number.
+    /// The block number.
     pub number: BlockNumber,
-    /// Its slot.
+    /// The block's slot.
     pub slot: Slot,
-    /// Its transactions.
+    /// The number of transactions in the block.
     pub transactions: usize,
-    /// Spent on them.
+    /// The time spent executing the transactions, in microseconds.
     pub execution_us: u64,
-    /// Spent on the trees.
+    /// The time spent hashing the state trees, in microseconds.
     pub hashing_us: u64,
-    /// Who came to the same before it was claimed; known where it was built.
+    /// The other replica that executed the block with the same result before it was claimed. Only the replica that built the
+    /// block knows this.
     pub rehearsed_by: Option<ReplicaId>,
 }
