@@ -6,30 +6,30 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::DevL1Error;
 
-/// The mnemonic that anvil derives its accounts from. Everybody knows it: worthless anywhere else.
+/// The mnemonic from which anvil derives its accounts. It is public, so its keys must never hold real funds.
 const MNEMONIC: &str = "test test test test test test test test test test test junk";
 
 /// An L1 account whose key is public knowledge, funded with 10,000 ETH by anvil.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
-    /// Its address.
+    /// The account's L1 address.
     pub address: Address,
-    /// Its secp256k1 key.
+    /// The account's secp256k1 private key.
     pub private_key: B256,
 }
 
 impl Account {
-    /// Account 0 deploys, mints and sends what the development L1 itself has to send.
+    /// The index of the account that deploys the contracts, mints tokens and sends this crate's own transactions.
     pub(crate) const DEPLOYER: u32 = 0;
 
-    /// The account at `m/44'/60'/0'/0/index` of the mnemonic.
+    /// Derives the account at `m/44'/60'/0'/0/index` from the test mnemonic.
     pub(crate) fn at(index: u32) -> Result<Self, DevL1Error> {
         let signer =
             MnemonicBuilder::try_from_phrase_nth(MNEMONIC, index).map_err(|_| DevL1Error::Constant { what: "mnemonic" })?;
         Ok(Self { address: signer.address(), private_key: signer.to_bytes() })
     }
 
-    /// The accounts of a range of indices.
+    /// Derives the account for each index in the range.
     pub(crate) fn range(indices: std::ops::Range<u32>) -> Result<Vec<Self>, DevL1Error> {
         indices.map(Self::at).collect()
     }

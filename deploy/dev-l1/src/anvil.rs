@@ -1,4 +1,4 @@
-//! The anvil child process.
+//! Starts, monitors and stops the anvil child process.
 
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::process::CommandExt;
@@ -17,13 +17,13 @@ use crate::rpc::AnvilRpc;
 
 /// The chain id of every development chain.
 pub(crate) const CHAIN_ID: u64 = 31337;
-/// How the official helper starts anvil (npm @aztec/ethereum 4.1.2, `src/test/start_anvil.ts`).
+/// The arguments with which the official test helper starts anvil (npm @aztec/ethereum 4.1.2, `src/test/start_anvil.ts`).
 const OFFICIAL_ARGUMENTS: [&str; 8] =
     ["--accounts", "20", "--gas-limit", "45000000", "--chain-id", "31337", "--slots-in-an-epoch", "1"];
 const KEEPER_POLL: Duration = Duration::from_millis(50);
 const STARTUP_LIMIT: Duration = Duration::from_secs(20);
 
-/// A running anvil. Dropping it kills the process; so does the end of this process, however it comes.
+/// A running anvil process. It is killed when this value is dropped, or when the parent process exits for any reason.
 #[derive(Debug)]
 pub(crate) struct Anvil {
     rpc: AnvilRpc,
@@ -33,17 +33,18 @@ pub(crate) struct Anvil {
     directory: TempDir,
 }
 
-/// What a new anvil begins with.
+/// The timestamp of a new anvil's genesis block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Genesis {
-    /// The present.
+    /// The chain starts at the current time.
     Now,
-    /// This Unix time.
+    /// The chain starts at the given Unix time, in seconds.
     At(u64),
 }
 
 impl Anvil {
-    /// Starts an anvil at the address that mines a block per transaction, and waits until it answers. Port 0 means any free one.
+    /// Starts an anvil that listens on `address` and mines one block per transaction, and waits until it responds. Port 0 selects
+    /// any free port.
     pub(crate) async fn start(program: &Path, address: SocketAddr, genesis: Genesis) -> Result<Self, DevL1Error> {
         let address = SocketAddr::new(address.ip(), free_port(address)?);
         let directory = TempDir::with_prefix("ollin-anvil-").map_err(|source| DevL1Error::File {
@@ -52,7 +53,7 @@ impl Anvil {
             source,
         })?;
         let (keeper, pid) = Keeper::spawn(program, address, genesis, &directory).await?;
-        // The address is always well formed; the number is a port.
+        // Parsing cannot fail, because only the port number varies.
         let url = Url::parse(&format!("http://127.0.0.1:{}", address.port()))
             .map_err(|_| DevL1Error::Constant { what: "L1 address" })?;
         let anvil = Self { rpc: AnvilRpc::new(url.clone()), url, pid, keeper, directory };
@@ -78,14 +79,14 @@ impl Anvil {
         self.pid
     }
 
-    /// Why it is no longer running, if so.
+    /// Returns an error with anvil's exit status and last log lines, or `None` if anvil is still running.
     fn end(&self) -> Option<DevL1Error> {
         let status = self.keeper.exited.borrow().clone()?;
         let log = std::fs::read_to_string(self.directory.path().join("log")).unwrap_or_default();
         Some(DevL1Error::AnvilDied { status, detail: tail(&log, 5) })
     }
 
-    /// Waits for its end, which nobody asked for.
+    /// Waits until anvil exits unexpectedly, and returns an error that describes the exit.
     pub(crate) async fn died(&self) -> DevL1Error {
         let mut exited = self.keeper.exited.clone();
         let gone = exited.wait_for(Option::is_some).await.is_err();
@@ -93,22 +94,22 @@ impl Anvil {
         if gone { unknown() } else { self.end().unwrap_or_else(unknown) }
     }
 
-    /// Kills it and waits until it is gone.
+    /// Kills anvil and waits until it has exited.
     pub(crate) async fn stop(self) {
         let mut exited = self.keeper.exited.clone();
         drop(self.keeper.stop);
-        // Err: the keeper thread has ended, and anvil before it.
+        // An error means that the parent thread has ended, so anvil has already exited.
         let _ = exited.wait_for(Option::is_some).await;
     }
 }
 
-/// The thread that is anvil's parent.
+/// A handle to the dedicated thread that spawns anvil and lives exactly as long as anvil does.
 ///
-/// The kernel sends a child's death signal when the *thread* that made the child ends, and threads of an async runtime come and go:
-/// hence a thread that lives exactly as long as anvil.
+/// The kernel sends the parent-death signal to a child when the *thread* that spawned the child exits. A thread of the async
+/// runtime may exit at any time, which would kill anvil.
 #[derive(Debug)]
 struct Keeper {
-    /// Dropped to end anvil.
+    /// The sender that is dropped to make the thread kill anvil.
     stop: SyncSender<()>,
     exited: watch::Receiver<Option<String>>,
 }
@@ -136,7 +137,7 @@ impl Keeper {
         if let Genesis::At(timestamp) = genesis {
             command.args(["--timestamp", &timestamp.to_string()]);
         }
-        // Its own process group: an interrupt from the terminal goes to us, and we end it.
+        // anvil gets its own process group, so that Ctrl-C reaches only this process, which then stops anvil.
         command.env("RAYON_NUM_THREADS", "1").process_group(0);
         command.stdin(Stdio::null()).stdout(log).stderr(errors);
 
@@ -147,7 +148,8 @@ impl Keeper {
             .name("anvil-keeper".to_owned())
             .spawn(move || match command.spawn() {
                 Ok(child) => {
-                    // Err: whoever asked has gone; then `stopped` is disconnected and ends the child at once.
+                    // Sending fails if the caller was dropped. In that case `stopped` is disconnected too, and the child is
+                    // killed at once.
                     let _ = started_sender.send(Ok(child.id()));
                     keep(child, &stopped, &exited_sender);
                 }
@@ -162,7 +164,7 @@ impl Keeper {
     }
 }
 
-/// Waits for the child's end or the word to end it.
+/// Waits until the child exits, or kills it when `stopped` fires or disconnects. Publishes the exit status on `exited`.
 fn keep(mut child: Child, stopped: &Receiver<()>, exited: &watch::Sender<Option<String>>) {
     let status = loop {
         match stopped.recv_timeout(KEEPER_POLL) {
@@ -172,7 +174,7 @@ fn keep(mut child: Child, stopped: &Receiver<()>, exited: &watch::Sender<Option<
                 Err(error) => break error.to_string(),
             },
             Ok(()) | Err(RecvTimeoutError::Disconnected) => {
-                // Err: it has ended by itself in this moment.
+                // An error means that the child has just exited by itself.
                 let _ = child.kill();
                 break child.wait().map_or_else(|error| error.to_string(), |status| status.to_string());
             }
@@ -181,7 +183,8 @@ fn keep(mut child: Child, stopped: &Receiver<()>, exited: &watch::Sender<Option<
     exited.send_replace(Some(status));
 }
 
-/// util-linux's `setpriv` sets the signal that the kernel sends to a child whose parent dies, then becomes the program itself.
+/// Builds a command whose process is killed when its parent dies. It uses `setpriv` from util-linux, which sets the parent-death
+/// signal and then executes the program.
 fn command_that_dies_with_us(program: &Path) -> Command {
     let setpriv =
         ["/usr/bin/setpriv", "/bin/setpriv", "/usr/local/bin/setpriv"].into_iter().find(|path| Path::new(path).exists());
@@ -198,7 +201,8 @@ fn command_that_dies_with_us(program: &Path) -> Command {
     }
 }
 
-/// Checks that the port is free, or finds one. Another process may still take it before anvil does; anvil then says so and ends.
+/// Checks that the port is free, or finds a free port if it is 0. Another process may still take the port before anvil does, in
+/// which case anvil exits with an error.
 fn free_port(address: SocketAddr) -> Result<u16, DevL1Error> {
     let bound = TcpListener::bind(address).and_then(|listener| listener.local_addr());
     bound.map(|address| address.port()).map_err(|source| DevL1Error::bind(address, "the L1 RPC", source))

@@ -1,11 +1,12 @@
-//! The blobs that anvil holds, served as the official blob client reads them: an HTTP file store.
+//! Serves anvil's blobs as an HTTP file store, in the format that the official blob client reads.
 //!
-//! A file is `<base>/blobs/<0x versioned hash>.data`; its content is the raw Snappy compression of the JSON text
-//! `{"blob": "0x..", "kzg_commitment": "0x.."}`. The client sends HEAD, then GET; a 404 it tries again after 1, 1 and 3 seconds.
-//! At its start it wants `<base>/.healthcheck` to exist. `<base>` names chain and rollup; here is only one, so any base will do.
+//! A blob's path is `<base>/blobs/<0x versioned hash>.data`. Its content is the JSON text `{"blob": "0x..", "kzg_commitment":
+//! "0x.."}`, compressed with raw Snappy. The client sends HEAD and then GET, and retries a 404 after 1, 1 and 3 seconds. At
+//! startup the client requires `<base>/.healthcheck` to exist. `<base>` identifies the chain and the rollup. This server has only
+//! one rollup, so it accepts any base.
 //!
-//! Source: npm @aztec/blob-client 4.1.2, `src/filestore/filestore_blob_client.ts`, `src/filestore/healthcheck.ts`, `src/encoding/index.ts`;
-//! npm @aztec/blob-lib 4.1.2, `src/blob.ts` (`toJSON`).
+//! Source: npm @aztec/blob-client 4.1.2, `src/filestore/filestore_blob_client.ts`, `src/filestore/healthcheck.ts`,
+//! `src/encoding/index.ts`; npm @aztec/blob-lib 4.1.2, `src/blob.ts` (`toJSON`).
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -24,16 +25,18 @@ use url::Url;
 use crate::error::DevL1Error;
 use crate::rpc::AnvilRpc;
 
-/// A table that speeds up cell proofs, which nobody makes here, costs memory: none.
+/// The size setting of the KZG precomputation table. It is 0 because the table costs memory and only speeds up cell proofs, which
+/// are never computed here.
 const KZG_PRECOMPUTE: u64 = 0;
 
-/// Files that are remembered: every node asks for each, official ones twice.
+/// The maximum number of blob files in the cache. Caching pays off because every node requests each file, and official nodes
+/// request it twice.
 const KEPT_FILES: usize = 128;
 
-/// The latest files, the newest first. The lock is held for one look-up or update.
+/// A cache of the latest blob files by versioned hash, newest first. The lock is held for a single lookup or update.
 type Files = Arc<Mutex<VecDeque<(B256, Vec<u8>)>>>;
 
-/// A bound listener, not yet serving.
+/// The HTTP blob server, with its port bound but not yet serving.
 #[derive(Debug)]
 pub(crate) struct BlobServer {
     listener: TcpListener,
@@ -41,12 +44,12 @@ pub(crate) struct BlobServer {
 }
 
 impl BlobServer {
-    /// Binds the address; port 0 means any free one.
+    /// Binds the server to `address`. Port 0 selects any free port.
     pub(crate) async fn bind(address: SocketAddr) -> Result<Self, DevL1Error> {
         let bind_error = |source| DevL1Error::bind(address, "the blob server", source);
         let listener = TcpListener::bind(address).await.map_err(bind_error)?;
         let port = listener.local_addr().map_err(bind_error)?.port();
-        // The address is always well formed; the number is a port.
+        // Parsing cannot fail, because only the port number varies.
         let url = Url::parse(&format!("http://127.0.0.1:{port}")).map_err(|_| DevL1Error::Constant { what: "blob address" })?;
         Ok(Self { listener, url })
     }
@@ -55,7 +58,7 @@ impl BlobServer {
         &self.url
     }
 
-    /// Serves until the task is aborted; returns only with an error.
+    /// Serves blobs until the task is aborted. Returns only if the server fails.
     pub(crate) async fn serve(self, rpc: AnvilRpc) -> DevL1Error {
         let router = Router::new().route("/{*path}", get(answer)).with_state((rpc, Files::default()));
         let ended = axum::serve(self.listener, router).await;
@@ -64,13 +67,13 @@ impl BlobServer {
     }
 }
 
-/// Loads the trusted setup, which takes seconds: no reader waits for the first file that long.
+/// Loads the KZG trusted setup ahead of time. Loading takes seconds, which is longer than a client waits for its first blob.
 pub(crate) async fn warm_up() -> Result<(), DevL1Error> {
     let loaded = tokio::task::spawn_blocking(|| c_kzg::ethereum_kzg_settings(KZG_PRECOMPUTE)).await;
     loaded.map(|_| ()).map_err(|panic| DevL1Error::Spawn { program: "the blob server".to_owned(), source: panic.into() })
 }
 
-/// What a path of the file store means.
+/// The resource that a request path refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wanted {
     Healthcheck,
@@ -112,7 +115,7 @@ async fn answer(State((rpc, files)): State<(AnvilRpc, Files)>, Path(path): Path<
 }
 
 async fn file_response(files: &Files, hash: B256, blob: Bytes) -> Response {
-    // The commitment is some tens of milliseconds of computing.
+    // Computing the commitment takes tens of milliseconds, so it runs on a blocking thread.
     match tokio::task::spawn_blocking(move || file_content(&blob)).await {
         Ok(Some(content)) => {
             let mut files = files.lock().await;
@@ -124,7 +127,8 @@ async fn file_response(files: &Files, hash: B256, blob: Bytes) -> Response {
     }
 }
 
-/// The file that holds this blob, or `None` if it is none (wrong length, a field too large).
+/// Encodes a blob and its commitment as a file. Returns `None` if the blob has the wrong length or a field element that is too
+/// large.
 fn file_content(blob: &[u8]) -> Option<Vec<u8>> {
     let checked = c_kzg::Blob::from_bytes(blob).ok()?;
     let commitment = c_kzg::ethereum_kzg_settings(KZG_PRECOMPUTE).blob_to_kzg_commitment(&checked).ok()?;

@@ -1,4 +1,4 @@
-//! Wall clock and L1 clock.
+//! Keeps anvil's block timestamps in step with the wall clock, and polls conditions with a timeout.
 
 use std::future::Future;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -8,26 +8,26 @@ use tokio::time::Instant;
 use crate::error::DevL1Error;
 use crate::rpc::AnvilRpc;
 
-/// How often a condition is looked at.
+/// The interval at which `until` checks its condition.
 const POLL: Duration = Duration::from_millis(20);
-/// How far into a second of the wall clock blocks are mined, at most.
+/// The maximum delay between the start of a wall-clock second and the mining of that second's block.
 const PHASE: Duration = Duration::from_millis(200);
-/// How far a cached state may lie ahead of the wall clock (somebody set the clock back).
+/// The longest wait for the wall clock to catch up with a cached state. The state can be ahead if the system clock was set back.
 const AHEAD_AT_MOST: Duration = Duration::from_secs(60);
-/// Head and wall clock agree within this many seconds once mining runs.
+/// The maximum difference, in seconds, between the L1 head's timestamp and the wall clock while mining runs.
 pub(crate) const TOLERANCE_S: u64 = 2;
 
-/// Seconds since 1970 on this machine.
+/// Returns this machine's Unix time in seconds.
 pub(crate) fn unix_now_s() -> u64 {
     since_1970().as_secs()
 }
 
-/// The only reading of the wall clock in this crate.
+/// Returns the time since the Unix epoch. No other function in this crate reads the wall clock.
 fn since_1970() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Looks at a condition until it holds, an error comes, or the time is up.
+/// Polls `look` until it returns a value or an error, or until `limit` has elapsed.
 pub(crate) async fn until<T, F, C>(limit: Duration, condition: &str, mut look: F) -> Result<T, DevL1Error>
 where
     F: FnMut() -> C,
@@ -45,10 +45,11 @@ where
     }
 }
 
-/// Makes anvil mine a block every `interval_s` seconds of wall-clock time, whatever the age of the state it holds.
+/// Makes anvil mine a block every `interval_s` seconds with wall-clock timestamps, however old its loaded state is.
 ///
-/// A state that lies ahead (deployed by a helper that sets a timestamp interval) is waited for: anvil gives each block at least
-/// its parent's time plus one, and would stay ahead for ever.
+/// If the state is ahead of the wall clock, this function first waits for the clock to catch up. That happens when the state was
+/// deployed by a helper that sets a timestamp interval. anvil gives each block at least its parent's timestamp plus one, so it
+/// would otherwise stay ahead forever.
 pub(crate) async fn start(rpc: &AnvilRpc, interval_s: u64) -> Result<(), DevL1Error> {
     rpc.request::<_, bool>("anvil_removeBlockTimestampInterval", ()).await?;
     let head = rpc.head().await?;
@@ -56,8 +57,9 @@ pub(crate) async fn start(rpc: &AnvilRpc, interval_s: u64) -> Result<(), DevL1Er
         Ok((unix_now_s() > head.timestamp).then_some(()))
     })
     .await?;
-    // Anvil counts in whole seconds: one that ends on the way would be missing for good, and each block comes as late in its second as the
-    // first one. Slots of a few seconds are lost by that.
+    // The clock is set early in a second, because anvil counts whole seconds. If a second ended during the request, anvil would
+    // lag by that second permanently. Every block is also mined as late in its second as the first block. Either delay makes
+    // replicas miss slots that last only a few seconds.
     until(AHEAD_AT_MOST, "the L1 clock to be set within a moment", || async {
         let now = since_1970();
         if now.subsec_nanos() >= PHASE.subsec_nanos() {
@@ -70,7 +72,7 @@ pub(crate) async fn start(rpc: &AnvilRpc, interval_s: u64) -> Result<(), DevL1Er
     .await
 }
 
-/// Waits until the head's time is the wall clock's.
+/// Waits until the L1 head's timestamp is within `TOLERANCE_S` of the wall clock.
 pub(crate) async fn wait_until_aligned(rpc: &AnvilRpc) -> Result<(), DevL1Error> {
     until(Duration::from_secs(10), "the L1 head to agree with the wall clock", || async {
         let head = rpc.head().await?;

@@ -1,4 +1,4 @@
-//! What a test may do to the L1 while it runs.
+//! Lets a test manipulate the running L1: set fees, pause mining, withhold transactions, cause reorgs and send inbox messages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,40 +17,41 @@ use crate::dev_l1::DevL1;
 use crate::error::DevL1Error;
 use crate::parameters::ETHEREUM_SLOT_DURATION_S;
 
-/// A transaction is in the next block, unless its fee is too low or mining is paused.
+/// The longest wait for a transaction's receipt. A transaction is mined in the next block unless its fee is too low or mining is
+/// paused.
 const RECEIPT_LIMIT: Duration = Duration::from_secs(20);
 
-/// Whether blocks come by themselves.
+/// The state of automatic block production.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mining {
-    /// One every second.
+    /// anvil mines a block every second.
     Running,
-    /// None: transactions wait in the pool.
+    /// anvil mines no blocks, and transactions wait in its pool.
     Paused,
 }
 
-/// What becomes of the transactions in the pool when a block without any is mined.
+/// The choice between keeping and discarding pooled transactions when an empty block is mined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pool {
     Kept,
     Forgotten,
 }
 
-/// The answer of `txpool_content`: by sender, then by nonce.
+/// The response to `txpool_content`. Transactions are keyed by sender and then by nonce.
 #[derive(Clone, Debug, Deserialize)]
 struct PoolContent {
     pending: BTreeMap<Address, BTreeMap<String, PoolEntry>>,
     queued: BTreeMap<Address, BTreeMap<String, PoolEntry>>,
 }
 
-/// All that is used of a transaction in the pool.
+/// A transaction in anvil's pool, reduced to its hash.
 #[derive(Clone, Debug, Deserialize)]
 struct PoolEntry {
     hash: B256,
 }
 
 impl DevL1 {
-    /// Sets the base fee of the next block; later ones follow from it by EIP-1559.
+    /// Sets the base fee of the next block. Later blocks derive their base fee from it according to EIP-1559.
     ///
     /// # Errors
     /// [`DevL1Error::Rpc`].
@@ -58,7 +59,7 @@ impl DevL1 {
         self.rpc().request("anvil_setNextBlockBaseFeePerGas", (U256::from(wei),)).await
     }
 
-    /// The base fee of the latest block.
+    /// Returns the base fee of the latest block.
     ///
     /// # Errors
     /// [`DevL1Error::Rpc`].
@@ -66,7 +67,7 @@ impl DevL1 {
         Ok(self.rpc().head().await?.base_fee_wei)
     }
 
-    /// Stops mining: the L1 head stands still and transactions wait in the pool.
+    /// Pauses mining. The L1 head stops advancing, and transactions wait in the pool.
     ///
     /// # Errors
     /// [`DevL1Error::Rpc`].
@@ -76,7 +77,8 @@ impl DevL1 {
         self.rpc().request("evm_setIntervalMining", (0,)).await
     }
 
-    /// Mines again, and waits until the head's time is the wall clock's: the next block jumps over the pause.
+    /// Resumes mining, and waits until the head's timestamp matches the wall clock. The next block's timestamp skips the paused
+    /// time.
     ///
     /// # Errors
     /// [`DevL1Error::Rpc`], [`DevL1Error::Timeout`].
@@ -89,9 +91,9 @@ impl DevL1 {
         clock::wait_until_aligned(self.rpc()).await
     }
 
-    /// Mines `blocks` blocks, one a second, that hold no transactions: what is in the pool stays there, and what arrives joins it.
+    /// Mines `blocks` empty blocks, one per second. Pooled and newly arriving transactions stay in the pool.
     ///
-    /// To be awaited to its end: dropped before, it leaves mining paused.
+    /// Await the future to completion. Dropping it early leaves mining paused.
     ///
     /// # Errors
     /// [`DevL1Error::Rpc`].
@@ -99,9 +101,9 @@ impl DevL1 {
         self.mine_empty(blocks, Pool::Kept).await
     }
 
-    /// Mines `blocks` blocks, one a second, that hold no transactions, and forgets all that are in the pool or arrive meanwhile.
+    /// Mines `blocks` empty blocks, one per second, and discards every transaction that is in the pool or arrives meanwhile.
     ///
-    /// To be awaited to its end, as [`Self::withhold_inclusion`].
+    /// Await the future to completion, as with [`Self::withhold_inclusion`]. Dropping it early leaves mining paused.
     ///
     /// # Errors
     /// [`DevL1Error::Rpc`].
@@ -125,8 +127,8 @@ impl DevL1 {
         withheld
     }
 
-    /// Takes everything out of the pool, mines, and puts it back if it is kept; the way of the official tests (npm @aztec/ethereum 4.1.2,
-    /// `src/test/eth_cheat_codes.ts`, `mineEmptyBlock`).
+    /// Mines one empty block by removing all transactions from the pool first. Resubmits them afterwards if they are to be kept.
+    /// The official tests do the same (npm @aztec/ethereum 4.1.2, `src/test/eth_cheat_codes.ts`, `mineEmptyBlock`).
     async fn mine_without_transactions(&self, what_is_in_it: Pool) -> Result<(), DevL1Error> {
         let pool: PoolContent = self.rpc().request("txpool_content", ()).await?;
         let mut kept: Vec<Bytes> = Vec::new();
@@ -139,18 +141,20 @@ impl DevL1 {
             return Ok(());
         }
         for transaction in kept {
-            // Refused only if its sender has replaced it in these milliseconds: then the newer one counts.
+            // Resubmitting fails only if the sender has replaced the transaction in the meantime, and then the replacement should
+            // stay.
             let _ = self.rpc().request::<_, B256>("eth_sendRawTransaction", (transaction,)).await;
         }
         Ok(())
     }
 
-    /// Replaces the last `depth` blocks by empty ones with the same numbers and times and other hashes; their transactions are lost.
+    /// Replaces the last `depth` blocks with empty blocks that have the same numbers and timestamps but different hashes. The
+    /// transactions of the replaced blocks are lost.
     ///
-    /// `anvil_reorg` would do as much, but sets the chain's clock back by `depth` seconds for good.
+    /// `anvil_reorg` is not used, because it permanently sets the chain's clock back by `depth` seconds.
     ///
     /// # Errors
-    /// [`DevL1Error::Rpc`]; [`DevL1Error::Timeout`] if the head does not return to the wall clock.
+    /// [`DevL1Error::Rpc`], or [`DevL1Error::Timeout`] if the head's timestamp does not catch up with the wall clock.
     pub async fn reorg(&self, depth: u64) -> Result<(), DevL1Error> {
         let mining = self.mining().lock().await;
         self.rpc().request::<_, ()>("evm_setIntervalMining", (0,)).await?;
@@ -179,7 +183,7 @@ impl DevL1 {
         Ok(())
     }
 
-    /// Sends a message to an L2 contract, and waits until an L1 block holds it.
+    /// Sends a message to an L2 contract through the inbox, and waits until the transaction is mined on L1.
     ///
     /// # Errors
     /// [`DevL1Error::Transaction`] if it failed, [`DevL1Error::Timeout`] while mining is paused.
@@ -194,7 +198,7 @@ impl DevL1 {
         let input = IInbox::sendL2MessageCall { recipient, content, secretHash: secret_hash }.abi_encode();
         let from = Account::at(Account::DEPLOYER)?.address;
         let request = TransactionRequest::default().with_from(from).with_to(self.info().inbox).with_input(input);
-        // anvil signs for its own accounts.
+        // anvil signs the transaction itself, because the sender is one of its built-in accounts.
         let hash: B256 = self.rpc().request("eth_sendTransaction", (request,)).await?;
         let receipt = self.receipt(hash).await?;
         let failed = |outcome: &str| DevL1Error::Transaction { call, outcome: outcome.to_owned() };
@@ -210,8 +214,8 @@ impl DevL1 {
         })
     }
 
-    /// Installs a contract that inverts every bit of its calldata and calls the rollup with the result, and returns its address. A call
-    /// that goes through it can be read only from a trace.
+    /// Installs a proxy contract that inverts every bit of its calldata and calls the rollup with the result. Returns the proxy's
+    /// address. A rollup call made through the proxy can be decoded only from a trace.
     ///
     /// # Errors
     /// [`DevL1Error::Rpc`].

@@ -1,4 +1,4 @@
-//! One deployment of the real contracts, by the official script on a throw-away anvil.
+//! Deploys the real Aztec contracts by running the official deploy script against a temporary anvil.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -18,28 +18,31 @@ use crate::packages::Packages;
 use crate::parameters::Parameters;
 use crate::rpc::AnvilRpc;
 
-/// How far in the past a deployment lies: the first two epochs, which have no committee, are then long over.
+/// The number of seconds by which a deployment is backdated. This ensures that the first two epochs, which have no committee, are
+/// long over.
 const AGE_S: u64 = 3600;
-/// anvil sometimes strands a transaction of a batch and forge then waits for ever: a fresh try is the cure.
+/// The maximum number of deployment attempts. anvil sometimes leaves one transaction of a batch unmined, so that forge waits
+/// forever. Retrying on a fresh anvil fixes that.
 const TRIES: u32 = 3;
 const FORGE_LIMIT: Duration = Duration::from_secs(120);
 const MULTICALL_LIMIT: Duration = Duration::from_secs(20);
 const RESULT_PREFIX: &str = "JSON DEPLOY RESULT:";
 
-/// The account that the pre-signed transaction is from, and what it pays.
+/// The sender of the pre-signed transaction that creates Multicall3. It must be funded first to pay for the gas.
 const MULTICALL_DEPLOYER: Address = address!("05f32b3cc3888453ff71b01135b34ff8e41263f2");
-/// Where Multicall3 is on every chain.
+/// The address of Multicall3, which is the same on every chain.
 const MULTICALL: Address = address!("cA11bde05977b3631167028862bE2a173976CA11");
 /// The chain-independent transaction that creates Multicall3 (repository mds1/multicall3, MIT licence, README "New Deployments").
 const MULTICALL_TRANSACTION: &str = include_str!("../fixtures/multicall3.hex");
 
-/// forge asks its compiler for a version even when nothing is to be compiled; if it asked for more, this would fail loudly.
+/// A stub Solidity compiler that only prints a version. forge queries the compiler's version even when there is nothing to
+/// compile. Any other invocation fails with an error.
 const STUB_SOLC: &str = "#!/bin/sh\n\
     [ \"$1\" = --version ] || { echo 'this stub compiles nothing' >&2; exit 1; }\n\
     echo 'solc, the solidity compiler commandline interface'\n\
     echo 'Version: 0.8.30+commit.73712a01.Linux.g++'\n";
 
-/// The addresses that the script prints.
+/// The contract addresses and the rollup version that the deploy script prints.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Deployment {
@@ -49,14 +52,15 @@ pub(crate) struct Deployment {
     pub(crate) rollup_version: u64,
 }
 
-/// A deployment and the state of the chain that holds it, as `anvil_dumpState` gives it.
+/// A deployment together with its chain state, as returned by `anvil_dumpState`.
 #[derive(Clone, Debug)]
 pub(crate) struct DeployedState {
     pub(crate) deployment: Deployment,
     pub(crate) state: String,
 }
 
-/// Deploys; about ten seconds. `scratch` is on a file system that allows execution.
+/// Deploys the contracts, which takes about ten seconds. The `scratch` directory must be on a file system that allows executing
+/// files.
 pub(crate) async fn deploy(packages: &Packages, parameters: &Parameters, scratch: &Path) -> Result<DeployedState, DevL1Error> {
     let project = Project::copy(packages, scratch).await?;
     let mut detail = String::new();
@@ -79,13 +83,13 @@ pub(crate) async fn deploy(packages: &Packages, parameters: &Parameters, scratch
     Err(DevL1Error::Forge { tries: TRIES, detail })
 }
 
-/// Multicall3 must exist: publishers send through it.
+/// Deploys Multicall3, through which publishers send their transactions.
 async fn create_multicall(rpc: &AnvilRpc) -> Result<(), DevL1Error> {
     let fee = U256::from(10).pow(U256::from(17));
     rpc.request::<_, ()>("anvil_setBalance", (MULTICALL_DEPLOYER, fee)).await?;
     let transaction: Bytes = MULTICALL_TRANSACTION.trim().parse().map_err(|_| DevL1Error::Constant { what: "Multicall3" })?;
     rpc.request::<_, B256>("eth_sendRawTransaction", (transaction,)).await?;
-    // anvil mines on arrival, but a moment after it has answered.
+    // anvil mines a transaction on arrival, but only shortly after it has responded.
     until(MULTICALL_LIMIT, "the creation of Multicall3", || async {
         let code: Bytes = rpc.request("eth_getCode", (MULTICALL, "latest")).await?;
         Ok((!code.is_empty()).then_some(()))
@@ -93,7 +97,7 @@ async fn create_multicall(rpc: &AnvilRpc) -> Result<(), DevL1Error> {
     .await
 }
 
-/// A copy of the contracts' foundry project: forge writes into it.
+/// A temporary copy of the contracts' Foundry project. A copy is needed because forge writes into the project.
 struct Project {
     directory: TempDir,
 }
@@ -103,7 +107,7 @@ impl Project {
         let file_error = |action| move |source| DevL1Error::File { action, path: scratch.to_owned(), source };
         std::fs::create_dir_all(scratch).map_err(file_error("create"))?;
         let directory = TempDir::with_prefix_in("deploy-", scratch).map_err(file_error("create a directory in"))?;
-        // With its timestamps, or forge would want to compile.
+        // The copy preserves file timestamps, because forge would otherwise try to recompile.
         let copied = Command::new("cp")
             .args(["-a", "--reflink=auto"])
             .arg(packages.contracts())
@@ -128,7 +132,7 @@ impl Project {
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))
     }
 
-    /// One try; the inner error says why it failed.
+    /// Runs the deploy script once. The inner error describes a failure that can be retried.
     async fn run_script(
         &self,
         packages: &Packages,
@@ -136,7 +140,7 @@ impl Project {
         anvil: &Anvil,
     ) -> Result<Result<Deployment, String>, DevL1Error> {
         let project = self.directory.path().join("l1-contracts");
-        // What an earlier try broadcast, to a chain that is gone.
+        // Remove the broadcast records of an earlier attempt, because they refer to a chain that no longer exists.
         let _ = std::fs::remove_dir_all(project.join("broadcast"));
         let run = Command::new(packages.forge())
             .args(["script", "script/deploy/DeployAztecL1Contracts.s.sol", "--sig", "run()", "--broadcast"])
@@ -158,7 +162,7 @@ impl Project {
     }
 }
 
-/// The script's last word.
+/// Parses the deployment from the result line in the script's output, or describes the script's failure.
 fn read_result(output: &Output) -> Result<Deployment, String> {
     let stdout = String::from_utf8_lossy(&output.stdout);
     if !output.status.success() {
@@ -166,7 +170,7 @@ fn read_result(output: &Output) -> Result<Deployment, String> {
     }
     let line = stdout.lines().find_map(|line| line.trim().strip_prefix(RESULT_PREFIX));
     let json = line.ok_or_else(|| format!("forge printed no '{RESULT_PREFIX}' line: {}", tail(&stdout, 5)))?;
-    serde_json::from_str(json.trim()).map_err(|error| format!("forge's result is not understood: {error}"))
+    serde_json::from_str(json.trim()).map_err(|error| format!("cannot parse forge's result: {error}"))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Starting and ending the whole.
+//! Starts and stops the development L1 as a whole: anvil, the blob server and the simulated prover.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -27,43 +27,45 @@ use crate::rpc::AnvilRpc;
 use crate::state_cache;
 use crate::warm_up;
 
-/// Test accounts that publishers may use: funded, and no validators.
+/// The indices of the test accounts that publishers may use. They are funded and are not validators.
 const PUBLISHERS: std::ops::Range<u32> = 10..14;
-/// The deployment lies in the past, so this is only ever used up by a broken one.
+/// The longest wait for the current epoch to have a committee. Deployments are backdated, so only a broken deployment reaches
+/// this timeout.
 const COMMITTEE_LIMIT: Duration = Duration::from_secs(30);
-/// A task may notice a moment earlier than the keeper that anvil is gone.
+/// The time to wait for anvil's exit status after a background task fails. If anvil died, the task may fail just before the exit
+/// is detected.
 const DEATH_NOTICE: Duration = Duration::from_secs(1);
 
-/// Whether the proven tip moves.
+/// The switch for the simulated prover, which advances the rollup's proven tip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Prover {
     /// Nothing is ever proven.
     Off,
-    /// Checkpoints of epochs that are over become proven, without proofs.
+    /// The checkpoints of finished epochs are marked as proven, without real proofs.
     On,
 }
 
-/// What to start.
+/// The settings for starting a development L1.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The rollup.
+    /// The rollup configuration to deploy.
     pub profile: Profile,
-    /// Whom its genesis funds.
+    /// The L2 accounts that own fee juice at genesis.
     pub funded: Funded,
-    /// Address on which both ports listen: loopback, or all addresses.
+    /// The address on which the L1 RPC and the blob server listen. It is either loopback or the wildcard address.
     pub listen: IpAddr,
-    /// Port of the L1 RPC; 0 means any free one.
+    /// The port of the L1 RPC. 0 selects any free port.
     pub port: u16,
-    /// Port of the blob server; 0 means any free one.
+    /// The port of the blob server. 0 selects any free port.
     pub blob_port: u16,
-    /// Whether to play the prover.
+    /// The switch for the simulated prover, which marks checkpoints as proven.
     pub prover: Prover,
-    /// The cache directory; by default `OLLIN_CACHE`, else `~/.cache/ollin`.
+    /// The cache directory. It defaults to `OLLIN_CACHE`, or else `~/.cache/ollin`.
     pub cache: Option<PathBuf>,
 }
 
 impl Options {
-    /// Free ports, no prover, the default cache.
+    /// Returns options that use free loopback ports, no prover and the default cache directory.
     pub fn new(profile: Profile) -> Self {
         Self {
             profile,
@@ -77,79 +79,79 @@ impl Options {
     }
 }
 
-/// All that a replica, a peer or a test needs to know of a running development L1.
+/// The URLs, contract addresses, timing and keys that a replica, peer or test needs to use a running development L1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Description {
-    /// Its profile.
+    /// The rollup configuration that was deployed.
     pub profile: Profile,
-    /// Whom its genesis funds.
+    /// The L2 accounts that own fee juice at genesis.
     pub funded: Funded,
-    /// For `ETHEREUM_HOSTS`.
+    /// The URL of the L1 RPC, for the `ETHEREUM_HOSTS` setting.
     #[serde(serialize_with = "without_final_slash")]
     pub rpc_url: Url,
-    /// For `BLOB_FILE_STORE_URLS`.
+    /// The URL of the blob server, for the `BLOB_FILE_STORE_URLS` setting.
     #[serde(serialize_with = "without_final_slash")]
     pub blob_url: Url,
-    /// For `L1_CHAIN_ID`.
+    /// The L1 chain id, for the `L1_CHAIN_ID` setting.
     pub chain_id: u64,
-    /// For `REGISTRY_CONTRACT_ADDRESS`.
+    /// The address of the registry contract, for the `REGISTRY_CONTRACT_ADDRESS` setting.
     pub registry: Address,
-    /// The rollup contract.
+    /// The address of the rollup contract.
     pub rollup: Address,
-    /// The inbox contract.
+    /// The address of the inbox contract.
     pub inbox: Address,
-    /// For `ROLLUP_VERSION`.
+    /// The rollup's version, for the `ROLLUP_VERSION` setting.
     pub rollup_version: u64,
     /// Unix time at which slot 0 began.
     pub genesis_time: u64,
-    /// Seconds of a slot.
+    /// The duration of a slot, in seconds.
     pub slot_duration: u64,
-    /// Slots of an epoch.
+    /// The number of slots in an epoch.
     pub epoch_duration: u64,
-    /// Seconds of an L1 block, for `ETHEREUM_SLOT_DURATION`.
+    /// The time between L1 blocks in seconds, for the `ETHEREUM_SLOT_DURATION` setting.
     pub ethereum_slot_duration: u64,
-    /// Members of each committee.
+    /// The number of members in each committee.
     pub committee_size: u32,
-    /// The registered validators; all have ETH and may publish for themselves.
+    /// The registered validators. Each has ETH and can act as its own publisher.
     pub validators: Vec<Account>,
-    /// Other accounts with ETH.
+    /// Funded accounts that are not validators, for use as publishers.
     pub publisher_keys: Vec<Account>,
-    /// The child process.
+    /// The process id of anvil.
     pub pid_anvil: u32,
 }
 
-/// As people write a server's address, and append paths to it.
+/// Serializes a URL without its trailing slash, so that scripts can append a path to it.
 fn without_final_slash<S: Serializer>(url: &Url, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(url.as_str().trim_end_matches('/'))
 }
 
-/// A running development L1. Dropping it ends everything; [`DevL1::stop`] also waits.
+/// A running development L1. Dropping it stops anvil and all background tasks. [`DevL1::stop`] also waits for them to exit.
 #[derive(Debug)]
 pub struct DevL1 {
     anvil: Anvil,
     description: Description,
-    /// Shared with the prover, which must not start mining again while a test has paused it.
+    /// The mining state. It is shared with the simulated prover, which must not resume mining while a test has paused it.
     mining: Arc<Mutex<Mining>>,
-    /// Each returns only with an error.
+    /// The background tasks: the blob server and, if enabled, the simulated prover. A task returns only if it fails.
     tasks: JoinSet<DevL1Error>,
 }
 
-/// Installs the packages and deploys the contracts of `profile`, unless the default cache has them: what needs the network, so that a
-/// later [`start`] does not.
+/// Installs the packages and deploys the contracts of `profile`, unless they are already in the default cache. A later [`start`]
+/// then needs no network access.
 ///
 /// # Errors
-/// [`DevL1Error`] of either.
+/// A [`DevL1Error`] if the installation or the deployment fails.
 pub async fn prepare(profile: Profile) -> Result<(), DevL1Error> {
     let cache = state_cache::directory(None)?;
     let packages = Packages::install(&cache).await?;
     state_cache::load_or_deploy(&packages, profile, Funded::Nobody, &cache).await.map(|_| ())
 }
 
-/// Starts a development L1, deploying the contracts if no cached deployment fits, and returns when it is ready: blocks come every second,
-/// the head's time is the wall clock's, and the current epoch has its committee.
+/// Starts a development L1, deploying the contracts first if no cached deployment matches. Returns once a block is mined every
+/// second, the head's timestamp matches the wall clock, and the current epoch has a committee.
 ///
 /// # Errors
-/// Any [`DevL1Error`]; nothing is left running then.
+/// Any [`DevL1Error`]. After an error, nothing is left running.
 pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
     let cache = state_cache::directory(options.cache.as_deref())?;
     let blobs = BlobServer::bind(SocketAddr::new(options.listen, options.blob_port)).await?;
@@ -176,12 +178,12 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
 }
 
 impl DevL1 {
-    /// Addresses, keys, times and ports.
+    /// Returns the URLs, contract addresses, timing and keys of this L1.
     pub fn info(&self) -> &Description {
         &self.description
     }
 
-    /// Waits for an end that nobody asked for: of anvil, of the blob server, of the prover.
+    /// Waits until anvil, the blob server or the simulated prover stops unexpectedly, and returns the cause.
     pub async fn ended(&mut self) -> DevL1Error {
         tokio::select! {
             error = self.anvil.died() => error,
@@ -192,7 +194,7 @@ impl DevL1 {
         }
     }
 
-    /// Ends anvil and the blob server, and waits until they are gone.
+    /// Stops anvil and the blob server, and waits until they have exited.
     pub async fn stop(mut self) {
         self.tasks.shutdown().await;
         self.anvil.stop().await;
@@ -238,7 +240,8 @@ async fn describe(
     })
 }
 
-/// Seconds and slots fit 64 bits; a contract that says otherwise is none of ours, and gets the largest number.
+/// Converts the result of a contract call to `u64`, saturating on overflow. The seconds and slot counts of a correct deployment
+/// always fit.
 fn small(call: &'static str, answer: Result<U256, alloy::contract::Error>) -> Result<u64, DevL1Error> {
     answer.map(|number| number.saturating_to()).map_err(|source| DevL1Error::Contract { call, source: Box::new(source) })
 }
@@ -247,7 +250,7 @@ async fn wait_for_committee(rpc: &AnvilRpc, description: &Description) -> Result
     let rollup = IRollup::new(description.rollup, rpc.provider());
     until(COMMITTEE_LIMIT, "a committee of the current epoch", || async {
         let head = rpc.head().await?;
-        // An error is the contract's way of saying that there is none yet.
+        // The call reverts while there is no committee yet, so an error counts as an empty committee.
         let committee = rollup.getCommitteeAt(U256::from(head.timestamp)).call().await.unwrap_or_default();
         Ok((u32::try_from(committee.len()) == Ok(description.committee_size)).then_some(()))
     })

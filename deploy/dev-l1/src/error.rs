@@ -1,118 +1,68 @@
-//! Why the development L1 did not start or did not do as asked.
+//! The error type for starting and controlling the development L1.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use alloy::transports::TransportError;
 
-/// Every failure of this crate. None is worth a retry by the caller: each says what to put right.
+/// An error from the development L1. Retrying does not help, and each message names the problem to fix.
 #[derive(Debug, thiserror::Error)]
 pub enum DevL1Error {
-    /// Something else listens there.
+    /// Another process is already listening on the port.
     #[error("port {port} for {purpose} is in use: stop what listens there or choose another port")]
-    PortInUse {
-        /// The port asked for.
-        port: u16,
-        /// What it was wanted for.
-        purpose: &'static str,
-        /// What the operating system said.
-        source: std::io::Error,
-    },
+    PortInUse { port: u16, purpose: &'static str, source: std::io::Error },
     /// The script that installs anvil, forge and the contracts failed.
     #[error("{script} failed: {detail}", script = script.display())]
     Packages {
-        /// The script.
         script: PathBuf,
-        /// The last lines of its standard error.
+        /// The last lines of the script's standard error.
         detail: String,
     },
     /// A program could not be started.
     #[error("cannot start {program}")]
-    Spawn {
-        /// The program.
-        program: String,
-        /// What the operating system said.
-        source: std::io::Error,
-    },
-    /// The anvil child process ended by itself.
+    Spawn { program: String, source: std::io::Error },
+    /// The anvil child process exited unexpectedly.
     #[error("anvil ended ({status}): {detail}")]
     AnvilDied {
-        /// Its exit status.
         status: String,
-        /// The last lines of its output.
+        /// The last lines of anvil's output.
         detail: String,
     },
-    /// `forge script` failed as often as it was tried.
+    /// Every attempt to run `forge script` failed.
     #[error("the deployment by forge failed {tries} times; last: {detail}")]
     Forge {
-        /// How often it was tried.
         tries: u32,
-        /// Exit status and the last lines of its standard error.
+        /// The exit status of the last attempt and the last lines of its standard error.
         detail: String,
     },
     /// A JSON-RPC request to anvil failed.
     #[error("{method} failed on the development L1")]
-    Rpc {
-        /// The JSON-RPC method.
-        method: &'static str,
-        /// Why.
-        source: Box<TransportError>,
-    },
+    Rpc { method: &'static str, source: Box<TransportError> },
     /// A call of a contract failed.
     #[error("the contract call {call} failed on the development L1")]
-    Contract {
-        /// The function.
-        call: &'static str,
-        /// Why.
-        source: Box<alloy::contract::Error>,
-    },
-    /// A transaction that this crate sent was not mined as it should.
+    Contract { call: &'static str, source: Box<alloy::contract::Error> },
+    /// A transaction sent by this crate was reverted or did not have the expected result.
     #[error("the transaction {call} {outcome}")]
-    Transaction {
-        /// The function.
-        call: &'static str,
-        /// What became of it.
-        outcome: String,
-    },
-    /// A condition did not come true in time.
+    Transaction { call: &'static str, outcome: String },
+    /// A wait for a condition timed out.
     #[error("waited {waited_s} s for {condition}")]
-    Timeout {
-        /// How long.
-        waited_s: u64,
-        /// For what.
-        condition: String,
-    },
-    /// A file or directory could not be used.
+    Timeout { waited_s: u64, condition: String },
+    /// An operation on a file or directory failed.
     #[error("cannot {action} {path}", path = path.display())]
-    File {
-        /// What was attempted.
-        action: &'static str,
-        /// Where.
-        path: PathBuf,
-        /// What the operating system said.
-        source: std::io::Error,
-    },
-    /// A cached deployment does not say what it should.
+    File { action: &'static str, path: PathBuf, source: std::io::Error },
+    /// A cached deployment has invalid contents.
     #[error("the cached deployment {path} is damaged ({detail}): delete it", path = path.display())]
-    Cache {
-        /// The cached directory.
-        path: PathBuf,
-        /// What is wrong.
-        detail: String,
-    },
+    Cache { path: PathBuf, detail: String },
     /// Neither `OLLIN_CACHE` nor `HOME` is set.
     #[error("no cache directory: set OLLIN_CACHE, or HOME, or give --cache")]
     NoCache,
-    /// A public constant of this crate did not parse; never seen outside a broken build.
+    /// A constant built into this crate could not be parsed. This happens only in a broken build.
     #[error("the built-in {what} is unusable")]
-    Constant {
-        /// Which one.
-        what: &'static str,
-    },
+    Constant { what: &'static str },
 }
 
 impl DevL1Error {
-    /// A listener could not be had.
+    /// Converts a failure to bind a listener into an error, using `PortInUse` if the port is taken.
     pub(crate) fn bind(address: SocketAddr, purpose: &'static str, source: std::io::Error) -> Self {
         if source.kind() == std::io::ErrorKind::AddrInUse {
             return Self::PortInUse { port: address.port(), purpose, source };
@@ -121,7 +71,7 @@ impl DevL1Error {
     }
 }
 
-/// The last `lines` lines of a program's output, for an error message.
+/// Returns the last `lines` non-empty lines of a program's output, for use in an error message.
 pub(crate) fn tail(output: &str, lines: usize) -> String {
     let all: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
     all[all.len().saturating_sub(lines)..].join("\n")

@@ -1,15 +1,23 @@
-//! A development L1: anvil with the real Aztec 4.1.2 contracts, for demonstrations and tests. Never for funds: all keys are public.
+//! A development L1 for demonstrations and tests: anvil with the real Aztec 4.1.2 contracts. Never use it for funds, because all
+//! its keys are public.
 //!
-//! [`start`] gives a [`DevL1`]: an anvil child process that mines every second, whose clock agrees with the wall clock and whose current
-//! epoch has a committee, and an HTTP server from which the official blob client reads blobs.
+//! A call of [`start`] goes through these steps:
+//!
+//! 1. `Packages` runs the `l1-packages` setup script, which installs anvil, forge and the contracts. The contracts are not in
+//!    this repository.
+//! 2. `state_cache` loads the deployed state of the chosen [`Profile`]. If none is cached, `deployment` creates it with the
+//!    official deploy script.
+//! 3. `Anvil` starts an anvil child process, and the state is loaded into that process.
+//! 4. `clock` makes anvil mine a block every second, with timestamps that match the wall clock.
+//! 5. Once the current epoch has a committee, `BlobServer` starts to serve blobs over HTTP for the official blob client.
+//! 6. The caller gets a [`DevL1`], through which a test can pause mining, cause a reorg or slash an attester.
 //!
 //! Invariants:
-//! - the contracts are deployed once per parameters and versions, by the official deploy script, and cached outside the repository;
-//!   a cached state is loaded into a fresh anvil in well under a second;
-//! - a deployment lies an hour in the past, so the first epochs (which have no committee) are over when anyone looks;
-//! - anvil never outlives the process, however that ends.
+//! - The contracts are deployed once for each set of parameters and package versions, and cached outside the repository. A cached
+//!   state loads into a fresh anvil in well under a second.
+//! - A deployment is dated an hour in the past, so the first epochs, which have no committee, are over before the chain is used.
+//! - anvil never outlives this process, however the process ends.
 //!
-//! What runs is installed by `deploy/setup/l1-packages`; nothing of the contracts is in this repository.
 //! Source of the deployment's steps and values: npm @aztec/ethereum 4.1.2, `src/deploy_aztec_l1_contracts.ts`, `src/config.ts`.
 
 mod account;

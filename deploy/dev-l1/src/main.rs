@@ -1,4 +1,8 @@
-//! `ollin-dev-l1`: the development L1 in the foreground.
+//! The `ollin-dev-l1` command, which runs the development L1 in the foreground.
+//!
+//! 1. `run` turns the arguments into `Options` and starts the L1.
+//! 2. `announce` prints the L1's URLs, addresses and keys as JSON.
+//! 3. The L1 runs until SIGINT or SIGTERM arrives, or until one of its parts fails.
 
 use std::io::IsTerminal;
 use std::net::IpAddr;
@@ -16,28 +20,29 @@ use tokio::signal::unix::{SignalKind, signal};
 #[derive(Debug, Parser)]
 #[command(name = "ollin-dev-l1", version)]
 struct Arguments {
-    /// Which rollup to deploy
+    /// The rollup configuration to deploy
     #[arg(long, value_enum, default_value = "demo")]
     profile: Profile,
-    /// Who owns fee juice before the first block
+    /// The L2 accounts that own fee juice at genesis
     #[arg(long, value_enum, default_value = "nobody")]
     funded: Funded,
-    /// Address on which both ports listen; another than loopback is for containers: whoever reaches it rules this chain
+    /// The address on which both ports listen. Use a non-loopback address only in containers, because anyone who can reach it
+    /// controls the chain
     #[arg(long, default_value = "127.0.0.1", value_name = "IP")]
     listen: IpAddr,
-    /// Port of the L1 RPC; 0 means any free one
+    /// The port of the L1 RPC. 0 selects any free port
     #[arg(long, default_value_t = 8545)]
     port: u16,
-    /// Port of the blob server; 0 means any free one
+    /// The port of the blob server. 0 selects any free port
     #[arg(long, default_value_t = 8546)]
     blob_port: u16,
-    /// Play the prover: checkpoints of epochs that are over become proven
+    /// Simulate a prover by marking the checkpoints of finished epochs as proven
     #[arg(long)]
     prover: bool,
-    /// Where packages and deployed states are kept [default: $OLLIN_CACHE, else ~/.cache/ollin]
+    /// The directory that caches packages and deployed states [default: $OLLIN_CACHE, else ~/.cache/ollin]
     #[arg(long, value_name = "DIR")]
     cache: Option<PathBuf>,
-    /// Also write the JSON to this file, whole or not at all
+    /// Write the JSON to this file as well, atomically
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(subcommand)]
@@ -46,12 +51,13 @@ struct Arguments {
 
 #[derive(Debug, clap::Subcommand)]
 enum Instead {
-    /// Start nothing; print a transaction for node_sendTx: private only, without a proof, paid by a test account
+    /// Print a test transaction for node_sendTx instead of starting the L1. It is private-only, has no proof, and is paid by a
+    /// test account
     Transaction {
-        /// Of a rollup with --funded test-accounts
+        /// The version of the target rollup, which must have been started with --funded test-accounts
         #[arg(long)]
         rollup_version: u64,
-        /// Another number gives another transaction
+        /// A number that makes the transaction unique. Different seeds give different transactions
         #[arg(long)]
         seed: u64,
     },
@@ -83,7 +89,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         }
     };
 
-    // Dropping the unfinished start ends what it has started.
+    // If a signal arrives first, dropping the `start` future stops everything that it has launched.
     let mut l1 = tokio::select! {
         started = start(options(&arguments)) => started?,
         () = asked_to_end() => return Ok(()),

@@ -1,4 +1,4 @@
-//! The installed anvil, forge and contracts.
+//! Installs and locates anvil, forge and the Aztec L1 contracts.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -8,16 +8,18 @@ use tokio::process::Command;
 
 use crate::error::{DevL1Error, tail};
 
-/// Where `deploy/setup/l1-packages` put things; every file of it may be used but not changed.
+/// The directory into which the `l1-packages` setup script installed anvil, forge and the contracts. Its files must not be
+/// modified.
 #[derive(Clone, Debug)]
 pub(crate) struct Packages {
     directory: PathBuf,
 }
 
 impl Packages {
-    /// Runs the setup script, which installs on the first run and afterwards only answers.
+    /// Runs the setup script, which installs the packages on its first run and afterwards only prints their directory.
     ///
-    /// `OLLIN_L1_PACKAGES` names the directory where there is neither script nor npm: in a container.
+    /// If `OLLIN_L1_PACKAGES` is set, its value is used as the directory instead. This is for containers, which have neither the
+    /// script nor npm.
     pub(crate) async fn install(cache: &Path) -> Result<Self, DevL1Error> {
         if let Some(directory) = std::env::var_os("OLLIN_L1_PACKAGES").filter(|value| !value.is_empty()) {
             return Ok(Self { directory: directory.into() });
@@ -49,7 +51,7 @@ impl Packages {
         Ok(Self { directory })
     }
 
-    /// Names the installed versions; part of a cached deployment's key.
+    /// Returns a string that identifies the installed versions. It is part of the cache key of a deployment.
     pub(crate) fn versions(&self) -> String {
         self.directory.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
     }
@@ -62,7 +64,7 @@ impl Packages {
         self.module("@foundry-rs/forge-linux-amd64/bin/forge")
     }
 
-    /// The foundry project of the L1 contracts, with its build results.
+    /// Returns the path of the L1 contracts' Foundry project, which includes the compiled artifacts.
     pub(crate) fn contracts(&self) -> PathBuf {
         self.module("@aztec/l1-artifacts/l1-contracts")
     }

@@ -1,4 +1,4 @@
-//! What the deploy script is told, and the name of the cached result.
+//! Builds the environment variables for the deploy script, and the cache key that is derived from them.
 
 use std::collections::BTreeMap;
 
@@ -11,11 +11,12 @@ use crate::error::DevL1Error;
 use crate::profile::{Funded, Profile};
 use crate::validator_key::ValidatorKey;
 
-/// Seconds of an L1 block.
+/// The time between L1 blocks, in seconds.
 pub(crate) const ETHEREUM_SLOT_DURATION_S: u64 = 1;
-/// Slots of an epoch.
+/// The number of slots in an epoch.
 pub(crate) const EPOCH_DURATION_SLOTS: u64 = 4;
-/// Raised when the way of deploying changes in a manner that the variables do not show.
+/// The version of the deployment procedure, which is part of the cache key. Increase it when the procedure changes but the
+/// variables do not.
 const SCHEME: u32 = 1;
 
 /// Variables that are the same in all profiles: the official defaults of a local network.
@@ -73,14 +74,14 @@ impl Parameters {
         Ok(Self { variables })
     }
 
-    /// Names a deployment with these parameters by these versions: 16 hex digits of a hash over all of them.
+    /// Returns the cache key of a deployment: 16 hex digits of a hash over these parameters and the package `versions`.
     pub(crate) fn fingerprint(&self, versions: &str) -> String {
         let text = format!("{SCHEME}\n{versions}\n{:?}", self.variables);
         hex::encode(&keccak256(text)[..8])
     }
 }
 
-/// One element of `INITIAL_VALIDATORS`; numbers are decimal strings.
+/// Builds a validator's entry in `INITIAL_VALIDATORS`. Numbers are written as decimal strings.
 fn registration(validator: &Account) -> Value {
     let key = ValidatorKey::of(&validator.private_key);
     json!({

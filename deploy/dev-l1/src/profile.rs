@@ -1,4 +1,4 @@
-//! The four shapes of the development L1.
+//! The four rollup configurations that the development L1 can deploy, and the choice of accounts funded at genesis.
 
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
 use serde::{Deserialize, Serialize};
@@ -6,33 +6,35 @@ use serde::{Deserialize, Serialize};
 use crate::account::Account;
 use crate::error::DevL1Error;
 
-/// Which rollup is deployed. All mine L1 blocks every second and have epochs of four slots.
+/// The rollup configuration to deploy. Every profile mines one L1 block per second and has four slots per epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// One validator, slots of 6 s.
+    /// The rollup has one validator and 6 s slots.
     Demo,
-    /// One validator, slots of 12 s.
+    /// The rollup has one validator and 12 s slots.
     Failover,
-    /// Four validators that are all in the committee, slots of 12 s.
+    /// The rollup has 12 s slots and four validators, all of them in the committee.
     Committee,
-    /// One validator, slots of 6 s, and one epoch's grace for proofs: unproven checkpoints are pruned after two epochs.
+    /// The rollup has one validator and 6 s slots, and allows one extra epoch for proofs. Unproven checkpoints are pruned after
+    /// two epochs.
     Prune,
 }
 
-/// Who owns fee juice before the first block. Without any, no private-only transaction can be paid for.
+/// The L2 accounts that own fee juice (Aztec's fee token) at genesis. If there are none, no private-only transaction can be paid
+/// for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Funded {
-    /// As on public networks.
+    /// No account is funded, as on public networks.
     #[default]
     Nobody,
-    /// The three test accounts; official nodes need TEST_ACCOUNTS=true.
+    /// The three test accounts are funded. Official nodes then need TEST_ACCOUNTS=true.
     TestAccounts,
 }
 
 impl Funded {
-    /// The state before the first block.
+    /// Returns the L2 genesis state in which these accounts are funded.
     pub fn genesis(self) -> Genesis {
         let settings = GenesisSettings { test_accounts: self == Self::TestAccounts, ..GenesisSettings::default() };
         Genesis::new(&settings).expect("the test accounts are three different ones")
@@ -40,7 +42,7 @@ impl Funded {
 }
 
 impl Profile {
-    /// Its name on the command line and in file names.
+    /// Returns the profile's name as used on the command line and in file names.
     pub fn name(self) -> &'static str {
         match self {
             Self::Demo => "demo",
@@ -50,7 +52,7 @@ impl Profile {
         }
     }
 
-    /// Validators, all of them in every committee.
+    /// Returns the number of validators. Every validator is in every committee.
     pub fn committee_size(self) -> u32 {
         match self {
             Self::Demo | Self::Failover | Self::Prune => 1,
@@ -58,7 +60,7 @@ impl Profile {
         }
     }
 
-    /// Seconds of a slot.
+    /// Returns the duration of a slot, in seconds.
     pub(crate) fn slot_duration_s(self) -> u64 {
         match self {
             Self::Demo | Self::Prune => 6,
@@ -66,7 +68,8 @@ impl Profile {
         }
     }
 
-    /// Epochs after its own in which an epoch may still be proven. Nobody proves here: with a small number the chain prunes itself.
+    /// Returns the number of later epochs during which an epoch can still be proven. No real prover runs here, so a small number
+    /// causes a prune.
     pub(crate) fn proof_submission_epochs(self) -> u64 {
         match self {
             Self::Demo | Self::Failover | Self::Committee => 10_000,
@@ -74,7 +77,7 @@ impl Profile {
         }
     }
 
-    /// The registered validators: accounts 1, 2, ... of the test mnemonic.
+    /// Returns the registered validators, which are accounts 1, 2, ... of the test mnemonic.
     pub(crate) fn validators(self) -> Result<Vec<Account>, DevL1Error> {
         Account::range(1..1 + self.committee_size())
     }

@@ -1,7 +1,7 @@
-//! Plays the prover: moves the rollup's proven tip without proofs.
+//! Simulates a prover by advancing the rollup's proven tip without proofs.
 //!
-//! The official tests do it the same way: they write the storage word of the tips while mining is paused.
-//! Source: npm @aztec/ethereum 4.1.2, `src/test/rollup_cheat_codes.ts` (`markAsProven`).
+//! Like the official tests, it overwrites the storage slot of the tips while mining is paused. Source: npm @aztec/ethereum 4.1.2,
+//! `src/test/rollup_cheat_codes.ts` (`markAsProven`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use crate::error::DevL1Error;
 use crate::parameters::ETHEREUM_SLOT_DURATION_S;
 use crate::rpc::AnvilRpc;
 
-/// How often the head is looked at: a fifth of the time between two blocks.
+/// The interval at which the L1 head is polled. It is a fifth of the L1 block time.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Proves all checkpoints of epochs that are over, shortly after an L1 block shows them.
+/// The task that marks the checkpoints of finished epochs as proven, shortly after each new L1 block.
 #[derive(Clone, Debug)]
 pub(crate) struct ProvingTask {
     pub(crate) rpc: AnvilRpc,
@@ -28,7 +28,7 @@ pub(crate) struct ProvingTask {
 }
 
 impl ProvingTask {
-    /// Runs until aborted; returns only with an error.
+    /// Polls for new L1 blocks and advances the proven tip until the task is aborted. Returns only on an error.
     pub(crate) async fn run(self) -> DevL1Error {
         let mut looks = tokio::time::interval(LOOK);
         let mut seen = None;
@@ -44,7 +44,8 @@ impl ProvingTask {
         }
     }
 
-    /// The next block is most of a second away when one has just come: no proposal can land between reading the tips and writing them.
+    /// Pauses mining and advances the proven tip, if it can advance. This runs right after a new block, when the next block is
+    /// most of a second away, so no proposal can be mined between reading and writing the tips.
     async fn prove_after_new_block(&self) -> Result<(), DevL1Error> {
         let mining = self.mining.lock().await;
         if *mining == Mining::Paused || self.provable().await?.is_none() {
@@ -65,7 +66,7 @@ impl ProvingTask {
         Ok(())
     }
 
-    /// The pending tip and the number up to which checkpoints can be proven, if that moves the proven tip.
+    /// Returns the pending tip and the newest checkpoint of a finished epoch, or `None` if the proven tip cannot advance.
     async fn provable(&self) -> Result<Option<(U256, U256)>, DevL1Error> {
         let rollup = self.rollup();
         let error = |call| move |source| DevL1Error::Contract { call, source: Box::new(source) };

@@ -1,4 +1,4 @@
-//! JSON-RPC to anvil.
+//! A JSON-RPC client for anvil.
 
 use std::fmt::Debug;
 use std::future::IntoFuture;
@@ -13,10 +13,11 @@ use url::Url;
 
 use crate::error::DevL1Error;
 
-/// The first blob is the slowest request: seconds, and a minute on a machine with other work.
+/// The timeout for a request to anvil. The slowest request is the first blob transaction, which takes seconds, or a minute on a
+/// busy machine.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What is used of an L1 block.
+/// The fields of an L1 block that this crate uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct L1Block {
     pub(crate) number: u64,
@@ -24,7 +25,7 @@ pub(crate) struct L1Block {
     pub(crate) base_fee_wei: u128,
 }
 
-/// A cheap handle to one anvil.
+/// A JSON-RPC client for one anvil process. It is cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct AnvilRpc {
     provider: RootProvider,
@@ -32,7 +33,8 @@ pub(crate) struct AnvilRpc {
 
 impl AnvilRpc {
     pub(crate) fn new(url: Url) -> Self {
-        // Of two rustls back ends the HTTP client wants one named. An error means that one is installed already.
+        // Two rustls crypto providers are linked in, so the HTTP client needs an explicit default. An error means that a default
+        // is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         Self { provider: RootProvider::new_http(url) }
     }
@@ -41,7 +43,7 @@ impl AnvilRpc {
         &self.provider
     }
 
-    /// One request by its method's name.
+    /// Sends a JSON-RPC request to anvil and returns the result.
     pub(crate) async fn request<P, R>(&self, method: &'static str, params: P) -> Result<R, DevL1Error>
     where
         P: Serialize + Clone + Debug + Send + Sync + Unpin,
@@ -50,12 +52,12 @@ impl AnvilRpc {
         within_time(method, self.provider.raw_request(method.into(), params)).await
     }
 
-    /// The latest block.
+    /// Fetches the latest block.
     pub(crate) async fn head(&self) -> Result<L1Block, DevL1Error> {
         self.block(BlockNumberOrTag::Latest).await
     }
 
-    /// One block, which must exist.
+    /// Fetches a block. A missing block is an error.
     pub(crate) async fn block(&self, wanted: BlockNumberOrTag) -> Result<L1Block, DevL1Error> {
         let method = "eth_getBlockByNumber";
         match within_time(method, self.provider.get_block_by_number(wanted)).await? {
@@ -69,7 +71,7 @@ impl AnvilRpc {
     }
 }
 
-/// Bounds a request in time.
+/// Awaits a request, and fails if it takes longer than `REQUEST_TIMEOUT`.
 async fn within_time<T>(
     method: &'static str,
     request: impl IntoFuture<Output = Result<T, TransportError>>,

@@ -1,4 +1,4 @@
-//! What others do to a staker on a real network: fund it, slash it, let days pass.
+//! Test helpers that simulate what happens to a staker on a real network: being funded, being slashed, and days passing.
 
 use alloy::network::TransactionBuilder;
 use alloy::primitives::utils::Unit;
@@ -12,7 +12,7 @@ use crate::dev_l1::DevL1;
 use crate::error::DevL1Error;
 
 impl DevL1 {
-    /// Sets an account's ether, in wei.
+    /// Sets an account's ETH balance, in wei.
     ///
     /// # Errors
     /// [`DevL1Error::Rpc`].
@@ -20,7 +20,7 @@ impl DevL1 {
         self.rpc().request("anvil_setBalance", (account, wei)).await
     }
 
-    /// Gives an account some of the asset that is staked.
+    /// Mints `amount` of the staking token for an account.
     ///
     /// # Errors
     /// [`DevL1Error::Transaction`], [`DevL1Error::Rpc`].
@@ -29,7 +29,7 @@ impl DevL1 {
             .await
     }
 
-    /// What an account holds of that asset.
+    /// Returns an account's balance of the staking token.
     ///
     /// # Errors
     /// [`DevL1Error::Contract`].
@@ -38,7 +38,7 @@ impl DevL1 {
         asset.balanceOf(owner).call().await.map_err(failed("balanceOf"))
     }
 
-    /// Slashes an attester in the name of the rollup's slasher, as an executed round of votes does.
+    /// Slashes an attester by impersonating the rollup's slasher. The effect is that of an executed round of slashing votes.
     ///
     /// # Errors
     /// [`DevL1Error::Transaction`], [`DevL1Error::Rpc`].
@@ -50,7 +50,7 @@ impl DevL1 {
         self.send_as(slasher, rollup, IRollup::slashCall { attester, amount }).await
     }
 
-    /// Mines a block at a later time. L1 stays ahead of the wall clock from then on, and no replica can work on it.
+    /// Mines a block with the given future timestamp. L1 then stays ahead of the wall clock, so replicas can no longer use it.
     ///
     /// # Errors
     /// [`DevL1Error::Rpc`].
@@ -64,7 +64,8 @@ impl DevL1 {
     }
 
     async fn send_as<C: SolCall>(&self, from: Address, to: Address, call: C) -> Result<(), DevL1Error> {
-        // An estimate falls short where the next block writes a new entry of a history.
+        // The gas limit is fixed, because an estimate is too low when the call appends a new entry to a history in the contract's
+        // storage.
         let request = TransactionRequest::default().with_from(from).with_to(to).with_gas_limit(3_000_000);
         let hash = self.rpc().request("eth_sendTransaction", (request.with_input(call.abi_encode()),)).await?;
         match self.receipt(hash).await?.status() {

@@ -1,4 +1,4 @@
-//! Deployed states, kept outside the repository.
+//! Caches the chain states of deployments on disk, outside the repository.
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,7 @@ use crate::profile::{Funded, Profile};
 const DEPLOYMENT_FILE: &str = "deployment.json";
 const STATE_FILE: &str = "state.hex";
 
-/// The directory that holds everything this crate caches: the argument, else `OLLIN_CACHE`, else `~/.cache/ollin`.
+/// Returns this crate's cache directory: `chosen` if given, else `OLLIN_CACHE`, else `~/.cache/ollin`.
 pub(crate) fn directory(chosen: Option<&Path>) -> Result<PathBuf, DevL1Error> {
     let named = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let home = || named("HOME").map(|home| home.join(".cache/ollin"));
@@ -21,7 +21,7 @@ pub(crate) fn directory(chosen: Option<&Path>) -> Result<PathBuf, DevL1Error> {
     std::path::absolute(&directory).map_err(|source| DevL1Error::File { action: "resolve", path: directory, source })
 }
 
-/// The deployed state of a profile: from the cache, else deployed now.
+/// Loads a profile's deployed state from the cache. On a cache miss, deploys the contracts and caches the result.
 pub(crate) async fn load_or_deploy(
     packages: &Packages,
     profile: Profile,
@@ -53,7 +53,7 @@ fn read(entry: &Path) -> Result<DeployedState, DevL1Error> {
     Ok(DeployedState { deployment, state })
 }
 
-/// The entry appears whole or not at all. Should another process have been first, its entry stays.
+/// Writes a cache entry atomically. If another process has written the same entry first, the existing entry is kept.
 fn write(deployed: &DeployedState, states: &Path, entry: &Path) -> Result<(), DevL1Error> {
     let file_error = |source| DevL1Error::File { action: "write", path: entry.to_owned(), source };
     let new = TempDir::with_prefix_in("new-", states).map_err(file_error)?;
@@ -62,7 +62,7 @@ fn write(deployed: &DeployedState, states: &Path, entry: &Path) -> Result<(), De
     std::fs::write(new.path().join(STATE_FILE), &deployed.state).map_err(file_error)?;
     match std::fs::rename(new.path(), entry) {
         Ok(()) => {
-            // It has moved: there is nothing left to remove.
+            // The temporary directory was renamed, so its cleanup on drop is disabled.
             let _ = new.keep();
             Ok(())
         }

@@ -1,4 +1,5 @@
-//! Transactions without a wallet. Where no proof is checked, a kernel's output can simply be written down.
+//! Builds test transactions without a wallet. On a network that checks no proofs, the output of the private kernel circuit can be
+//! filled in by hand.
 
 use std::sync::LazyLock;
 
@@ -14,16 +15,18 @@ use ollin_protocol::tx::{
 use crate::anvil::CHAIN_ID;
 use crate::profile::Funded;
 
-/// What the kernels count for two notes, three nullifiers and two logs.
+/// The gas that the private kernel circuits charge for two notes, three nullifiers and two logs.
 const GAS: Gas = Gas { da_gas: 96 + 32 * (2 + 3 + 2 * 17), l2_gas: 440_000 + 2 * 9_200 + 3 * 16_000 + 2 * 2_500 };
-/// Several times the highest price on a fresh development L1; an account's balance covers some 2,000 such limits.
+/// The maximum gas prices of a test transaction, several times the highest price on a fresh development L1. A test account's
+/// balance covers about 2,000 transactions at these prices.
 const MAX_FEES: GasFees = GasFees { fee_per_da_gas: 0, fee_per_l2_gas: 10_000_000_000_000 };
 
-/// The one block that is in every such chain.
+/// The genesis block header, which test transactions use as their anchor block. It is the only block that every chain with funded
+/// test accounts shares.
 static ANCHOR: LazyLock<BlockHeader> = LazyLock::new(|| Funded::TestAccounts.genesis().header());
 
-/// A transaction of the shape of a private transfer, paid by the first test account. Its notes, nullifiers and logs follow from `seed`
-/// and mean nothing. Official nodes of the `local` network take it too.
+/// Builds a transaction shaped like a private transfer and paid by the first test account. Its notes, nullifiers and logs are
+/// meaningless values derived from `seed`. Official nodes on the `local` network accept it too.
 pub fn test_transaction(rollup_version: u64, seed: u64) -> Tx {
     let mut last = Fr::ZERO;
     let mut next = || {

@@ -1,13 +1,14 @@
-//! The BN254 key that a validator registers with.
+//! Derives the BN254 key with which a test validator registers.
 
 use alloy::primitives::{B256, U256};
 use ark_bn254::{Fq, Fr, G2Affine, g2};
 use ark_ff::{BigInteger, PrimeField};
 
-/// Test keys are cut to this many bits, so that any secp256k1 key gives a scalar below the group's order.
+/// The number of bits to which a test key is truncated, so that any secp256k1 key yields a scalar below the BN254 group order.
 const SCALAR_BITS: usize = 253;
 
-/// A scalar and its public key in G2; the deploy script derives the rest (the EVM cannot multiply in G2).
+/// A validator's BN254 secret scalar and its public key in G2. The G2 key is computed here because the EVM cannot multiply in G2.
+/// The deploy script derives the rest.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/deploy_aztec_l1_contracts.ts` (`computeValidatorData`).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +21,8 @@ pub(crate) struct ValidatorKey {
 }
 
 impl ValidatorKey {
-    /// A registration key for the test account with this secp256k1 key. For tests only: it gives the account's key away.
+    /// Derives a registration key from a test account's secp256k1 key. Use it only in tests, because the result reveals the
+    /// account's key.
     pub(crate) fn of(private_key: &B256) -> Self {
         let scalar = U256::from_be_bytes(private_key.0) & ((U256::from(1) << SCALAR_BITS) - U256::from(1));
         let generator = G2Affine::new(g2::G2_GENERATOR_X, g2::G2_GENERATOR_Y);

@@ -1,4 +1,4 @@
-//! A first blob transaction, so that nobody waits for anvil's own first one.
+//! Sends a blob transaction at startup, so that anvil's slow setup for its first blob does not delay a test.
 
 use alloy::consensus::{BlobTransactionSidecar, SignableTransaction, TxEip4844, TxEip4844WithSidecar};
 use alloy::eips::eip2718::Encodable2718;
@@ -12,17 +12,17 @@ use crate::account::Account;
 use crate::error::DevL1Error;
 use crate::rpc::AnvilRpc;
 
-/// Commitment to, and proof of, a blob of zeros: the point at infinity, compressed.
+/// The compressed point at infinity, which is both the KZG commitment and the proof for an all-zero blob.
 const INFINITY: Bytes48 = {
     let mut point = [0; 48];
     point[0] = 0xc0;
     alloy::primitives::FixedBytes(point)
 };
-/// Far above what an idle development chain asks for, wei per gas.
+/// The gas price of the warm-up transaction, in wei. It is far above the base fee of an idle development chain.
 const FEE_WEI: u128 = 100_000_000_000;
 
-/// Sends one blob of zeros from the deployer to itself. Anvil loads its KZG set-up for the first blob it sees and answers nobody
-/// meanwhile (seconds); a real L1 node is always past that.
+/// Sends an all-zero blob from the deployer to itself. anvil loads its KZG setup when it sees its first blob, and serves no
+/// requests for those seconds. A real L1 node has no such pause.
 pub(crate) async fn send_first_blob(rpc: &AnvilRpc, chain_id: u64) -> Result<(), DevL1Error> {
     let deployer = Account::at(Account::DEPLOYER)?;
     let constant = |_| DevL1Error::Constant { what: "deployer's key" };

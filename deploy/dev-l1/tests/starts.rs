@@ -1,4 +1,4 @@
-//! The demo profile, started for real: anvil, contracts, clock, committee.
+//! Starts the demo profile with a real anvil, and checks its contracts, clock and committee.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -38,14 +38,15 @@ async fn head(provider: &RootProvider) -> (u64, u64) {
     (block.header.number, block.header.timestamp)
 }
 
-/// Never ahead; behind by as much as a busy machine takes to mine and to answer.
+/// Asserts that an L1 timestamp is close to the wall clock. It may lag by the few seconds that a busy machine needs to mine and
+/// respond.
 fn assert_aligned(timestamp: u64) {
     assert!((unix_now_s() - 6..=unix_now_s() + 2).contains(&timestamp), "L1 head at {timestamp}, wall clock {}", unix_now_s());
 }
 
 fn process_exists(pid: u32) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    // What has ended stays listed as a zombie where the first process reaps nobody's orphans, as in many containers.
+    // Zombies do not count as running. An exited orphan stays a zombie if PID 1 does not reap it, as in many containers.
     status.lines().any(|line| line.starts_with("State:") && !line.contains('Z'))
 }
 
@@ -116,7 +117,7 @@ async fn the_demo_profile_is_ready_to_take_a_checkpoint_and_leaves_nothing_behin
     assert!(!process_exists(pid));
 }
 
-/// The base fee of the first block after `number`.
+/// Waits for the block after block `number` and returns its base fee.
 async fn fee_after(provider: &RootProvider, number: u64) -> u64 {
     let deadline = tokio::time::Instant::now() + Duration::from_secs(5);
     loop {
@@ -159,7 +160,7 @@ async fn the_program_announces_itself_and_anvil_does_not_outlive_it() {
     }
 }
 
-/// By the shell's own `kill`: the program is not on every machine.
+/// Sends a signal with the shell's built-in `kill`, because not every machine has the `kill` program.
 fn kill(signal: &str, pid: u32) {
     assert!(Command::new("sh").arg("-c").arg(format!("kill {signal} {pid}")).status().unwrap().success());
 }

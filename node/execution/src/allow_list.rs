@@ -1,4 +1,5 @@
-//! The functions that may run in setup. A transaction that fails there pays nothing, so that only trusted code is let in.
+//! The allow list of public functions that a transaction may call in its setup phase. A transaction that fails in setup pays no
+//! fee, so only trusted code may run there.
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/config.ts`, `src/msg_validators/tx_validator/{phases_validator,allowed_public_setup}.ts`.
 
@@ -12,10 +13,11 @@ use ollin_world_state::ReadError;
 use crate::invalid::Invalid;
 use crate::protocol_contract::{AUTH_REGISTRY, FEE_JUICE, INCREASE_PUBLIC_BALANCE};
 
-/// Stands for a caller that hides itself: p - 1.
+/// The `msg_sender` value that stands for a hidden caller. It is the field modulus minus 1.
 const NULL_SENDER: B256 = b256!("30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000000");
 
-/// `_set_authorized`, `set_authorized` and `_increase_public_balance`.
+/// The three protocol functions that are always allowed in setup: `_set_authorized`, `set_authorized` and
+/// `_increase_public_balance`.
 static PROTOCOL: [Allowed; 3] = [
     Allowed {
         calldata_fields: Some(4),
@@ -27,50 +29,53 @@ static PROTOCOL: [Allowed; 3] = [
     Allowed { calldata_fields: Some(3), only_self: true, ..Allowed::any(Target::Instance(FEE_JUICE), INCREASE_PUBLIC_BALANCE) },
 ];
 
-/// The protocol's three functions, and those that an operator adds in the form of `TX_PUBLIC_SETUP_ALLOWLIST`.
+/// The public functions that a transaction may call in its setup phase. The list has the protocol's three functions and any that
+/// the operator adds in the format of `TX_PUBLIC_SETUP_ALLOWLIST`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AllowList {
     added: Vec<Allowed>,
 }
 
-/// The first entry that cannot be read, counted from 1. It is worded as what was expected.
+/// An error from parsing an allow list. It holds the 1-based position of the first invalid entry, and its message describes the
+/// expected format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "I:address:selector or C:class:selector in hex, optionally followed by flags as in :os+rn+cl=4, as entry {0} of the comma list"
 )]
 pub struct AllowListError(usize);
 
-/// One function that may run in setup.
+/// An allow list entry: a function that may be called in the setup phase, and the conditions on the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Allowed {
-    /// Whose function it is.
+    /// The contract or contract class that the function belongs to.
     pub target: Target,
-    /// The first field of its calldata.
+    /// The function's selector, which is the first field of the calldata.
     pub selector: u32,
-    /// The length that its calldata must have; `None` for any.
+    /// The required calldata length in fields, or `None` if any length is allowed.
     pub calldata_fields: Option<usize>,
-    /// Whether only its own contract may call it.
+    /// True if only the function's own contract may call it.
     pub only_self: bool,
-    /// Whether its caller must show itself.
+    /// True if the caller must not hide its address.
     pub rejects_null: bool,
 }
 
-/// The contracts that an entry is for.
+/// The contracts to which an allow list entry applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// The one at this address.
+    /// The entry applies to the contract at this address.
     Instance(Fr),
-    /// All of this class.
+    /// The entry applies to all contracts with this class id.
     Class(Fr),
 }
 
 impl AllowList {
-    /// The protocol's entries, and then the operator's.
+    /// Returns the protocol's entries, followed by the operator's.
     pub fn entries(&self) -> impl Iterator<Item = &Allowed> {
         PROTOCOL.iter().chain(&self.added)
     }
 
-    /// What speaks against a call of the setup. The contract's `class` is asked for only if an entry could need it.
+    /// Checks a setup call against the allow list, and returns the reason if the call is not allowed. `class` looks up the
+    /// contract's class, and is called only if a class entry might match.
     pub(crate) fn judge(
         &self,
         call: &PublicCallRequest,

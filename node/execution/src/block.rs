@@ -1,4 +1,4 @@
-//! A block, one transaction after the other.
+//! Executes the transactions of a block, one at a time.
 //!
 //! Source: npm @aztec/simulator 4.1.2, `src/public/public_processor/public_processor.ts`.
 
@@ -30,13 +30,13 @@ pub struct Block {
     effects: Vec<TxEffect>,
     room: Room,
     taken: Room,
-    /// Roughly how many permutations sealing the block will take.
+    /// An estimate of the number of Poseidon2 permutations that sealing the block will take.
     hashes_ahead: usize,
 }
 
 impl Block {
-    /// Begins the block in `fork`, which must have the checkpoint's messages from L1: public calls read them. It may take a whole
-    /// checkpoint.
+    /// Starts an empty block on `fork`, with the capacity of a whole checkpoint. The fork must already contain the checkpoint's
+    /// L1-to-L2 messages, because public calls read them.
     pub fn new(fork: Fork, conditions: Conditions, runtime: Arc<Runtime>) -> Self {
         let state = State { fork, published: Arc::default(), new_instances: BTreeSet::new(), conditions, runtime };
         Self {
@@ -48,47 +48,49 @@ impl Block {
         }
     }
 
-    /// With the contracts of the blocks before it that are not on disk.
+    /// Makes available the contracts published by earlier blocks that are not yet on disk.
     #[must_use]
     pub fn knowing(mut self, published: Arc<Published>) -> Self {
         self.state.published = published;
         self
     }
 
-    /// From now on the block, with what it holds already, keeps to `room` too.
+    /// Lowers the block's capacity to at most `room`. Transactions already in the block count towards the new limit.
     pub fn confine(&mut self, room: Room) {
         self.room = self.room.min(room);
     }
 
-    /// Returns the most that the block may take.
+    /// Returns the maximum gas and blob fields that the block may use.
     pub const fn room(&self) -> Room {
         self.room
     }
 
-    /// Returns what its transactions have taken.
+    /// Returns the gas and blob fields that the block's transactions have used so far.
     pub const fn taken(&self) -> Room {
         self.taken
     }
 
-    /// Tells whether a transaction of that cost may still fit, if the block keeps to `share`.
+    /// Checks whether a transaction with this minimum cost could still fit, given both the block's capacity and the additional
+    /// limit `share`.
     pub fn may_fit(&self, cost: LeastCost, share: Room) -> bool {
         self.taken_with(cost.gas, share).is_ok()
     }
 
-    /// Its number.
+    /// Returns the block's number.
     pub const fn number(&self) -> BlockNumber {
         self.state.conditions.block
     }
 
-    /// What keeps a transaction from being the next one, as far as is known without running it.
+    /// Validates a transaction against the block's current state without executing it, and returns all reasons why it cannot be
+    /// added next.
     ///
     /// # Errors
-    /// [`ReadError`], which says nothing of the transaction.
+    /// [`ReadError`] if the state cannot be read. The transaction may still be valid.
     pub fn validate(&self, tx: &Tx) -> Result<Reasons, ReadError> {
         validate(tx, &self.state)
     }
 
-    /// What a transaction would do as the next one, without validators and whether or not there is room.
+    /// Executes a transaction on the block's current state without adding it. Validation and the capacity check are skipped.
     ///
     /// # Errors
     /// [`Left`].
@@ -96,7 +98,8 @@ impl Block {
         execute(&self.state, tx, Private::of(tx)?, Purpose::Repeat(None))
     }
 
-    /// The same for a wallet: with debug logs, and with a look at the nullifiers that no revert could take back.
+    /// Simulates a transaction for a wallet. Unlike [`Self::simulate`], it collects debug logs and checks the non-revertible
+    /// nullifiers for duplicates.
     ///
     /// # Errors
     /// [`Left`].
@@ -110,10 +113,12 @@ impl Block {
         execute(&self.state, tx, private, Purpose::Preview(payment))
     }
 
-    /// Adds a transaction as a proposer does: only if the block then keeps to `share` too, and if the public calls end before the
-    /// deadline. What counts is the gas that was used, because wallets' default limits are far above it.
+    /// Adds a transaction to a block that this replica is building. The transaction is added only if the block then stays within
+    /// the additional limit `share`, and its public calls finish before `deadline`. Gas counts as actually used, because wallets'
+    /// default gas limits are far higher.
     ///
-    /// Unlike [`Self::add`], it refuses a function broadcast, and a contract whose class no prover would accept.
+    /// Unlike [`Self::add`], it rejects a transaction that broadcasts a single function, or that uses a contract whose class no
+    /// prover would accept.
     ///
     /// # Errors
     /// [`Left`].
@@ -124,7 +129,7 @@ impl Block {
         self.push(execute(&self.state, tx, private, Purpose::Build(deadline))?, share)
     }
 
-    /// Adds a transaction as whoever repeats the block does. Its form must have been checked.
+    /// Adds a transaction to a block that is being re-executed. The transaction must already have passed stateless validation.
     ///
     /// # Errors
     /// [`Left`].
@@ -132,7 +137,7 @@ impl Block {
         self.add_before(tx, None)
     }
 
-    /// Does the same as [`Self::add`], and gives up with [`Left::NoTime`] once `deadline` has come.
+    /// Adds a transaction like [`Self::add`], but fails with [`Left::NoTime`] once `deadline` has passed.
     ///
     /// # Errors
     /// [`Left`].
@@ -144,12 +149,12 @@ impl Block {
         self.push(execute(&self.state, tx, self.admit(tx)?, purpose)?, Room::UNLIMITED)
     }
 
-    /// Returns roughly how many permutations the block will still cost. Nothing is hashed before it is sealed.
+    /// Returns an estimate of the Poseidon2 permutations needed to seal the block. All tree hashing is deferred until then.
     pub const fn hashes_ahead(&self) -> usize {
         self.hashes_ahead
     }
 
-    /// Hashes the trees.
+    /// Finishes the block by hashing the state trees, and returns the block's content and the resulting state.
     ///
     /// # Errors
     /// [`SealError`].
@@ -172,7 +177,8 @@ impl Block {
             self.state.new_instances.extend(published.instances.keys());
             Arc::make_mut(&mut self.state.published).extend(published);
         }
-        // A nullifier or a slot changes the path of an old leaf, of which some 16 levels are shared with no other.
+        // Each nullifier or storage write rehashes the Merkle path of an existing leaf. About 16 levels of that path are not
+        // shared with any other changed leaf.
         let paths = effect.nullifiers.len() + effect.public_data_writes.len();
         self.hashes_ahead += 14 + 2 * effect.note_hashes.len() + 18 * paths + fields;
         self.effects.push(effect);
@@ -180,7 +186,8 @@ impl Block {
         Ok(())
     }
 
-    /// Returns what the block takes with one more transaction, if that fits its room and `share`.
+    /// Returns the block's usage after adding a transaction that uses `more`. Fails if that would exceed the block's capacity,
+    /// `share` or the transaction limit.
     fn taken_with(&self, more: Room, share: Room) -> Result<Room, Left> {
         let taken = self.taken.plus(more);
         let fits = self.effects.len() < MAX_TRANSACTIONS && taken.min(self.room).min(share) == taken;

@@ -1,4 +1,4 @@
-//! Hostile programs on the real state, and hostile allow lists.
+//! Fuzz tests that run hostile bytecode on a real world state, and parse hostile allow lists.
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 #![allow(dead_code, unreachable_pub, reason = "helpers of other tests, of which not all is needed")]
@@ -21,12 +21,12 @@ use crate::{AllowList, Block, Failure, Left, Payment, Published, Runtime, deploy
 
 const CONTRACT: Fr = Fr::from_u64(100);
 
-/// The most gas that a wallet's simulation may have: twice as much as a transaction of a block.
+/// The maximum L2 gas of a wallet's simulation. It is twice the limit for a transaction in a block.
 const MAX_L2_GAS: u32 = 13_080_000;
-/// What it may hold at once, with the spare room of growing lists.
+/// The maximum memory that one fuzzed program may hold at once, including the spare capacity of growing vectors.
 const MAX_BYTES: usize = 400 << 20;
 
-/// Runs bytecode with all that gas. Whatever effect it has, a blob can hold it.
+/// Returns a function that runs bytecode with `MAX_L2_GAS` and asserts that the resulting effect can be encoded in a blob.
 fn runner() -> impl Fn(&[u8]) -> End {
     let database = Database::begin(&Funded::TestAccounts.genesis());
     let mut tx = transaction(1, &[], &[call(CONTRACT, &[1, 2, 3].map(Fr::from_u64))], None);
@@ -46,7 +46,7 @@ fn runner() -> impl Fn(&[u8]) -> End {
     }
 }
 
-/// Each buys as much memory or depth as gas allows.
+/// Returns programs that each use as much memory or call depth as their gas allows.
 fn bombs() -> Vec<Vec<u8>> {
     let [zero, most, own, pointer, step, size] = [1, 2, 3, 4, 5, 6];
     let start = |first: u32, stride: u32| {
@@ -68,7 +68,7 @@ fn bombs() -> Vec<Vec<u8>> {
             code.set(7, Tag::U1, 1).mode(1 << 8).op(Opcode::ToRadixBe, &[own, step, size, 7, pointer])
         }),
         endless(&start((1 << 17) - 1, 0), |code| code.mode(1 << 2).op(Opcode::Mov, &[own, pointer]).op(Opcode::Call, &recursion)),
-        // One page more than a power of two in each of the nested calls.
+        // Each nested call allocates one memory page more than a power of two.
         endless(&start(1 << 31, 1 << 16), |code| {
             code.mode(1 << 4).op(Opcode::CalldataCopy, &[step, zero, pointer]).op(Opcode::Call, &recursion)
         }),

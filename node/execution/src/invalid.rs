@@ -1,138 +1,142 @@
-//! What can be wrong with a transaction, in the words that wallets know.
+//! The reasons why a transaction can be invalid. The messages match those of the official node, which wallets recognize.
 
 use std::fmt;
 
-/// One reason. They are declared in the order in which an official node names them; some are ours.
+/// A reason why a transaction is invalid. The variants are in the order in which an official node reports them. A few exist only
+/// in Ollin.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/tx/validator/error_texts.ts`; npm @aztec/p2p 4.1.2, `src/msg_validators/tx_validator/factory.ts`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Invalid {
-    /// The node takes none.
+    /// This node accepts no transactions.
     #[error("Transactions are not permitted")]
     NotPermitted,
-    /// Its time is over.
+    /// The transaction has expired.
     #[error("Invalid expiration timestamp")]
     Expired,
-    /// More than 512 KiB.
+    /// The transaction is larger than 512 KiB.
     #[error("Transaction size above size limit")]
     TooLarge,
-    /// For another L1.
+    /// The transaction was made for a different L1 chain.
     #[error("Incorrect L1 chain id")]
     ChainId,
-    /// For another rollup.
+    /// The transaction was made for a different rollup version.
     #[error("Incorrect rollup version")]
     RollupVersion,
-    /// Of other circuits.
+    /// The transaction was made for a different set of protocol circuits.
     #[error("Incorrect verification keys tree root")]
     VkTreeRoot,
-    /// Of other protocol contracts.
+    /// The transaction was made for a different set of protocol contracts.
     #[error("Incorrect protocol contracts hash")]
     ProtocolContracts,
-    /// It broadcasts a single function of a class. Ours.
+    /// The transaction broadcasts a single function of a contract class. Only Ollin rejects this.
     #[error("Broadcasts of functions are not supported by this version of Ollin")]
     FunctionBroadcast,
-    /// A class, an instance or the selector of a setup call cannot be read. Officially the validator of phases stumbles over it.
+    /// A contract class, a contract instance or the selector of a setup call cannot be decoded. The official node reports this as
+    /// an unexpected error in its phases validator.
     #[error("Unexpected error during validation")]
     Unreadable,
-    /// Its setup calls a function that is not trusted.
+    /// A setup call targets a function that is not on the allow list.
     #[error("Setup function not on allow list")]
     SetupFunction,
-    /// Its setup calls a contract whose class is not known.
+    /// A setup call targets a contract whose class is unknown.
     #[error("Setup function targets unknown contract")]
     SetupContract,
-    /// Its setup gives a trusted function too many or too few arguments.
+    /// A setup call passes too many or too few arguments to an allowed function.
     #[error("Setup function called with wrong calldata length")]
     SetupCalldata,
-    /// Its setup calls from outside what only the contract itself may.
+    /// A setup call targets a function that only its own contract may call, but comes from another address.
     #[error("Setup only_self function called with incorrect msg_sender")]
     SetupSender,
-    /// Its setup hides a caller that the function needs.
+    /// A setup call hides its caller, but the function requires a visible caller.
     #[error("Setup function called with null msg sender")]
     SetupNullSender,
-    /// It read the state of a block that is not in the chain.
+    /// The transaction's anchor block, whose state its private functions read, is not in the chain.
     #[error("Block header not found")]
     UnknownAnchor,
-    /// It spends one thing twice.
+    /// The transaction contains the same nullifier twice.
     #[error("Duplicate nullifier in tx")]
     DuplicateNullifier,
-    /// It spends what is spent.
+    /// The transaction contains a nullifier that is already in the chain.
     #[error("Existing nullifier")]
     ExistingNullifier,
-    /// It bears the name of another one.
+    /// The transaction's stated hash does not match its contents.
     #[error("Incorrect tx hash")]
     Hash,
-    /// Not one calldata for each public call.
+    /// The number of calldata entries differs from the number of public calls.
     #[error("Wrong number of calldata for public calls")]
     CalldataCount,
-    /// More than 16,000 fields of calldata.
+    /// The public calls have more than 16,000 fields of calldata in total.
     #[error("Total calldata too large for enqueued public calls")]
     CalldataTooLarge,
-    /// Calldata that has not the hash of its call.
+    /// The calldata of a public call does not match the call's calldata hash.
     #[error("Incorrect calldata for public call")]
     Calldata,
-    /// Not one class log for each hash.
+    /// The number of contract class logs differs from the number of their hashes.
     #[error("Mismatched number of contract class logs")]
     ClassLogCount,
-    /// The right class logs in another order.
+    /// The contract class logs match their hashes but are in the wrong order.
     #[error("Incorrectly sorted contract class logs")]
     ClassLogOrder,
-    /// A class log that has not its hash.
+    /// A contract class log does not match its hash.
     #[error("Mismatched contract class logs")]
     ClassLog,
-    /// A class log that is longer than it says.
+    /// A contract class log is longer than its stated length.
     #[error("Incorrect contract class logs length")]
     ClassLogLength,
-    /// The publication of an instance cannot be read.
+    /// A log that publishes a contract instance cannot be decoded.
     #[error("Failed to parse contract instance deployment log")]
     InstanceLog,
-    /// An instance at an address that is not its own.
+    /// A published contract instance states an address that differs from the address derived from its contents.
     #[error("Incorrect contract instance deployment address")]
     InstanceAddress,
-    /// Less gas than every transaction costs.
+    /// The gas limit is below the fixed cost of every transaction.
     #[error("Gas limit is below the minimum fixed cost")]
     GasLimitTooLow,
-    /// More gas than one transaction may have.
+    /// The gas limit is above the maximum for a single transaction.
     #[error("Gas limit is higher than the amount of gas that the AVM can process")]
     GasLimitTooHigh,
-    /// It pays less than gas costs now, and may do later.
+    /// The transaction's maximum fee per gas is below the current price. It may become valid if the price falls.
     #[error("Insufficient fee per gas")]
     FeePerGas,
-    /// Its payer cannot pay its limit.
+    /// The fee payer's balance does not cover the transaction's maximum fee.
     #[error("Insufficient fee payer balance")]
     Balance,
-    /// What no kernel puts out, and only the want of a proof lets through. Ours.
+    /// The transaction contains data that no kernel circuit can output, so it could pass only because proofs are not checked.
+    /// Only Ollin reports this.
     #[error("No proof can exist for this tx: {0}")]
     Unprovable(String),
 }
 
-/// All that is wrong with one transaction, in the official order; nothing if it is valid.
+/// All the reasons why a transaction is invalid, in the official node's order. The list is empty for a valid transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reasons(Vec<Invalid>);
 
 impl Invalid {
-    /// Whether it is of the validator that `skipFeeEnforcement` leaves out.
+    /// Checks whether this reason comes from the gas validator, which `skipFeeEnforcement` disables.
     pub const fn is_about_gas(&self) -> bool {
         matches!(self, Self::GasLimitTooLow | Self::GasLimitTooHigh | Self::FeePerGas | Self::Balance)
     }
 }
 
 impl Reasons {
-    /// Each of them.
+    /// Returns all reasons, in the official node's order.
     pub fn all(&self) -> &[Invalid] {
         &self.0
     }
 
-    /// Whether nothing is wrong.
+    /// Checks whether there are no reasons, which means that the transaction is valid.
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether only the price of gas stands in its way: officially `skipped`, not `invalid`.
+    /// Checks whether the only problem is a fee per gas that is too low. The official node reports such a transaction as
+    /// `skipped` rather than `invalid`.
     pub fn is_skipped(&self) -> bool {
         self.0 == [Invalid::FeePerGas]
     }
 
-    /// These and others.
+    /// Merges two lists of reasons, keeping the official order and removing duplicates.
     #[must_use]
     pub fn and(self, others: Self) -> Self {
         self.0.into_iter().chain(others.0).collect()

@@ -1,6 +1,7 @@
-//! The side effects of one transaction while it runs. All are appended, so that a revert is a cut.
+//! Records the side effects of one transaction while it runs. Effects are only appended to lists, so a revert just truncates the
+//! lists.
 //!
-//! The lists are searched from end to end: gas pays for fewer than 200 writes.
+//! Lookups use linear search, because a transaction's gas pays for fewer than 200 writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,14 +19,16 @@ use crate::purpose::Purpose;
 use crate::state::{State, stored_class};
 use crate::{protocol_contract, silo};
 
-/// Slots that contracts may write (`MAX_PUBLIC_DATA_UPDATE_REQUESTS_PER_TX`).
+/// The maximum number of storage slots that one transaction may write (`MAX_PUBLIC_DATA_UPDATE_REQUESTS_PER_TX`).
 const MAX_SLOTS: usize = 63;
-/// Fields of all public logs, each with two for its length and its contract.
+/// The maximum number of fields in all public logs of one transaction. Each log counts two extra fields, for its length and its
+/// contract address.
 const MAX_LOG_FIELDS: usize = 4096;
-/// Classes whose code is run (`MAX_PUBLIC_CALLS_TO_UNIQUE_CONTRACT_CLASS_IDS`).
+/// The maximum number of distinct contract classes whose code one transaction may run
+/// (`MAX_PUBLIC_CALLS_TO_UNIQUE_CONTRACT_CLASS_IDS`).
 const MAX_CLASSES: usize = 21;
 
-/// A transaction on top of a state that it does not touch.
+/// The side effects of a running transaction, layered over a state that is only read.
 pub(crate) struct Journal<'a> {
     state: &'a State,
     tx: &'a Tx,
@@ -35,17 +38,18 @@ pub(crate) struct Journal<'a> {
     nullifiers: Vec<Fr>,
     messages: Vec<Fr>,
     writes: Vec<PublicDataWrite>,
-    /// The written slots, in the order of their first writes.
+    /// The storage slots written so far, in the order of their first write.
     slots: Vec<Fr>,
     logs: Vec<PublicLog>,
     log_fields: usize,
-    /// By class id. No revert takes one back: a prover has to hash its code all the same.
+    /// The code that the transaction has run, by class id. A revert does not remove entries, because a prover must still hash the
+    /// code of reverted calls.
     programs: BTreeMap<Fr, Arc<Program>>,
-    /// The last nullifier that was refused as a duplicate, as its sender gave it.
+    /// The last nullifier that was rejected as a duplicate, in the form in which it was emitted.
     pub(crate) duplicate: Option<Fr>,
 }
 
-/// The lengths of a journal's lists.
+/// A position to which a journal can be reverted, recorded as the lengths of its lists.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mark {
     halves: usize,
@@ -59,7 +63,8 @@ pub(crate) struct Mark {
 }
 
 impl<'a> Journal<'a> {
-    /// Begins with what no revert takes back. Its nullifiers are looked up by the validators, and again when the fork takes them.
+    /// Creates a journal that holds the transaction's non-revertible private effects. Their nullifiers are not checked here,
+    /// because validation checks them, and the fork does so again when the effect is applied.
     pub(crate) fn begin(state: &'a State, tx: &'a Tx, non_revertible: &'a Half, purpose: Purpose) -> Self {
         Self {
             state,
@@ -78,7 +83,8 @@ impl<'a> Journal<'a> {
         }
     }
 
-    /// Its note hashes become unique only here: their places depend on what the setup has emitted.
+    /// Adds the transaction's revertible private effects. Their note hashes are made unique only now, because their indices
+    /// depend on how many note hashes the setup phase emitted.
     pub(crate) fn insert_revertible(&mut self, half: &'a Half) -> Result<(), Trap<Left>> {
         half.effect.nullifiers.iter().try_for_each(|nullifier| self.push_nullifier(*nullifier, *nullifier))?;
         half.effect.note_hashes.iter().try_for_each(|siloed| self.push_note_hash(*siloed))?;
@@ -87,10 +93,12 @@ impl<'a> Journal<'a> {
         Ok(())
     }
 
-    /// Takes the fee, and gives the effect: each slot once, at the place of its first write and with its last value.
+    /// Charges the fee and returns the transaction's effect. Each storage slot appears once, at the position of its first write
+    /// and with its last value.
     pub(crate) fn finish(mut self, revert_code: u8, transaction_fee: Fr) -> Result<TxEffect, Left> {
         self.pay(transaction_fee)?;
-        // The protocol has a 64th place for the fee. The official C++ simulator refuses to fill it, and would not attest such a block.
+        // The protocol allows a 64th storage write for the fee. The official C++ simulator rejects that write, so official
+        // validators would not attest such a block.
         if self.slots.len() > MAX_SLOTS {
             return Err(Failure::Writes(self.slots.len()).into());
         }
@@ -127,7 +135,7 @@ impl<'a> Journal<'a> {
         Ok(self.last_write(leaf_slot).map_or_else(|| self.state.fork.public_data(leaf_slot), |write| Ok(write.value))?)
     }
 
-    /// Whether it is the first write to the slot.
+    /// Records a storage write, and returns true if it is the transaction's first write to that slot.
     fn write(&mut self, leaf_slot: Fr, value: Fr) -> bool {
         let is_first = !self.slots.contains(&leaf_slot);
         self.slots.extend(is_first.then_some(leaf_slot));
@@ -220,7 +228,9 @@ impl Host for Journal<'_> {
                 (instance, self.state.current_class(&instance)?)
             }
         };
-        // One transaction without a proof would have its whole epoch pruned. Official validators attest it all the same, and so do we.
+        // A transaction cannot be proven if the registry announces one class but stores another, and its whole epoch would then
+        // be pruned. The check runs only when building, because official validators attest such a transaction, and Ollin must do
+        // the same.
         if matches!(self.purpose, Purpose::Build(_))
             && stored_class(&instance, self.state.conditions.timestamp, |slot| self.read(slot))? != class_id
         {
@@ -273,7 +283,8 @@ impl Host for Journal<'_> {
     }
 }
 
-/// What went over the limit leaves with the revert that follows every halt.
+/// Returns a halt if `count` exceeds `most`. The caller need not remove the excess item, because every halt is followed by a
+/// revert.
 const fn within(count: usize, most: usize, limit: Limit) -> Result<(), Halt> {
     if count <= most { Ok(()) } else { Err(Halt::Limit(limit)) }
 }

@@ -1,38 +1,42 @@
-//! The room that a transaction takes in a block before any of its public calls has run.
+//! Estimates the minimum block capacity that a transaction needs, without running its public calls.
 
 use ollin_protocol::tx::{KernelEnd, Tx};
 
 use crate::private::{DA_GAS_PER_FIELD, spent_gas};
 use crate::room::Room;
 
-/// Limits of a small transaction. A private transfer has two or three nullifiers, and takes about 45 blob fields.
+/// The maximum nullifiers and blob fields of a transaction that counts as small. For comparison, a private transfer has two or
+/// three nullifiers and about 45 blob fields.
 const SMALL_NULLIFIERS: usize = 8;
 const SMALL_FIELDS: usize = 128;
 
-/// The cost of a transaction's private part. A pool keeps it, so that a proposer need not read a body that cannot fit.
+/// The minimum cost of a transaction, which is the cost of its private part. The pool stores it so that a proposer need not load
+/// a transaction that cannot fit the block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeastCost {
-    /// The gas that the transaction uses at least.
+    /// The minimum gas that the transaction uses.
     pub(crate) gas: Room,
-    /// Whether its private effects cost about as much to hash and to publish as a transfer's.
+    /// True if the transaction's private effects cost about as much to hash and publish as those of a transfer.
     pub is_small: bool,
-    /// Whether it has public calls. Without them the cost is exact, and a valid transaction cannot fail.
+    /// True if the transaction has public calls. Without them the cost is exact, and a valid transaction cannot fail.
     pub has_public_calls: bool,
 }
 
 impl LeastCost {
-    /// Tells whether it is small and has no public calls, as a private transfer is. Such a transaction always pays for what it takes.
+    /// Checks whether the transaction is small and has no public calls, like a private transfer. Such a transaction always pays
+    /// for the capacity that it uses.
     pub const fn is_plain(&self) -> bool {
         self.is_small && !self.has_public_calls
     }
 
-    /// Reads the cost from a transaction, without hashing anything.
+    /// Computes a transaction's minimum cost, without hashing anything.
     pub fn of(tx: &Tx) -> Self {
         let halves = match &tx.data.end {
             KernelEnd::Rollup(end) => vec![&**end],
             KernelEnd::Public(part) => vec![&part.non_revertible.side_effects, &part.revertible.side_effects],
         };
-        // Without proofs the kernels' count of gas may be too low or too high, so the effects are counted too.
+        // Proofs are not checked, so the gas that the transaction reports may be too low or too high. The size is therefore also
+        // measured from its effects.
         let gas = spent_gas(tx).unwrap_or_default();
         let nullifiers = tx.data.nullifiers().count();
         let others: usize = halves.iter().map(|half| half.note_hashes().count() + half.l2_to_l1_messages().count()).sum();

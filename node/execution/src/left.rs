@@ -1,49 +1,55 @@
-//! Why a transaction is not in a block. One that reverts is in it, and pays.
+//! The reasons why a transaction is left out of a block. A revert is not among them, because a reverted transaction is included
+//! and pays its fee.
 
 use ollin_protocol::field::Fr;
 use ollin_world_state::{ApplyError, ReadError};
 
 use crate::invalid::{Invalid, Reasons, unprovable};
 
-/// Why a transaction was left out. The block is as it was.
+/// The reason why a transaction was not added to a block. The block is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum Left {
-    /// It may fit another block.
+    /// The block has too little capacity left. The transaction may fit another block.
     #[error("the block has no room for it")]
     NoRoom,
-    /// The deadline came while it ran. It may fit another block.
+    /// The deadline passed before execution finished. The transaction may fit another block.
     #[error("the block has no time for it")]
     NoTime,
-    /// It fits no block on this chain, unless it was only [`Reasons::is_skipped`].
+    /// The transaction failed validation. No block on this chain can include it, unless only its fee is too low
+    /// ([`Reasons::is_skipped`]).
     #[error("{0}")]
     Invalid(Reasons),
-    /// It is valid, and its execution has no result.
+    /// The transaction passed validation, but its execution produced no effect that a block could include.
     #[error(transparent)]
     Failed(#[from] Failure),
-    /// The state cannot be read.
+    /// The world state could not be read.
     #[error(transparent)]
     State(#[from] ReadError),
 }
 
-/// What ends an execution without a result. Wallets read it in the receipt.
+/// An error that aborts a transaction's execution without an effect. Wallets see the message in the receipt.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
-    /// Nobody is bound to pay before the setup is through.
+    /// A setup call to this contract reverted. No fee can be charged until setup has succeeded, so the transaction cannot be
+    /// included.
     #[error("Its setup call to {0} has reverted")]
     Setup(Fr),
-    /// Contracts have written all that they may, and the fee takes another slot.
+    /// The contracts wrote the maximum number of storage slots, and paying the fee needs one more.
     #[error("It writes {0} storage slots, its fee's included, and official nodes take 63: split it")]
     Writes(usize),
-    /// No balance can be taken from the zero address.
+    /// The fee payer is the zero address, which cannot be charged.
     #[error("It has no fee payer")]
     NoPayer,
-    /// Only in a preview: before a block's transaction the validators find it.
+    /// A non-revertible nullifier is a duplicate. This occurs only in a wallet's preview, because validation catches it first
+    /// when a block is executed.
     #[error("Attempted to emit duplicate siloed nullifier {0}.")]
     Duplicate(Fr),
-    /// Only the want of proofs lets a deployment's nullifier, instance and class come apart.
+    /// The contract's deployment nullifier exists, but its instance or class was never published. This is possible only when
+    /// proofs are not checked.
     #[error("It uses contract {0}, whose instance or class was never published")]
     Unpublished(Fr),
-    /// Nodes take a contract's class from the registry's announcements, and provers check it against the registry's storage.
+    /// The class that the registry announced for this contract differs from the class in the registry's storage. Nodes use the
+    /// announcement but provers check the storage, so no proof can be made.
     #[error(
         "It uses contract {0}, for which the registry has announced another class than it stores, so that no proof can be made"
     )]

@@ -1,14 +1,25 @@
-//! From transactions and a fork of the world state to the effects of a block. Synchronous, and without IO of its own.
+//! Executes Aztec transactions on a fork of the world state and produces the effects of a block. The crate is synchronous and
+//! does no IO of its own.
 //!
-//! - [`Block`]: takes one transaction after the other. The same code builds and repeats, so that what one replica builds no other refuses.
-//! - [`Block::validate`]: the official validators that read state. They run at admission, and again before each transaction of a block.
-//! - [`Runtime`]: what outlasts a block: the chain's contracts, their decoded code, the functions that may run in setup.
+//! A transaction goes through these steps:
 //!
-//! A transaction runs on a journal of its own. The fork gets its effect whole or not at all, and no result depends on what is cached.
+//! 1. The caller passes it to a [`Block`], which takes one transaction at a time. Building a block and re-executing it share this
+//!    code, so a block that one replica builds is accepted by every other replica.
+//! 2. [`Block::validate`] runs the official node's validators that read state. They run when the pool admits the transaction, and
+//!    again here.
+//! 3. `Private` extracts the effects of the private functions from the transaction.
+//! 4. `Phases` runs the public calls (setup, application, teardown) and records their side effects in the transaction's own
+//!    `Journal`. The calls get their code from the [`Runtime`], which outlives blocks and holds the chain's contracts, their
+//!    decoded code and the setup allow list.
+//! 5. The fee is charged. If the resulting effect fits the block's [`Room`], it is applied to the fork.
 //!
-//! Left to others: instructions (`ollin-avm`), the validators of form, proofs, which transactions to try, headers and blobs.
+//! After the last transaction, [`Block::seal`] hashes the trees.
+//!
+//! A transaction's effect is applied to the fork completely or not at all, and no result depends on what is cached.
+//!
+//! Other crates handle instructions (`ollin-avm`), stateless validation, proofs, the choice of transactions, headers and blobs.
 
-// The fuzz targets share helpers with the tests outside, which know the crate by its name.
+// The fuzz targets share helpers with the integration tests, which refer to this crate by its name.
 #[cfg(test)]
 extern crate self as ollin_execution;
 

@@ -6,27 +6,28 @@ use ollin_protocol::tx::Gas;
 
 use crate::room::Room;
 
-/// The official `VALIDATOR_MAX_*` settings. Nothing that exceeds them is admitted, built or attested.
+/// The limits set by the official `VALIDATOR_MAX_*` settings. A transaction or block that exceeds them is not admitted, built or
+/// attested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ValidatorLimits {
-    /// Most L2 gas of a block.
+    /// The maximum L2 gas of a block.
     pub l2_gas_per_block: Option<u64>,
-    /// Most data gas of a block.
+    /// The maximum data availability (DA) gas of a block.
     pub da_gas_per_block: Option<u64>,
-    /// Most transactions of a block.
+    /// The maximum number of transactions in a block.
     pub txs_per_block: Option<usize>,
-    /// Most transactions of a checkpoint.
+    /// The maximum number of transactions in a checkpoint.
     pub txs_per_checkpoint: Option<usize>,
 }
 
 impl ValidatorLimits {
-    /// Returns the gas that one block may take.
+    /// Returns the per-block gas limits as a block capacity, with no limit on blob fields.
     pub fn room(&self) -> Room {
         let [mana, da_gas] = [self.l2_gas_per_block, self.da_gas_per_block].map(|limit| limit.map_or(u128::MAX, u128::from));
         Room { mana, da_gas, fields: usize::MAX }
     }
 
-    /// Tells whether a transaction with these gas limits fits into a block.
+    /// Checks whether a transaction with these gas limits fits into a block.
     pub fn admit(&self, gas_limits: Gas) -> bool {
         let room = self.room();
         u128::from(gas_limits.l2_gas) <= room.mana && u128::from(gas_limits.da_gas) <= room.da_gas

@@ -1,4 +1,4 @@
-//! One transaction from its private effects to its fee: setup, application, teardown.
+//! Runs the three public phases of one transaction (setup, application and teardown) and computes its fee.
 //!
 //! Source: npm @aztec/simulator 4.1.2, `src/public/public_tx_simulator`.
 
@@ -18,38 +18,39 @@ use crate::purpose::Purpose;
 use crate::state::{Conditions, State};
 use ollin_world_state::Published;
 
-/// Bits of a revert code.
+/// The bits of a transaction's revert code, one for each phase that can revert.
 const APPLICATION_REVERTED: u8 = 1;
 const TEARDOWN_REVERTED: u8 = 2;
 
-/// What a transaction comes to.
+/// The result of executing a transaction.
 #[derive(Debug)]
 pub struct Executed {
-    /// What the chain gets.
+    /// The state changes and logs that go into the block.
     pub effect: TxEffect,
-    /// What is paid for and counts as mana: with the whole limit of a teardown, whose code is told the fee.
+    /// The gas that the fee is charged for and that counts as mana. It includes the whole teardown gas limit, because the fee
+    /// must be known before the teardown runs.
     pub billed_gas: Gas,
-    /// With only as much as the teardown has used.
+    /// The gas actually used. Unlike `billed_gas`, it counts only the part of the teardown limit that was consumed.
     pub total_gas: Gas,
-    /// What all public calls have used.
+    /// The gas used by all public calls together.
     pub public_gas: Gas,
-    /// The teardown's part of that.
+    /// The gas used by the teardown call, which is included in `public_gas`.
     pub teardown_gas: Gas,
-    /// Of the calls that private functions have asked for, as far as they were run.
+    /// The outcomes of the public calls that the private functions enqueued. Calls that never ran have no entry.
     pub calls: Vec<Outcome>,
-    /// Which of `calls` are the application's.
+    /// The range of `calls` that belongs to the application phase.
     pub application: Range<usize>,
-    /// The first revert, if the effect's code tells of one.
+    /// The first revert, if the effect's revert code is not zero.
     pub revert: Option<Revert>,
     pub(crate) published: Published,
 }
 
-/// Why a phase was taken back.
+/// The reason why a phase of a transaction was reverted.
 #[derive(Debug)]
 pub struct Revert {
-    /// Its stack is empty if no call has failed, but the insertion of the revertible private effects.
+    /// The cause of the revert. Its call stack is empty if inserting the revertible private effects failed, rather than a call.
     pub cause: Cause,
-    /// The last nullifier up to then that was refused as a duplicate.
+    /// The last nullifier that was rejected as a duplicate before the revert, if any.
     pub duplicate: Option<Fr>,
 }
 
@@ -58,7 +59,7 @@ struct Phases<'a> {
     journal: Journal<'a>,
     globals: Globals,
     prices: GasFees,
-    /// Setup and application share it.
+    /// The remaining gas, which the setup and application phases share.
     gas_left: Gas,
     teardown_gas_left: Gas,
     teardown_gas: Gas,
@@ -76,7 +77,7 @@ pub(crate) fn execute(state: &State, tx: &Tx, private: Private, purpose: Purpose
     let billed_gas = phases.billed_gas();
     let Phases { journal, prices, teardown_gas_left, teardown_gas, calls, application, revert, .. } = phases;
     let total_gas = less(billed_gas, teardown_gas_left);
-    // The kernels' count holds the whole limit of the teardown.
+    // Subtracting `gas_used` also removes the whole teardown gas limit, so the gas that the teardown really used is added back.
     let public_gas = less(billed_gas, less(tx.data.gas_used, teardown_gas));
     let effect = journal.finish(revert_code, billed_gas.fee(&prices))?;
     let mut published = private.non_revertible.published;
@@ -89,7 +90,7 @@ pub(crate) fn execute(state: &State, tx: &Tx, private: Private, purpose: Purpose
 impl<'a> Phases<'a> {
     fn new(tx: &'a Tx, journal: Journal<'a>, conditions: &Conditions) -> Result<Self, Invalid> {
         let (constants, &Conditions { block, timestamp, gas_fees, .. }) = (&tx.data.constants, conditions);
-        // The validators of form have compared them with the chain's.
+        // Stateless validation has already checked that these two values match the chain's.
         let (chain_id, version) = (constants.chain_id, constants.rollup_version);
         let debug_cells = journal.purpose.debug_cells();
         Ok(Self {
@@ -106,7 +107,8 @@ impl<'a> Phases<'a> {
         })
     }
 
-    /// Gives the revert code. Either revert goes back to the end of the setup: the teardown's takes the application with it.
+    /// Runs the three phases and returns the revert code. A revert in the application or the teardown rolls back to the end of
+    /// setup, so a teardown revert also undoes the application.
     fn run(&mut self, part: &PublicPart, revertible: &'a Half) -> Result<u8, Left> {
         if self.tx.data.fee_payer.is_zero() && !self.journal.purpose.waives_payment() {
             return Err(Failure::NoPayer.into());
@@ -128,7 +130,7 @@ impl<'a> Phases<'a> {
         Ok(revert_code)
     }
 
-    /// Whether it went through.
+    /// Inserts the revertible private effects and runs the application calls. Returns true if nothing reverted.
     fn application(&mut self, phase: &PhaseInput, revertible: &'a Half) -> Result<bool, Left> {
         match self.journal.insert_revertible(revertible) {
             Ok(()) => Ok(self.first_revert(phase)?.is_none()),
@@ -148,7 +150,7 @@ impl<'a> Phases<'a> {
         Ok(end)
     }
 
-    /// Runs the calls of a phase until one does not return, and names its contract.
+    /// Runs the calls of a phase in order until a call fails, and returns the contract address of the failed call.
     fn first_revert(&mut self, phase: &PhaseInput) -> Result<Option<Fr>, Left> {
         for request in phase.calls() {
             let (end, gas_left) = self.call(request, self.gas_left)?;

@@ -1,4 +1,5 @@
-//! What the private functions of a transaction have done: all of it is in the kernel's output.
+//! Extracts the effects of a transaction's private functions from the kernel circuit's output, and checks that they are
+//! plausible.
 //!
 //! Source: npm @aztec/stdlib 4.1.2, `src/tx/processed_tx.ts`.
 
@@ -15,26 +16,28 @@ use crate::invalid::{Invalid, unprovable};
 use crate::validation::fixed_gas;
 
 pub(crate) const DA_GAS_PER_FIELD: u32 = 32;
-/// By so many fields the kernels' count may exceed ours: it is their word, and only a gross lie does harm.
+/// The number of fields by which a transaction's reported DA gas may exceed the size of its effects. The reported value is
+/// unverified, but only a large overstatement does harm.
 const SPARE_FIELDS: usize = 64;
 
-/// The private effects of a transaction. Without public calls nothing is revertible.
+/// The private effects of a transaction. If it has no public calls, all of them are non-revertible.
 #[derive(Debug)]
 pub(crate) struct Private {
     pub(crate) non_revertible: Half,
     pub(crate) revertible: Half,
-    /// The blob fields of both.
+    /// The number of blob fields that the non-revertible and revertible effects take together.
     pub(crate) fields: usize,
 }
 
-/// Effects that stand or fall together.
+/// The non-revertible or the revertible part of a transaction's private effects. Each part is applied completely or not at all.
 #[derive(Debug, Default)]
 pub(crate) struct Half {
     pub(crate) effect: TxEffect,
     pub(crate) published: Published,
 }
 
-/// Refuses what a proof would rule out, and what would harm the chain without one. It guards the pool and our own blocks.
+/// Rejects a transaction that could not have a valid proof and would harm the chain. Proofs are not verified, so this check
+/// protects the pool and the blocks that Ollin builds.
 ///
 /// # Errors
 /// [`Invalid::Unprovable`], [`Invalid::FunctionBroadcast`].
@@ -43,10 +46,11 @@ pub fn check_provable(tx: &Tx) -> Result<(), Invalid> {
 }
 
 impl Private {
-    /// Refuses the broadcast of a single function.
+    /// Rejects a transaction that broadcasts a single function of a contract class.
     ///
-    /// An official archiver stops for good at a log of the registry that it cannot read, and only publications are checked here. So we put
-    /// no broadcast into a block, although we execute one that another proposer has.
+    /// An official archiver stops permanently at a class registry log that it cannot parse, and this crate validates only the
+    /// logs that publish a class. Ollin therefore never puts a broadcast into its own blocks, although it executes broadcasts in
+    /// other proposers' blocks.
     pub(crate) fn check_provable(&self) -> Result<(), Invalid> {
         let has_broadcast = |half: &Half| {
             let of_registry =
@@ -70,11 +74,11 @@ impl Private {
                 (half(&part.non_revertible.side_effects)?, half(&part.revertible.side_effects)?)
             }
         };
-        // Nothing else keeps it from being included again.
+        // Only a non-revertible nullifier prevents the transaction from being included twice.
         if non_revertible.effect.nullifiers.is_empty() {
             return Err(unprovable("it has no nullifier"));
         }
-        // Data gas is free, and a block has only so much of it.
+        // DA gas costs nothing but is limited per block, so overstating it would fill a block for free.
         let fields = blob_fields(&joined(&non_revertible.effect, &revertible.effect))?;
         if !usize::try_from(spent.da_gas / DA_GAS_PER_FIELD).is_ok_and(|billed| billed <= fields + SPARE_FIELDS) {
             return Err(unprovable("it has used more data gas than its effects take"));
@@ -105,7 +109,8 @@ impl Half {
     }
 
     fn add_private_log(&mut self, log: &PrivateLog) -> Result<(), Invalid> {
-        // The validators read a log at its full width, the chain gets what is emitted: both must publish the same instance.
+        // Validation reads a log at its full padded length, but only the emitted prefix goes on chain. Both must publish the same
+        // contract instance.
         let instance = ContractInstance::from_log(&log.fields);
         let emitted = log.emitted().filter(|emitted| ContractInstance::from_log(emitted) == instance);
         self.effect.private_logs.push(emitted.ok_or_else(|| unprovable("a private log is not as long as it says"))?.to_vec());
@@ -134,12 +139,13 @@ pub(crate) fn blob_fields(effect: &TxEffect) -> Result<usize, Invalid> {
     Ok(effect.to_fields().map_err(unprovable)?.to_fields().len())
 }
 
-/// In each dimension, down to zero.
+/// Subtracts `by` from `gas` in each dimension, saturating at zero.
 pub(crate) const fn less(gas: Gas, by: Gas) -> Gas {
     Gas { da_gas: gas.da_gas.saturating_sub(by.da_gas), l2_gas: gas.l2_gas.saturating_sub(by.l2_gas) }
 }
 
-/// The kernels' count without what they have set aside for a teardown. That it covers the teardown's limit is all that bounds it.
+/// Returns the gas that the private part used, which is the reported total minus the gas reserved for the teardown. Fails if the
+/// total is implausible. This check is also the only bound on the teardown gas limit.
 pub(crate) fn spent_gas(tx: &Tx) -> Result<Gas, Invalid> {
     let (settings, counted) = (&tx.data.constants.gas_settings, tx.data.gas_used);
     let has_teardown = matches!(&tx.data.end, KernelEnd::Public(part) if !part.teardown.is_empty());
@@ -154,7 +160,8 @@ fn check_public(part: &PublicPart) -> Result<(), Invalid> {
     if part.calls().next().is_none() {
         return Err(unprovable("it has a public part and no public call"));
     }
-    // The official simulator would count it towards the limit and then leave it out.
+    // A message without a sender is rejected, because the official simulator would count it towards the message limit and then
+    // omit it.
     let mut messages =
         [&part.non_revertible, &part.revertible].into_iter().flat_map(|phase| phase.side_effects.l2_to_l1_messages.items());
     if messages.any(|message| message.contract_address.is_zero()) {

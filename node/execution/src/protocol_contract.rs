@@ -1,6 +1,8 @@
-//! The contracts that every chain has from its genesis on. No block publishes them, so that a node must bring their public bytecode.
+//! The protocol contracts, which exist on every chain from genesis. No block publishes them, so their public bytecode is built
+//! into the node.
 //!
-//! Source: the classes of npm @aztec/protocol-contracts 4.1.2, by Aztec Labs. A class id commits to its bytecode: see the test.
+//! Source: the classes of npm @aztec/protocol-contracts 4.1.2, by Aztec Labs. A class id commits to its bytecode, which the test
+//! in this file verifies.
 
 use alloy_primitives::{B256, b256};
 use ollin_avm::Instance;
@@ -11,13 +13,14 @@ pub(crate) const AUTH_REGISTRY: Fr = Fr::from_u64(1);
 pub(crate) const INSTANCE_REGISTRY: Fr = Fr::from_u64(2);
 pub(crate) const FEE_JUICE: Fr = Fr::from_u64(5);
 
-/// Selector of the fee juice's `_increase_public_balance`, which ends a claim from L1.
+/// The selector of the fee juice contract's `_increase_public_balance`, which credits fee juice that was claimed from L1.
 pub(crate) const INCREASE_PUBLIC_BALANCE: u32 = 0xe7f0_45ff;
 
-/// The last address that is kept for the protocol (`MAX_PROTOCOL_CONTRACTS`).
+/// The highest address that is reserved for protocol contracts (`MAX_PROTOCOL_CONTRACTS`).
 const LAST_RESERVED: Fr = Fr::from_u64(11);
 
-/// The keys of a contract that has none of its own. Source: npm @aztec/constants 4.1.2, `DEFAULT_NPK_M_X` and the following.
+/// The default public keys, for a contract that has no keys of its own. Source: npm @aztec/constants 4.1.2, `DEFAULT_NPK_M_X` and
+/// the following.
 const DEFAULT_KEYS: [[B256; 2]; 4] = [
     [
         b256!("01498945581e0eb9f8427ad6021184c700ef091d570892c437d12c7d90364bbd"),
@@ -37,7 +40,7 @@ const DEFAULT_KEYS: [[B256; 2]; 4] = [
     ],
 ];
 
-/// From address 1 on.
+/// The classes of the protocol contracts, ordered by contract address starting at 1.
 static CLASSES: [Class; 6] = [
     Class {
         id: b256!("17ad10e1b5dba2877b9a973449c03d5227f2c719c0eb1989427c10c1d83867a5"),
@@ -84,7 +87,7 @@ struct Class {
     bytecode: &'static [u8],
 }
 
-/// The protocol's contract at an address.
+/// Returns the protocol contract instance at `address`, if there is one.
 pub fn protocol_instance(address: Fr) -> Option<ContractInstance> {
     let Instance { deployer, class_id: original_class_id, initialization_hash } = instance(address)?;
     let [nullifier, incoming_viewing, outgoing_viewing, tagging] = DEFAULT_KEYS.map(|[x, y]| Point { x: field(x), y: field(y) });
@@ -92,7 +95,7 @@ pub fn protocol_instance(address: Fr) -> Option<ContractInstance> {
     Some(ContractInstance { address, salt: Fr::from_u64(1), original_class_id, initialization_hash, public_keys, deployer })
 }
 
-/// The class of one of the protocol's contracts.
+/// Returns the protocol contract class with this id, if there is one.
 pub fn protocol_class(id: Fr) -> Option<ContractClass> {
     class(id).map(|class| ContractClass {
         id,

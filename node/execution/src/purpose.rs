@@ -1,26 +1,27 @@
-//! What a transaction is executed for.
+//! The modes in which a transaction is executed: building a block, re-executing a block, or previewing for a wallet.
 
 use std::time::Instant;
 
-/// Room for the debug logs of one preview. Source: npm @aztec/constants 4.1.2, `DEFAULT_MAX_DEBUG_LOG_MEMORY_READS`.
+/// The maximum number of memory cells that the debug logs of one preview may hold. Source: npm @aztec/constants 4.1.2,
+/// `DEFAULT_MAX_DEBUG_LOG_MEMORY_READS`.
 const DEBUG_CELLS: usize = 125_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// A block that is built here, with the deadline for this transaction.
+    /// This replica is building the block. The value is the deadline for this transaction.
     Build(Option<Instant>),
-    /// A block that is repeated, with its deadline.
+    /// This replica is re-executing an existing block. The value is the deadline for the block.
     Repeat(Option<Instant>),
-    /// A wallet's question what would happen.
+    /// A wallet requested a simulation of the transaction.
     Preview(Payment),
 }
 
-/// Whether a previewed transaction must be able to pay.
+/// The fee handling for a transaction that a wallet previews.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Payment {
-    /// As in a block.
+    /// The fee payer must be able to pay the fee, as in a block.
     Enforced,
-    /// The payer gives what it has, and there need be none: so a wallet reads a contract, or estimates gas.
+    /// The fee payer may be missing or have too little balance. Wallets use this to read a contract or to estimate gas.
     Waived,
 }
 

@@ -1,4 +1,4 @@
-//! How much a block may hold.
+//! The capacity of blocks and checkpoints, measured in mana, DA gas and blob fields.
 //!
 //! Source: npm @aztec/validator-client 4.1.2, `src/checkpoint_builder.ts`; npm @aztec/sequencer-client 4.1.2,
 //! `src/client/sequencer-client.ts`.
@@ -8,39 +8,43 @@ use ollin_protocol::blob::{FIELDS_PER_BLOB, MAX_BLOBS, TxEffect};
 use crate::private::{DA_GAS_PER_FIELD, blob_fields};
 use crate::validation::MAX_GAS;
 
-/// The most transactions of a block, whatever the rollup's mana allows: whoever repeats it holds all their bodies in memory.
+/// The maximum number of transactions in a block, regardless of the rollup's mana limit. The limit exists because re-executing a
+/// block keeps all its transactions in memory.
 pub const MAX_TRANSACTIONS: usize = 1024;
 
-/// Blob fields for the transactions of a first block: all but the seven of its end and the one of the checkpoint's.
+/// The number of blob fields available for transactions in a checkpoint's first block. Seven fields are reserved for the end of
+/// the block and one for the end of the checkpoint.
 const MAX_FIELDS: usize = MAX_BLOBS * FIELDS_PER_BLOB - 8;
-/// Blob fields at the end of every later block.
+/// The number of blob fields that mark the end of each block after a checkpoint's first.
 const BLOCK_END_FIELDS: usize = 6;
 
-/// What transactions take of a checkpoint, or what is left for them.
+/// An amount of mana, DA gas and blob fields. It describes either a limit for transactions or what they have used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Room {
-    /// Billed L2 gas. Official nodes bound the used one, which is less; but this goes into the header, and L1 bounds it.
+    /// The billed L2 gas. Official nodes limit the used gas, which is lower, but the billed gas goes into the header and is what
+    /// L1 limits.
     pub(crate) mana: u128,
-    /// Used data gas.
+    /// The data availability (DA) gas, counted as actually used.
     pub(crate) da_gas: u128,
     pub(crate) fields: usize,
 }
 
 impl Room {
-    /// A whole checkpoint.
+    /// Returns the capacity of a whole checkpoint.
     pub fn of_checkpoint(mana_limit: u128) -> Self {
         Self { mana: mana_limit, da_gas: MAX_GAS.da_gas.into(), fields: MAX_FIELDS }
     }
 
-    /// No limit at all.
+    /// A capacity without any limit.
     pub const UNLIMITED: Self = Self { mana: u128::MAX, da_gas: u128::MAX, fields: usize::MAX };
 
-    /// Returns a limit on blob fields alone.
+    /// Returns a capacity that limits only blob fields.
     pub const fn of_fields(fields: usize) -> Self {
         Self { fields, ..Self::UNLIMITED }
     }
 
-    /// What a block leaves for the next one. It follows from what the blobs hold, so that it needs no execution.
+    /// Returns the capacity that remains after a block with these effects and this mana. It uses only data that is in the blobs,
+    /// so the block need not be executed.
     #[must_use]
     pub fn after(self, effects: &[TxEffect], mana: u64) -> Self {
         let fields = effects.iter().map(|effect| blob_fields(effect).unwrap_or(MAX_FIELDS)).sum::<usize>();
@@ -51,14 +55,15 @@ impl Room {
         }
     }
 
-    /// So many percent of the gas of one of `blocks` equal parts. Blob fields are not shared out.
+    /// Divides the gas into `blocks` equal parts and returns `percent` percent of one part, at most the whole. The blob fields
+    /// are not divided.
     #[must_use]
     pub fn share(self, blocks: u64, percent: u64) -> Self {
         let part = |whole: u128| whole.saturating_mul(percent.into()).div_ceil(u128::from(blocks.max(1)) * 100).min(whole);
         Self { mana: part(self.mana), da_gas: part(self.da_gas), fields: self.fields }
     }
 
-    /// Returns a part of the gas and of the blob fields.
+    /// Returns `percent` percent of the gas and of the blob fields.
     #[must_use]
     pub fn percent(self, percent: u8) -> Self {
         Self { fields: self.fields.saturating_mul(percent.into()) / 100, ..self.share(1, percent.into()) }

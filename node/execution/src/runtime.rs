@@ -1,4 +1,4 @@
-//! What all blocks of a replica are executed with.
+//! The execution state that all blocks on a replica share: contract lookup, a code cache and the setup allow list.
 
 use std::sync::Arc;
 
@@ -11,19 +11,20 @@ use parking_lot::Mutex;
 use crate::allow_list::AllowList;
 use crate::protocol_contract;
 
-/// Memory for decoded code: some 150 classes of a token's size.
+/// The size limit of the cache of decoded code, in bytes. It fits about 150 classes the size of a token contract.
 const CACHE_BYTES: usize = 32 << 20;
 
-/// The chain's contracts, their decoded code, and the functions that may run in setup.
+/// The resources shared by all block executions: the chain's contracts, a cache of their decoded code, and the setup allow list.
 #[derive(Debug)]
 pub struct Runtime {
     pub(crate) contracts: Box<dyn Contracts>,
     pub(crate) allow_list: AllowList,
-    /// Blocks are executed on whichever thread is free. Never held while code is read or decoded.
+    /// The cache of decoded code. It needs a lock because blocks execute on any thread. The lock is never held while code is read
+    /// or decoded.
     cache: Mutex<Cache>,
 }
 
-/// By class id, which commits to the code: no entry ever gets stale.
+/// An LRU cache of decoded programs by class id. A class id commits to its code, so entries never become stale.
 #[derive(Debug)]
 struct Cache {
     programs: LruCache<Fr, Arc<Program>>,
@@ -31,24 +32,25 @@ struct Cache {
 }
 
 impl Runtime {
-    /// `contracts` must answer for the chain on disk that each block stands on.
+    /// Creates a runtime. `contracts` must serve the contracts of the on-disk chain that the executed blocks build on.
     pub fn new(contracts: impl Contracts + 'static, allow_list: AllowList) -> Arc<Self> {
         let cache = Mutex::new(Cache { programs: LruCache::unbounded(), bytes: 0 });
         Arc::new(Self { contracts: Box::new(contracts), allow_list, cache })
     }
 
-    /// The functions that may run in setup.
+    /// Returns the list of functions that a transaction may call in its setup phase.
     pub const fn allow_list(&self) -> &AllowList {
         &self.allow_list
     }
 
-    /// The code of a class of the protocol or of the chain.
+    /// Returns the decoded code of a protocol class or of a class published on chain, or `None` if the class is unknown.
     pub(crate) fn program(&self, id: Fr) -> Result<Option<Arc<Program>>, ReadError> {
         if let Some(bytecode) = protocol_contract::bytecode(id) {
             return Ok(Some(self.decoded(id, bytecode)));
         }
         Ok(match self.cached(id) {
-            // Its publication may have been reverted or unwound since, and another replica would then not find it.
+            // A cached class is used only if the chain still has it. Its publication may have been reverted or unwound, and a
+            // replica without the cache entry would then not find it.
             Some(program) => self.contracts.has_class(id)?.then_some(program),
             None => self.contracts.class(id)?.map(|class| self.decoded(id, &class.packed_bytecode)),
         })

@@ -1,4 +1,4 @@
-//! The hashes that keep one contract's leaves apart from another's.
+//! Computes siloed hashes, which mix in a contract's address so that the tree leaves of different contracts cannot collide.
 //!
 //! Source: npm @aztec/stdlib 4.1.2, `src/hash`; the separators are those of npm @aztec/constants 4.1.2.
 
@@ -13,7 +13,8 @@ const NOTE_HASH_NONCE: u32 = 1_721_808_740;
 const UNIQUE_NOTE_HASH: u32 = 226_850_429;
 const PUBLIC_STORAGE_MAP_SLOT: u32 = 4_015_149_901;
 
-/// The nullifier that the publication of an instance emits. For public code a contract exists exactly if this does.
+/// Returns the nullifier that is emitted when the contract instance at `address` is published. Public code treats a contract as
+/// existing if and only if this nullifier exists.
 pub fn deployment_nullifier(address: Fr) -> Fr {
     nullifier(INSTANCE_REGISTRY, address)
 }
@@ -26,12 +27,12 @@ pub(crate) fn note_hash(contract: Fr, inner: Fr) -> Fr {
     hash(&[contract, inner], SILOED_NOTE_HASH)
 }
 
-/// The leaf of a transaction's note hash number `index`.
+/// Returns the tree leaf for a transaction's note hash at position `index`.
 pub(crate) fn unique_note_hash(first_nullifier: Fr, index: usize, siloed: Fr) -> Fr {
     hash(&[hash(&[first_nullifier, Fr::from_u64(index as u64)], NOTE_HASH_NONCE), siloed], UNIQUE_NOTE_HASH)
 }
 
-/// The first storage slot of an entry of a map.
+/// Returns the first storage slot of the entry for `key` in a contract's storage map.
 pub(crate) fn map_slot(map: Fr, key: Fr) -> Fr {
     hash(&[map, key], PUBLIC_STORAGE_MAP_SLOT)
 }

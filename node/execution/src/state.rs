@@ -1,4 +1,4 @@
-//! What the next transaction of a block finds.
+//! The state that the next transaction of a block executes against.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,14 +15,15 @@ use crate::protocol_contract::INSTANCE_REGISTRY;
 use crate::runtime::Runtime;
 use crate::silo;
 
-/// The instance registry's map of upgrades. An entry is the times, the class before, the class after, and their hash.
+/// The storage slot of the instance registry's map of contract upgrades. Each entry has four fields: the timing, the class before
+/// the upgrade, the class after it, and a hash of these three.
 const UPGRADES: Fr = Fr::from_u64(1);
 
-/// The chain with the block's transactions so far.
+/// The chain state after the transactions that the block contains so far.
 #[derive(Debug)]
 pub(crate) struct State {
     pub(crate) fork: Fork,
-    /// By this block and by those before it that are not on disk.
+    /// The contracts published by this block and by earlier blocks that are not yet on disk.
     pub(crate) published: Arc<Published>,
     /// The addresses of the instances that this block has published.
     pub(crate) new_instances: BTreeSet<Fr>,
@@ -42,7 +43,8 @@ impl State {
         }
     }
 
-    /// Returns the class that a contract runs in this block. As on official nodes, it follows from the announcements of earlier blocks.
+    /// Returns the class that a contract runs in this block. As on official nodes, the class is determined by the upgrades that
+    /// the registry announced in earlier blocks.
     ///
     /// Source: npm @aztec/simulator 4.1.2, `src/public/public_db_sources.ts`; npm @aztec/archiver 4.1.2, `src/store/contract_instance_store.ts`.
     pub(crate) fn current_class(&self, instance: &ContractInstance) -> Result<Fr, ReadError> {
@@ -57,9 +59,10 @@ impl State {
     }
 }
 
-/// Returns the class that the registry's storage gives a contract at `timestamp`. `read` reads a slot of the public data tree.
+/// Returns a contract's class at `timestamp` according to the instance registry's storage. `read` reads a slot of the public data
+/// tree.
 ///
-/// It can differ from the announced one: the storage has only 32 bits for the time of change.
+/// The result can differ from the class that the registry announced, because the storage keeps only 32 bits of the upgrade time.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/delayed_public_mutable`.
 pub(crate) fn stored_class<E>(instance: &ContractInstance, timestamp: u64, read: impl Fn(Fr) -> Result<Fr, E>) -> Result<Fr, E> {
@@ -73,21 +76,22 @@ pub(crate) fn stored_class<E>(instance: &ContractInstance, timestamp: u64, read:
     Ok(if class_id.is_zero() { instance.original_class_id } else { class_id })
 }
 
-/// The block that a transaction is judged for.
+/// The parameters of the block for which a transaction is validated and executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Conditions {
-    /// Its number.
+    /// The block's number.
     pub block: BlockNumber,
-    /// Its time, in seconds.
+    /// The block's timestamp, in seconds.
     pub timestamp: u64,
-    /// Its prices.
+    /// The block's gas prices.
     pub gas_fees: GasFees,
-    /// The most mana of a checkpoint.
+    /// The maximum mana of a checkpoint.
     pub mana_limit: u128,
 }
 
 impl Conditions {
-    /// Whether the block comes too late. The first never does: its transactions count their time from the genesis header's, which is 0.
+    /// Checks whether a transaction with this expiry has expired at the block's timestamp. Nothing expires in block 1, whose
+    /// transactions derive their expiry from the genesis timestamp, which is 0.
     pub fn has_expired(&self, expiry: Expiry) -> bool {
         self.block != BlockNumber::new(1) && expiry.is_past(self.timestamp)
     }

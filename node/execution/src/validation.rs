@@ -1,4 +1,4 @@
-//! The validators whose verdict depends on the state and on the block.
+//! The transaction checks that depend on the world state or the block: expiry, setup calls, anchor block, double spends and gas.
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/msg_validators/tx_validator`.
 
@@ -13,14 +13,15 @@ use crate::invalid::{Invalid, Reasons};
 use crate::protocol_contract::{self, FEE_JUICE, INCREASE_PUBLIC_BALANCE};
 use crate::state::State;
 
-/// What every transaction without public calls costs.
+/// The fixed gas cost of a transaction without public calls.
 const FIXED_GAS: Gas = Gas { da_gas: 96, l2_gas: 440_000 };
-/// What every one with them costs.
+/// The fixed gas cost of a transaction with public calls.
 const FIXED_PUBLIC_GAS: Gas = Gas { da_gas: 96, l2_gas: 540_000 };
-/// The most that one may ask for. Its data gas is that of a whole checkpoint.
+/// The highest gas limits that a transaction may set. The DA gas equals the capacity of a whole checkpoint.
 pub(crate) const MAX_GAS: Gas = Gas { da_gas: 786_432, l2_gas: 6_540_000 };
 
-/// The fee juice that a transaction's setup brings from L1 for its own payer. It counts as the payer's already.
+/// Returns the fee juice that a transaction's setup phase claims from L1 for its own fee payer. Validation counts this amount
+/// towards the payer's balance.
 pub fn claimed_fee_juice(tx: &Tx) -> Fr {
     let is_own = |call: &&PublicCallRequest| [call.contract_address, call.msg_sender] == [FEE_JUICE; 2] && !call.is_static_call;
     let head = [Fr::from_u64(INCREASE_PUBLIC_BALANCE.into()), tx.data.fee_payer];
@@ -58,7 +59,7 @@ fn setup(tx: &Tx, state: &State) -> Result<Option<Invalid>, ReadError> {
     setup_calls(tx).map(judge).find_map(Result::transpose).transpose()
 }
 
-/// The transaction may publish the contract itself.
+/// Returns the current class of the contract at `address`. The contract may be one that `tx` itself publishes.
 fn class_of(address: Fr, tx: &Tx, state: &State) -> Result<Option<Fr>, ReadError> {
     if let Some(instance) = protocol_contract::instance(address) {
         return Ok(Some(instance.class_id));

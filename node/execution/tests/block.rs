@@ -1,4 +1,5 @@
-//! Blocks on a real world state: those of an official local network, and made ones at each limit.
+//! Tests block execution on a real world state, with blocks from an official local network and with synthetic blocks that reach
+//! each limit.
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "tests, helpers included")]
 #![allow(dead_code, unreachable_pub, missing_docs, reason = "helpers of other crates' tests, of which not all is needed")]
@@ -130,7 +131,7 @@ fn a_block_ends_where_the_blobs_do_whatever_gas_its_transactions_admit_to() {
         .filter(|seed| block.offer(&changed(*seed, |tx| end(tx).private_logs = logs(64, 16)), Room::UNLIMITED, None).is_ok())
         .count();
     assert_eq!(taken, 22, "1,098 fields each");
-    // 412 fields are left, of which 10 go to all but the logs.
+    // The blobs have 412 fields left, and a transaction needs 10 fields besides its logs.
     assert!(matches!(
         block.offer(&changed(30, |tx| end(tx).private_logs = logs(31, 12)), Room::UNLIMITED, None),
         Err(Left::NoRoom)
@@ -168,7 +169,7 @@ fn a_later_block_has_what_the_earlier_ones_have_left_of_blobs_and_mana() {
     let mana = u128::from(content.mana) / 22;
     assert!(matches!(second(23 * mana - 1).add(&test_transaction(7, 30)), Err(Left::NoRoom)));
 
-    // Of the 412 fields that are left, six go to the second block's end.
+    // The end marker of the second block takes six of the 412 remaining fields.
     let mut block = second(23 * mana);
     assert!(matches!(block.add(&changed(30, |tx| end(tx).private_logs = logs(40, 9))), Err(Left::NoRoom)));
     block.add(&changed(31, |tx| end(tx).private_logs = logs(36, 10))).unwrap();

@@ -1,4 +1,4 @@
-//! The accepted proposals and attestations of the latest slots. It has no IO and no clock.
+//! Stores the accepted proposals and attestations of the latest slots in memory. The module does no IO and reads no clock.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,42 +13,46 @@ use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
 
 use crate::gate::{Recovered, SignedPart};
 
-/// Slots that are kept.
+/// The number of most recent slots that the board keeps.
 const SLOTS: usize = 4;
-/// Most bytes of transaction hashes in one slot. All else in a message has a fixed size.
+/// The maximum total size of the transaction hashes stored for one slot, in bytes. All other parts of a message have a fixed
+/// size.
 const HASH_BYTES_PER_SLOT: usize = 3 << 20;
-/// Most roots that are kept for one duty, as by official nodes. The second one already proves an equivocation.
+/// The maximum number of different signing roots kept for one duty, matching official nodes. A second root already proves an
+/// equivocation.
 const ROOTS_PER_CHECKPOINT: usize = 5;
 const ROOTS_PER_OTHER_DUTY: usize = 3;
 
-/// The messages that have passed the gate, by slot and duty.
+/// The proposals and attestations that passed validation in the gate, indexed by slot and duty.
 ///
-/// Messages are told apart by their signing root. Official nodes go by the archive root alone, and so miss some equivocations.
+/// Messages are distinguished by their signing root. Official nodes compare only the archive root, and therefore miss some
+/// equivocations.
 #[derive(Debug, Default)]
 pub struct Board {
     slots: BTreeMap<Slot, SlotPosts>,
-    /// Number of the latest post.
+    /// The sequence number of the latest post.
     sequence: u64,
 }
 
-/// A message on the board.
+/// A proposal or attestation stored on the board, with its duty and origin.
 #[derive(Clone, Debug)]
 pub struct Post {
-    /// The duty that the message's signer has done.
+    /// The duty for which the message was signed.
     pub duty: Duty,
-    /// The root under the signature.
+    /// The signing root that the message's signature covers.
     pub root: SigningRoot,
-    /// The message.
+    /// The decoded proposal or attestation.
     pub message: Arc<ConsensusMessage>,
-    /// Where the message first came from.
+    /// The source from which this replica first received the message.
     pub(crate) source: Source,
-    /// Position among all posts. `None` for a block that came inside its checkpoint, which the mirror does not send by itself.
+    /// The post's position in the order of arrival. It is `None` for a block that arrived inside its checkpoint proposal, because
+    /// the mirror does not send such a block separately.
     pub(crate) sequence: Option<u64>,
-    /// Whether gossip has brought the message, so that this replica has forwarded it.
+    /// True if the message has arrived from a peer, in which case this replica has forwarded it.
     was_forwarded: bool,
 }
 
-/// Where a message comes from.
+/// The origin of a message: a peer, another replica (through the mirror), or this replica's own outlet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     Peer(PeerId),
@@ -59,15 +63,17 @@ pub(crate) enum Source {
 /// The result of adding a message to the board.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Posted {
-    /// The message is new to the board, or known only from the mirror and therefore not forwarded yet.
+    /// The message is new to the board, or it arrived earlier only from another replica and has not been forwarded yet.
     New,
-    /// The message's signer has signed another root for the same duty. It is kept as proof, and never processed.
+    /// The message's signer has already signed a different root for the same duty. The message is kept as proof but never
+    /// processed.
     Equivocation,
-    /// The checkpoint's last block is an equivocation. Official nodes punish whoever forwards such a checkpoint.
+    /// The last block embedded in this checkpoint proposal is an equivocation. Official nodes penalize a peer that forwards such
+    /// a checkpoint.
     EmbeddedEquivocation,
-    /// The message has been forwarded before.
+    /// The message is already on the board and needs no forwarding.
     Known,
-    /// The message exceeds a limit of the board.
+    /// The message was not stored, because it would exceed one of the board's limits.
     NoRoom,
 }
 
@@ -79,13 +85,13 @@ struct SlotPosts {
 }
 
 impl Board {
-    /// Returns the first block that was heard at a position, and the peer that delivered it.
+    /// Returns the first block proposal received for this slot and block index, and the peer that delivered it, if any.
     pub fn block(&self, slot: Slot, index: BlockIndex) -> Option<(&BlockProposal, Option<PeerId>)> {
         let post = self.first(slot, DutyKind::BlockProposal { index })?;
         Some((post.message.block()?, if let Source::Peer(peer) = post.source { Some(peer) } else { None }))
     }
 
-    /// Returns the first checkpoint that was heard in a slot.
+    /// Returns the first checkpoint proposal received for a slot.
     pub fn checkpoint(&self, slot: Slot) -> Option<&CheckpointProposal> {
         let ConsensusMessage::Checkpoint(checkpoint) = &*self.first(slot, DutyKind::CheckpointProposal)?.message else {
             return None;
@@ -93,7 +99,7 @@ impl Board {
         Some(checkpoint)
     }
 
-    /// Returns the attestations of a slot, to whatever checkpoint.
+    /// Returns all attestations of a slot, regardless of which checkpoint they attest to.
     pub fn attestations(&self, slot: Slot) -> impl Iterator<Item = (&Post, &Attestation)> {
         self.posts_of(slot).filter_map(|post| {
             let ConsensusMessage::Attestation(attestation) = &*post.message else { return None };
@@ -101,7 +107,7 @@ impl Board {
         })
     }
 
-    /// Returns the latest slot that has an attestation, and the most attestations that one checkpoint has in it.
+    /// Returns the latest slot that has attestations, and the highest number of attestations for any one checkpoint in that slot.
     pub fn latest_tally(&self) -> Option<(Slot, usize)> {
         self.slots.keys().rev().find_map(|slot| {
             let mut by_root: BTreeMap<SigningRoot, usize> = BTreeMap::new();
@@ -110,7 +116,8 @@ impl Board {
         })
     }
 
-    /// Returns a block by the archive root after it. The newest slot counts, because an earlier proposer can copy a later block's root.
+    /// Finds a block proposal by the archive root after the block. The newest slot is searched first, because an earlier proposer
+    /// can copy a later block's root.
     pub(crate) fn block_by_archive(&self, archive: Fr) -> Option<&BlockProposal> {
         let posts = self.slots.keys().rev().flat_map(|slot| self.posts_of(*slot));
         posts.filter_map(|post| post.message.block()).find(|block| block.archive == archive)
@@ -120,7 +127,8 @@ impl Board {
         self.slots.keys().flat_map(|slot| self.posts_of(*slot))
     }
 
-    /// Takes a message whose signers the gate has checked.
+    /// Adds a message to the board, and drops the oldest slots beyond the limit. The gate must already have checked the message's
+    /// signers.
     pub(crate) fn post(&mut self, recovered: &Recovered, source: Source) -> Posted {
         let Recovered { message, signer, companion } = recovered;
         let slot = message.slot();
@@ -149,7 +157,7 @@ impl Board {
         self.slots.get(&slot).into_iter().flat_map(|posts| posts.duties.values().flatten())
     }
 
-    /// Returns the first post of a duty that only the slot's proposer has.
+    /// Returns the first post of this kind in a slot. `kind` must be a duty that only the slot's proposer has.
     fn first(&self, slot: Slot, kind: DutyKind) -> Option<&Post> {
         self.posts_of(slot).find(|post| post.duty.kind == kind)
     }
@@ -167,7 +175,8 @@ impl SlotPosts {
         let position = posts.iter().position(|post| is_same(post, part, message));
         if let Some(position) = position {
             let known = &mut posts[position];
-            // A forwarder may have cut the last block off a checkpoint.
+            // The stored copy of a checkpoint may lack its last block, because a forwarding peer can strip the block. A complete
+            // copy replaces it.
             let gains_block = known.message.block().is_none() && message.block().is_some() && has_room;
             if gains_block {
                 (known.message, known.sequence, known.source) = (Arc::new(message.clone()), sequence, source);
@@ -177,7 +186,8 @@ impl SlotPosts {
             return match (gains_block || is_first_by_gossip, position) {
                 (true, 0) => Posted::New,
                 (true, 1..) => Posted::Equivocation,
-                // Its checkpoint stays unfit to be forwarded, however often it comes.
+                // An embedded block that equivocates is reported every time it arrives, so that its checkpoint is never
+                // forwarded.
                 (false, 1..) if sequence.is_none() => Posted::Equivocation,
                 (false, _) => Posted::Known,
             };

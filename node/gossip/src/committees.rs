@@ -1,4 +1,5 @@
-//! The committees of the epochs near the present, read ahead so that no message waits for L1.
+//! Caches the committees of the epochs around the current slot. They are fetched in advance, so that validating a message need
+//! not wait for L1.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,21 +14,21 @@ use tokio::sync::watch;
 
 use crate::gossip::GossipParts;
 
-/// Longest pause between two checks whether a committee is due. A check asks L1 nothing unless one is.
+/// The maximum interval between checks for a committee that needs fetching. A check makes no L1 request unless a fetch is needed.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// The duties of one slot.
+/// The committee and the proposer of one slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Turn {
-    /// The committee, in its order. It is empty if the rollup has none.
+    /// The committee members, in the rollup's order. The list is empty if the rollup has no committee.
     pub committee: Arc<[Address]>,
-    /// The member whose turn it is to propose.
+    /// The committee member that proposes in this slot.
     pub proposer: Option<Address>,
-    /// Whether the epoch's escape hatch is open. Nobody attests while it is.
+    /// True if the rollup's escape hatch is open for the slot's epoch. Nobody attests while it is open.
     pub is_hatch_open: bool,
 }
 
-/// The epochs that have been read.
+/// A cache of the committees fetched from L1, by epoch.
 #[derive(Default)]
 pub(crate) struct Committees(watch::Sender<BTreeMap<Epoch, Reading>>);
 
@@ -35,7 +36,8 @@ struct Reading {
     duties: PastEpoch,
     committee: Arc<[Address]>,
     is_hatch_open: bool,
-    /// L1's head at the reading, if the epoch had not begun there. Such a reading is repeated at the next head.
+    /// The hash of the L1 head at the time of the fetch, if the epoch had not yet begun on L1. Such a result is provisional and
+    /// is fetched again at the next head.
     provisional_at: Option<B256>,
 }
 
@@ -56,7 +58,7 @@ impl Committees {
         }
     }
 
-    /// Reads the epochs of the slot that is being built and of its two neighbours, for ever.
+    /// Keeps the cache filled with the epochs of the slot being built and of the slots before and after it. Never returns.
     pub(crate) async fn read(&self, GossipParts { l1, archiver, .. }: &GossipParts) {
         let (schedule, mut view) = (l1.schedule(), archiver.view());
         loop {
@@ -65,7 +67,7 @@ impl Committees {
                 let [first, last] = [slot.saturating_sub(1), slot.saturating_add(1)].map(|slot| schedule.epoch_of(slot));
                 for epoch in (first.get()..=last.get()).map(Epoch::new) {
                     if let Err(error) = self.refresh(l1, &head, epoch).await {
-                        tracing::debug!(%epoch, %error, "the committee is not read yet");
+                        tracing::debug!(%epoch, %error, "cannot fetch the committee yet");
                     }
                 }
                 self.0.send_modify(|epochs| epochs.retain(|epoch, _| (first..=last).contains(epoch)));

@@ -1,4 +1,5 @@
-//! Reports a second signer of our keys that was heard by gossip, which freezes the attester (safety rule R10).
+//! Reports gossiped signatures that were made with one of this cluster's keys but not by this cluster. Such a report freezes the
+//! attester (safety rule R10).
 
 use std::time::Duration;
 
@@ -10,10 +11,11 @@ use tokio::sync::mpsc;
 use crate::gate::SignedPart;
 use crate::gossip::Shared;
 
-/// Pause before a report is tried again.
+/// The delay before a failed report is retried.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Queues a signature of ours that this replica's log does not bind, unless it proves nothing.
+/// Queues a report about a signature by one of this cluster's attesters that the local signing log does not bind. Does nothing if
+/// the attester is already frozen, or if the signature is no evidence of a second signer on this chain.
 pub(crate) fn suspect(shared: &Shared, message: &ConsensusMessage, part: SignedPart) {
     let SignedPart { duty, root, .. } = part;
     let log = &shared.parts.log;
@@ -22,14 +24,15 @@ pub(crate) fn suspect(shared: &Shared, message: &ConsensusMessage, part: SignedP
         return;
     }
     if !is_of_this_chain(shared, message) {
-        tracing::warn!(%duty, %root, "a signature of our key was heard that builds on no block of this chain: is the key used on another network?");
+        tracing::warn!(%duty, %root, "a gossiped message signed with our key builds on no block of this chain: is the key used on another network?");
         return;
     }
-    // If the queue is full, it holds enough evidence.
+    // A full queue already holds enough evidence, so this signature can be dropped.
     let _ = shared.foreign.try_send(part);
 }
 
-/// Reports the queued signatures, each until the log has decided on it. The leader first compares it with its own state, which may be ahead.
+/// Reports each queued signature to the signing log, and retries until the log accepts or refuses it. The leader first checks the
+/// signature against its own state, which may be ahead of this replica's.
 pub(crate) async fn report(shared: &Shared, mut foreign: mpsc::Receiver<SignedPart>) {
     let log = &shared.parts.log;
     while let Some(SignedPart { duty, root, signature }) = foreign.recv().await {
@@ -48,21 +51,22 @@ pub(crate) async fn report(shared: &Shared, mut foreign: mpsc::Receiver<SignedPa
                 },
             };
             if !std::mem::replace(&mut has_warned, true) {
-                tracing::error!(%duty, %root, obstacle, "a signature of our key that the log does not bind is not reported yet");
+                tracing::error!(%duty, %root, obstacle, "cannot yet report a signature by our key that the log does not bind, retrying");
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 }
 
-/// Tells whether a message was made for this rollup. It names none, so a stranger could replay it from another network with the same key.
+/// Checks whether a message was made for this rollup, using its timestamp and parent block. Messages do not name their rollup, so
+/// anyone could replay a message from another network where the same key is used.
 fn is_of_this_chain(shared: &Shared, message: &ConsensusMessage) -> bool {
     let (parent, timestamp) = match message {
         ConsensusMessage::Block(block) => (block.header.last_archive.root, block.header.global_variables.timestamp),
         ConsensusMessage::Checkpoint(CheckpointProposal { terms, .. })
         | ConsensusMessage::Attestation(Attestation { terms, .. }) => (terms.header.last_archive_root, terms.header.timestamp),
     };
-    // Many networks share their genesis, so the slot's time must be ours too.
+    // Many networks have the same genesis block, so the timestamp must also match this rollup's slot schedule.
     timestamp == shared.schedule.slot_start(message.slot()) && is_known_archive(shared, parent)
 }
 

@@ -16,18 +16,19 @@ use tokio::time::sleep;
 use crate::gossip::{Gossip, Shared};
 use crate::serve::BODIES_PER_ANSWER;
 
-/// Peers that are asked at once: the one that delivered the block, and three others.
+/// The number of concurrent request loops (lanes). One lane queries the peer that delivered the block, and three query other
+/// peers.
 const LANES: usize = 4;
-/// Pause between two requests of one lane, which keeps it within eight a second.
+/// The delay between two requests of one request loop. It keeps the loop below eight requests per second.
 const ASK_EVERY: Duration = Duration::from_millis(130);
-/// Pause after a peer has said that it is asked too often.
+/// The delay before the next request after a peer responds with a rate limit error.
 const RATE_LIMIT_BACKOFF: Duration = Duration::from_secs(1);
-/// Pause between two requests to the other replicas.
+/// The delay between two requests to the other replicas for missing transactions.
 const ASK_REPLICAS_EVERY: Duration = Duration::from_millis(250);
-/// Pause between two checks of the pool, into which gossip may bring a transaction too.
+/// The interval at which the pool is checked for the missing transactions, which may also arrive by gossip.
 const CHECK_EVERY: Duration = Duration::from_millis(5);
 
-/// The fetching of one block's transactions.
+/// The state needed to fetch the missing transactions of one block.
 struct Fetch<'a> {
     shared: &'a Shared,
     slot: Slot,
@@ -37,9 +38,10 @@ struct Fetch<'a> {
 }
 
 impl Gossip {
-    /// Returns once the pool holds all transactions of a block, and keeps them there for its slot. The caller needs a deadline.
+    /// Fetches a block's missing transactions, and returns once the pool has all of them. The pool keeps them for the block's
+    /// slot. The function never gives up, so the caller must apply a timeout.
     ///
-    /// `archive` is the root after the block, and `delivered_by` the peer that is most likely to have the transactions.
+    /// `archive` is the archive root after the block. `delivered_by` is the peer that is most likely to have the transactions.
     pub async fn fetch_bodies(&self, slot: Slot, archive: Fr, tx_hashes: &[Fr], delivered_by: Option<PeerId>) {
         let hashes: Vec<TxHash> = tx_hashes.iter().copied().map(TxHash::new).collect();
         let fetch = Fetch { shared: &self.0, slot, archive, hashes, delivered_by };
@@ -79,7 +81,8 @@ impl Fetch<'_> {
         }
     }
 
-    /// Asks one peer after another. The lanes ask different peers for different transactions, so that a silent peer stalls only one.
+    /// Runs one request loop (lane), which requests missing transactions from one peer after another. Concurrent lanes query
+    /// different peers for different transactions, so an unresponsive peer stalls only one lane.
     async fn ask_peers(&self, lane: usize) -> Infallible {
         let mut round = 0;
         loop {
@@ -95,7 +98,7 @@ impl Fetch<'_> {
         }
     }
 
-    /// Asks a peer for some transactions, holds those that it sends, and returns the pause before the next request.
+    /// Requests the `wanted` transactions from a peer and stores those that arrive. Returns the delay before the next request.
     async fn ask(&self, peer: PeerId, wanted: BTreeSet<TxHash>) -> Duration {
         let (parts, slot) = (&self.shared.parts, self.slot);
         let request = BlockTxsRequest {
@@ -114,23 +117,25 @@ impl Fetch<'_> {
                 metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_answer").increment(1);
                 parts.network.penalize(peer, penalty).await;
             }
-            Err(error) => tracing::warn!(%slot, %error, "fetched transactions are not kept"),
+            Err(error) => tracing::warn!(%slot, %error, "cannot store fetched transactions"),
         }
         ASK_EVERY
     }
 }
 
-/// Holds the transactions in a peer's answer. Returns the penalty that the answer deserves, if any.
+/// Stores the wanted transactions from a peer's response in the pool. Returns a penalty for the peer if the response is invalid.
 fn take(pool: &Pool, slot: Slot, wanted: &BTreeSet<TxHash>, bytes: &[u8]) -> Result<Option<Penalty>, PoolError> {
     let Ok(response) = BlockTxsResponse::decode(bytes) else { return Ok(Some(Penalty::Severe)) };
-    // An unwanted transaction is no fault: the peer may know another block under the same archive root.
+    // An unrequested transaction is skipped without a penalty, because the peer may know a different block with the same archive
+    // root.
     let new = response.txs.into_iter().filter(|tx| wanted.contains(&tx.hash) && !pool.holds(tx.hash)).take(BODIES_PER_ANSWER);
     let Ok(bodies) = new.map(|tx| pool.check_body(tx)).collect::<Result<Vec<_>, _>>() else { return Ok(Some(Penalty::Severe)) };
     metrics::counter!("ollin_p2p_fetched_transactions_total").increment(bodies.len() as u64);
     pool.hold(slot, &bodies).map(|()| None)
 }
 
-/// Returns the peer that a lane asks in a round. Lane 0 stays with the peer that delivered the block, and the others rotate.
+/// Chooses the peer that a request loop (lane) queries in the given round. Lane 0 always queries the peer that delivered the
+/// block, and the other lanes rotate through the remaining peers.
 fn choose_peer(mut connected: Vec<PeerId>, delivered_by: Option<PeerId>, lane: usize, round: usize) -> Option<PeerId> {
     let pinned = delivered_by.filter(|peer| connected.contains(peer));
     connected.retain(|peer| Some(*peer) != pinned);

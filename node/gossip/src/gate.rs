@@ -1,7 +1,8 @@
-//! Validates each proposal and attestation and puts it on the board, whether a peer or another replica brings it.
+//! Validates each proposal and attestation, whether it comes from a peer or from another replica, and stores valid messages on
+//! the board.
 //!
-//! The gate never waits for a block's execution. It holds a message only until its committee is read, its window opens or our own log has
-//! applied its claim.
+//! The gate never waits for a block's execution. It delays a message only until the slot's committee is fetched, the slot's
+//! gossip window opens, and, for this cluster's own signatures, the local signing log has applied the claim.
 
 mod rules;
 
@@ -24,16 +25,18 @@ use crate::evidence;
 use crate::gossip::Gossip;
 use crate::outlet::{Release, wait_for_window};
 
-/// Longest wait for this replica to apply the claim of a signature of ours.
+/// The longest wait for the local signing log to apply the claim behind one of this cluster's own signatures.
 pub(crate) const CLAIM_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Judges messages.
+/// The validator for incoming proposals and attestations.
 pub(crate) struct Gate {
     gossip: Gossip,
-    /// One thread decodes and recovers proposals and one attestations, so that a flood of one kind does not delay the other.
+    /// Single-permit semaphores that give proposals and attestations one blocking thread each for decoding and signer recovery. A
+    /// flood of one kind therefore does not delay the other kind.
     proposal_thread: Arc<Semaphore>,
     attestation_thread: Arc<Semaphore>,
-    /// The proposer's signature in the latest attestation. The lock is held for one copy.
+    /// The proposer's signature from the latest attestation, cached to avoid recovering its signer again. The lock is held only
+    /// to copy the value.
     latest_proposal: Mutex<Option<SignedPart>>,
 }
 
@@ -43,7 +46,7 @@ impl Gate {
         Self { gossip, proposal_thread, attestation_thread, latest_proposal: Mutex::default() }
     }
 
-    /// Judges a queue's messages side by side. The network bounds how many of them are unjudged.
+    /// Validates the messages from `queue` concurrently. The p2p layer limits how many messages can await a verdict.
     pub(crate) async fn judge_all(&self, mut queue: mpsc::Receiver<Heard>) {
         let judge = |Heard { topic, bytes, ticket }| async move {
             let verdict = self.judge(topic, bytes, Source::Peer(ticket.peer())).await;
@@ -52,10 +55,12 @@ impl Gate {
         stream::poll_fn(|context| queue.poll_recv(context)).for_each_concurrent(None, judge).await;
     }
 
-    /// Puts a message on the board if it passes, and returns the verdict for the network. `wrapped` has its length in front.
+    /// Validates a message, stores it on the board if it passes, and returns the verdict for the p2p layer. `wrapped` is the
+    /// message with its length prefix.
     pub(crate) async fn judge(&self, topic: Topic, wrapped: Vec<u8>, source: Source) -> Verdict {
         let Err(refusal) = self.admit(topic, wrapped, source).await else { return Verdict::Accept };
-        // The mirror repeats whole boards, with slots that are over. That says nothing about anybody's clock.
+        // The mirror resends whole boards, including past slots. Refusing those messages is no sign of clock skew, so it is not
+        // counted.
         let is_repeated = source == Source::Mirror && matches!(refusal, Refusal::NearSlot | Refusal::FarSlot);
         if refusal != Refusal::Known && !is_repeated {
             metrics::counter!("ollin_p2p_refusals_total", "reason" => refusal.to_string()).increment(1);
@@ -92,7 +97,8 @@ impl Gate {
         if source == Source::Mirror || ours.is_empty() {
             return Ok(());
         }
-        // Forwarding a signature of ours is an outlet too, so it keeps the outlet's times and record.
+        // Forwarding one of this cluster's own signatures counts as publishing it. It must therefore wait for the gossip window
+        // and be written to the outlet record.
         if !wait_for_window(&window).await {
             return Err(Refusal::NearSlot);
         }
@@ -100,7 +106,7 @@ impl Gate {
         if is_recorded { Ok(()) } else { Err(Refusal::Internal) }
     }
 
-    /// Decodes a message, and recovers its signers if it is timely.
+    /// Decodes a message, checks that its slot is current, and recovers its signers.
     async fn read(&self, topic: Topic, wrapped: Vec<u8>) -> Result<(Recovered, Option<EmbeddedTxs>), Refusal> {
         let (schedule, domain, known) = (self.gossip.0.schedule, self.gossip.0.domain, *self.latest_proposal.lock());
         let read = self.blocking(topic, move || {
@@ -115,7 +121,7 @@ impl Gate {
         Ok((recovered, embedded))
     }
 
-    /// Checks the transactions inside a proposal, and holds those of the right form for their block.
+    /// Validates the transactions embedded in a proposal, and stores the well-formed ones in the pool for the proposal's block.
     async fn take_embedded(&self, recovered: &Recovered, embedded: EmbeddedTxs) -> Result<(), Refusal> {
         let (gossip, recovered) = (self.gossip.clone(), recovered.clone());
         let taken = self.blocking(Topic::BlockProposal, move || {
@@ -123,14 +129,15 @@ impl Gate {
             let (pool, slot) = (gossip.0.parts.mempool.pool(), recovered.message.slot());
             let new = embedded.txs.into_iter().filter(|tx| !pool.holds(tx.hash));
             if let Err(error) = pool.hold(slot, &new.filter_map(|tx| pool.check_body(tx).ok()).collect::<Vec<_>>()) {
-                tracing::warn!(%slot, %error, "the transactions inside a proposal are not kept");
+                tracing::warn!(%slot, %error, "cannot store the transactions embedded in a proposal");
             }
             Ok(())
         });
         taken.await
     }
 
-    /// Checks every signature of ours in the message against our own log, and reports one that the log does not bind (rules R4 and R10).
+    /// Checks each signature by one of this cluster's attesters in the message against the local signing log. A signature that
+    /// the log does not bind is reported, and the message is refused (rules R4 and R10).
     async fn account(&self, recovered: &Recovered) -> Result<Vec<Accounted>, Refusal> {
         let (shared, mut accounted, mut are_all_bound) = (&self.gossip.0, Vec::new(), true);
         let log = &shared.parts.log;
@@ -147,7 +154,8 @@ impl Gate {
         if are_all_bound { Ok(accounted) } else { Err(Refusal::Unaccounted) }
     }
 
-    /// Remembers that a key of our keystore has attested, for whoever is about to bind it (rule R9).
+    /// Records an attestation if its key is in the local keystore. Before the cluster starts to sign with a key, these records
+    /// show whether the key is in use elsewhere (rule R9).
     fn note_our_key(&self, SignedPart { duty, root, .. }: &SignedPart) {
         let shared = &self.gossip.0;
         if duty.kind == DutyKind::Attestation && shared.parts.keystore.holds(&duty.attester) {
@@ -170,7 +178,7 @@ impl Gate {
     }
 }
 
-/// Reports an equivocation, and tells whether the message may be forwarded.
+/// Logs and counts an equivocation, if there is one. Returns an error if the message must not be forwarded.
 fn check_posted(posted: Posted, recovered: &Recovered) -> Result<(), Refusal> {
     let equivocation = match posted {
         Posted::Equivocation => Some(recovered.signer),

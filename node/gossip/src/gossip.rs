@@ -1,4 +1,4 @@
-//! The handle that the rest of the node uses, and the tasks behind it.
+//! The [`Gossip`] handle that the rest of the node uses, and the background tasks that serve it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,35 +27,37 @@ use crate::mirror::{MIRROR, Mirror};
 use crate::outlet::{Outlet, Release};
 use crate::{evidence, serve, transactions};
 
-/// Signatures of ours that may wait for the outlet: several slots of the largest committee.
+/// The capacity of the queue of this cluster's signatures waiting to be published. It covers several slots of the largest
+/// committee.
 const RELEASES: usize = 4096;
-/// Foreign signatures that may wait to be reported. One is enough to freeze its attester.
+/// The capacity of the queue of signatures by a second signer waiting to be reported. One signature is enough to freeze its
+/// attester.
 const FOREIGN_SIGNATURES: usize = 64;
-/// Transactions that other replicas may have asked this one to publish.
+/// The capacity of the queue of transactions that replicas without peers have passed to this replica for publishing.
 const DELEGATED_TRANSACTIONS: usize = 256;
 
-/// The parts of a replica that gossip works with.
+/// The components of a replica that gossip depends on.
 #[derive(Clone)]
 pub struct GossipParts {
-    /// The p2p network.
+    /// The handle to the p2p network.
     pub network: Handle,
-    /// The signing log.
+    /// The signing log, which supplies the payloads of the cluster's own messages.
     pub log: SigningLog,
-    /// The keys, which answer challenges, and the outlet record.
+    /// The keystore, which signs peers' authentication challenges and writes the outlet record.
     pub keystore: Arc<Keystore>,
-    /// L1, from which committees are read.
+    /// The L1 client, from which committees are read.
     pub l1: L1,
-    /// The chain.
+    /// The archiver, which provides the chain's blocks and tips.
     pub archiver: ArchiverHandle,
-    /// The transactions.
+    /// The transaction pool.
     pub mempool: Mempool,
 }
 
-/// A replica's gossip. Clones are the same one.
+/// A handle to a replica's gossip service. Clones share the same state.
 #[derive(Clone)]
 pub struct Gossip(pub(crate) Arc<Shared>);
 
-/// The tasks behind a [`Gossip`].
+/// The background tasks that serve a [`Gossip`] handle.
 pub struct GossipTasks {
     gossip: Gossip,
     inbound: Inbound,
@@ -76,12 +78,13 @@ pub(crate) struct Shared {
     pub(crate) link: Link,
     pub(crate) foreign: mpsc::Sender<SignedPart>,
     pub(crate) delegated: mpsc::Sender<TxHash>,
-    /// The latest attestation that was heard of each key in the keystore. The gate writes it and the admin port reads it.
+    /// The slot and signing root of the latest gossiped attestation by each key in the keystore. The gate writes it and the admin
+    /// port reads it.
     pub(crate) heard_keys: Mutex<BTreeMap<Address, (Slot, SigningRoot)>>,
 }
 
 impl Gossip {
-    /// Connects the parts. Nothing is heard or sent until the returned tasks run.
+    /// Creates the handle and its background tasks. Nothing is received or sent until the tasks run.
     pub fn new(parts: GossipParts, inbound: Inbound) -> (Self, GossipTasks) {
         let (link, questions) = parts.log.link(MIRROR);
         let (to_outlet, releases) = mpsc::channel(RELEASES);
@@ -103,37 +106,38 @@ impl Gossip {
         (gossip.clone(), GossipTasks { gossip, inbound, releases, foreign, delegated, questions })
     }
 
-    /// Returns the board of accepted proposals and attestations, ours included.
+    /// Subscribes to the board of accepted proposals and attestations, which includes this cluster's own messages.
     pub fn board(&self) -> watch::Receiver<Board> {
         self.0.board.subscribe()
     }
 
-    /// Returns the view of this replica's peers.
+    /// Subscribes to this replica's view of its p2p connections.
     pub fn network(&self) -> watch::Receiver<Arc<NetworkView>> {
         self.0.parts.network.view()
     }
 
-    /// Returns the domain in which messages are signed.
+    /// Returns the signing domain, from which the signing roots of messages are computed.
     pub fn domain(&self) -> SigningDomain {
         self.0.domain
     }
 
-    /// Waits until the committee of `slot` is read. That happens only for slots near the present, so the caller needs a deadline.
+    /// Waits until the committee of `slot` has been fetched from L1, and returns it. Only slots near the current slot are
+    /// fetched, so the caller must apply a timeout.
     pub async fn turn(&self, slot: Slot) -> Turn {
         self.0.committees.turn(&self.0.schedule, slot).await
     }
 
-    /// Returns the committee of `slot` if it is read.
+    /// Returns the committee and the proposer of `slot`, or `None` if they have not been fetched from L1.
     pub fn known_turn(&self, slot: Slot) -> Option<Turn> {
         self.0.committees.known(&self.0.schedule, slot)
     }
 
-    /// Has every replica gossip a signature of ours. It returns at once.
+    /// Queues one of this cluster's signatures to be gossiped by every replica. Returns immediately.
     pub fn release(&self, release: Release) {
         self.0.outlet.release(release);
     }
 
-    /// Returns the slot and the root of the latest attestation that was heard of each key in the keystore.
+    /// Returns the slot and signing root of the latest gossiped attestation by each key in the keystore.
     pub fn heard_keys(&self) -> BTreeMap<Address, (Slot, SigningRoot)> {
         self.0.heard_keys.lock().clone()
     }
@@ -145,7 +149,7 @@ impl Gossip {
 }
 
 impl GossipTasks {
-    /// Works until `shutdown`.
+    /// Runs all gossip tasks until `shutdown` is cancelled.
     pub async fn run(self, shutdown: CancellationToken) {
         let Self { gossip, inbound, releases, foreign, delegated, questions } = self;
         let (shared, gate) = (&*gossip.0, Gate::new(gossip.clone()));
@@ -166,7 +170,7 @@ impl GossipTasks {
     }
 }
 
-/// Keeps the status with which handshakes are answered in line with the chain.
+/// Updates the chain tips that this replica reports in p2p status handshakes, whenever the archiver's tips change.
 async fn announce_tips(GossipParts { network, archiver, .. }: &GossipParts) {
     let mut view = archiver.view();
     loop {

@@ -1,6 +1,7 @@
-//! Copies the board to the other full replicas, so that one replica's bad peers cost no duty.
+//! Copies the board to the other full replicas, so that no duty is missed just because one replica has bad peers.
 //!
-//! Our own signatures travel in the same way. A mirrored message passes the same gate as one from a peer.
+//! The cluster's own signatures reach the followers in the same way. A mirrored message is validated by the gate like a message
+//! from a peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -23,56 +24,58 @@ use crate::board::{Board, Source};
 use crate::gate::Gate;
 use crate::gossip::Shared;
 
-/// A [`Batch`], answered by a [`Presence`].
+/// The replica-to-replica service that copies the board. A request is a [`Batch`], and the response is a [`Presence`].
 pub(crate) const MIRROR: Service = Service { number: 5, version: 1, audience: Audience::FullMembers, queue: 16 };
 
-/// Shortest pause between two batches to one replica.
+/// The minimum interval between two batches to the same replica.
 const BATCH_EVERY: Duration = Duration::from_millis(20);
-/// Longest pause between two batches, which also tell that this replica is there.
+/// The maximum interval between two batches to the same replica. An empty batch serves as a heartbeat.
 const HEARTBEAT: Duration = Duration::from_millis(500);
-/// Most bytes of messages in a batch. A larger message is a block that nobody could execute, and is left out.
+/// The maximum total size of the messages in a batch, in bytes. A single larger message is skipped, because it would be a block
+/// too large for anyone to execute.
 const BATCH_BYTES: usize = 1 << 20;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time after which a replica that has not answered counts as lost.
+/// The time without a response after which another replica counts as unreachable.
 const LOST_AFTER: Duration = Duration::from_secs(3);
-/// Batches that are judged at once.
+/// The maximum number of received batches that are validated concurrently.
 const JUDGING: usize = 64;
-/// Most peers that a replica names as having refused it.
+/// The maximum number of peers that a replica lists as having refused its authentication.
 const MAX_REFUSED_BY: usize = 64;
 
-/// The other replicas, as the mirror knows them.
+/// The component that copies the board to the other full replicas and tracks their status.
 pub(crate) struct Mirror {
     started_ns: u128,
-    /// The latest answer of each, with its time. The lock is held for one look-up or update.
+    /// The latest response from each replica, with its arrival time. The lock is held for a single lookup or update.
     replicas: Mutex<BTreeMap<ReplicaId, (Presence, Instant)>>,
 }
 
-/// The news that one replica sends another.
+/// A request that carries new gossip messages from one replica to another.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Batch {
-    /// Proposals and attestations, each with its length in front.
+    /// Encoded proposals and attestations, each with its length prefix.
     messages: Vec<(Topic, Bytes)>,
-    /// A wallet's transaction that the sender cannot publish, because it has no peer.
+    /// A wallet's transaction that the receiver should gossip, because the sender has no peers.
     publish: Option<TxHash>,
 }
 
-/// A replica's account of itself.
+/// The status that a replica returns in response to each batch of mirrored messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Presence {
-    /// Start time of its process. A new process has an empty board.
+    /// The start time of the replica's process. A change means that the replica restarted and has an empty board.
     started_ns: u128,
     peer_id: Bytes,
     has_peers: bool,
-    /// The peers that have refused its authentication.
+    /// The peers that have refused the replica's authentication.
     refused_by: Vec<Bytes>,
 }
 
-/// How much of the board one replica has been sent.
+/// The progress of copying the board to one other replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Cursor {
-    /// Number of the latest post that it has taken.
+    /// The sequence number of the latest post that the replica has acknowledged.
     sent: u64,
-    /// Posts up to this number are sent even if they came by the mirror. Later such posts have reached it from their first sender.
+    /// The last sequence number of a full resend. Up to this number, posts received from other replicas are sent too. Later posts
+    /// from other replicas are skipped, because their original sender delivers them.
     whole_until: u64,
 }
 
@@ -85,13 +88,13 @@ impl Mirror {
         tokio::join!(self.answer(shared, gate, questions), self.feed_all(shared));
     }
 
-    /// Returns the replicas that have this peer id.
+    /// Returns the reachable replicas whose p2p peer id is `peer`.
     pub(crate) fn replicas_with(&self, peer: PeerId) -> Vec<ReplicaId> {
         let present = self.present().into_iter();
         present.filter(|(_, presence)| presence.peer_id == peer.to_bytes()).map(|(replica, _)| replica).collect()
     }
 
-    /// Asks one replica that has peers to publish a transaction.
+    /// Passes a transaction to one replica that has peers, so that the replica gossips it.
     pub(crate) async fn delegate(&self, shared: &Shared, hash: TxHash) {
         for (replica, _) in self.present().into_iter().filter(|(_, presence)| presence.has_peers) {
             if ask(shared, replica, &Batch { messages: Vec::new(), publish: Some(hash) }).await.is_some() {
@@ -103,11 +106,12 @@ impl Mirror {
     async fn answer(&self, shared: &Shared, gate: &Gate, mut questions: mpsc::Receiver<Question>) {
         let answer_one = |Question { from, bytes, reply }| async move {
             let Some(Batch { messages, publish }) = MIRROR.decode(&bytes) else {
-                return tracing::debug!(%from, "a batch of the mirror is not understood");
+                return tracing::debug!(%from, "cannot decode a batch of mirrored messages");
             };
             drop(reply.send(MIRROR.encode(&self.presence(shared))));
             if let Some(hash) = publish {
-                // If the queue is full, the transaction waits for a block of ours.
+                // If the queue is full, the transaction is not gossiped and waits in the pool until this cluster proposes a
+                // block.
                 let _ = shared.delegated.try_send(hash);
             }
             join_all(messages.into_iter().map(|(topic, message)| gate.judge(topic, message.into(), Source::Mirror))).await;
@@ -115,7 +119,7 @@ impl Mirror {
         stream::poll_fn(|context| questions.poll_recv(context)).for_each_concurrent(JUDGING, answer_one).await;
     }
 
-    /// Keeps one feed running for each replica that answers, and tells the network who they are.
+    /// Runs one `feed` task for each connected replica, and keeps the p2p layer updated with those replicas' peer ids.
     async fn feed_all(&self, shared: &Shared) {
         let (mut fed, mut feeds, mut told) = (BTreeSet::new(), FuturesUnordered::new(), Siblings::default());
         let mut tick = tokio::time::interval(HEARTBEAT / 2);
@@ -135,7 +139,7 @@ impl Mirror {
         }
     }
 
-    /// Sends one replica the board and then its changes, until that replica is not heard any more. Returns the replica.
+    /// Sends the whole board to one replica and then each change, until the replica disconnects. Returns the replica's id.
     async fn feed(&self, shared: &Shared, replica: ReplicaId) -> ReplicaId {
         let (mut board, mut cursor, mut process_and_term) = (shared.board.subscribe(), Cursor::default(), None);
         while shared.link.replicas().contains(&replica) {
@@ -144,7 +148,8 @@ impl Mirror {
                 sleep(HEARTBEAT).await;
                 continue;
             };
-            // A new process has an empty board. A new leader may have dropped messages while it lagged, or missed its predecessor's last.
+            // The whole board is resent if the receiver restarted or the Raft term changed. A restarted process has an empty
+            // board. A new leader may have dropped messages while it lagged, or missed the previous leader's last messages.
             let now = (presence.started_ns, shared.parts.log.view().term);
             let needs_whole_board = process_and_term.replace(now) != Some(now);
             self.replicas.lock().insert(replica, (presence, Instant::now()));
@@ -171,7 +176,7 @@ impl Mirror {
         }
     }
 
-    /// Returns the replicas that have answered a moment ago.
+    /// Returns the status of each replica that has responded within `LOST_AFTER`.
     fn present(&self) -> Vec<(ReplicaId, Presence)> {
         let mut replicas = self.replicas.lock();
         replicas.retain(|_, (_, at)| at.elapsed() < LOST_AFTER);
@@ -192,7 +197,7 @@ async fn ask(shared: &Shared, replica: ReplicaId, batch: &Batch) -> Option<Prese
     MIRROR.decode(&shared.link.ask(replica, &MIRROR.encode(batch), ANSWER_TIMEOUT).await.ok()?)
 }
 
-/// Returns the oldest posts behind the cursor that fit into a batch, and the number of the last one.
+/// Builds a batch from the oldest unsent posts that fit. Also returns the sequence number of the last post that the batch covers.
 fn next_batch(board: &Board, cursor: Cursor) -> (Batch, u64) {
     let numbered = board.posts().filter_map(|post| Some((post.sequence.filter(|sequence| *sequence > cursor.sent)?, post)));
     let (mut batch, mut sent, mut room) = (Batch::default(), cursor.sent, BATCH_BYTES);

@@ -1,4 +1,5 @@
-//! The one way by which a signature of ours reaches the p2p network (safety rule R4).
+//! Publishes the cluster's signed proposals and attestations, after checking them against the local signing log. There is no
+//! other way to publish them on the p2p network (safety rule R4).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,30 +21,30 @@ use crate::board::Source;
 use crate::gate::{CLAIM_PATIENCE, Recovered, SignedPart};
 use crate::gossip::{Gossip, Shared};
 
-/// Messages that may be on their way at once.
+/// The maximum number of messages that the outlet sends concurrently.
 const SENDING: usize = 1024;
-/// Pause before a message that found no peer is published again.
+/// The delay before retrying a message that could not be published because there were no peers.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// Slots for which it is remembered what was sent.
+/// The number of recent slots for which the outlet remembers the duties that it has sent and recorded.
 const REMEMBERED_SLOTS: u64 = 4;
 
-/// A signature of ours that is to be gossiped. The payload is taken from the signing log.
+/// A request to gossip one of the cluster's signatures. It carries no payload, because the payload is read from the signing log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release {
     /// The duty that was signed.
     pub duty: Duty,
     /// The attester's signature.
     pub signature: Signature,
-    /// For a checkpoint that embeds its last block, the signature of that block.
+    /// The signature of the last block, if the duty is a checkpoint proposal that embeds that block.
     pub block_signature: Option<Signature>,
 }
 
-/// Publishes our messages. Its locks are held for one look-up or update.
+/// The component that publishes the cluster's own signed messages. Its locks are held for a single lookup or update.
 pub(crate) struct Outlet {
     releases: mpsc::Sender<Release>,
     /// The duties whose messages are sent or being sent.
     begun: Mutex<BTreeSet<Duty>>,
-    /// The duties that have their line in the outlet record.
+    /// The duties that have already been written to the outlet record, the file that lists every signature leaving this replica.
     recorded: Mutex<BTreeSet<Duty>>,
 }
 
@@ -62,7 +63,7 @@ enum NotSent {
     Network(PublishError),
 }
 
-/// The time in which a message may be sent.
+/// The position of the current time relative to the window in which a message may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Moment {
     After(Duration),
@@ -77,7 +78,7 @@ impl Outlet {
 
     pub(crate) fn release(&self, release: Release) {
         if !self.begun.lock().contains(&release.duty) && self.releases.try_send(release).is_err() {
-            tracing::warn!(duty = %release.duty, "too many messages wait to be gossiped: this one is left to the other replicas");
+            tracing::warn!(duty = %release.duty, "the gossip queue is full: leaving this message to the other replicas");
         }
     }
 
@@ -92,7 +93,7 @@ impl Outlet {
         stream::poll_fn(|context| releases.poll_recv(context)).for_each_concurrent(SENDING, send).await;
     }
 
-    /// Writes a signature's line into the outlet record, once. Tells whether the line is there.
+    /// Writes a signature to the outlet record unless it is already there. Returns false if the write fails.
     pub(crate) fn record(&self, shared: &Shared, accounted: &Accounted) -> bool {
         let duty = *accounted.duty();
         if self.recorded.lock().contains(&duty) {
@@ -101,7 +102,7 @@ impl Outlet {
         let written = shared.parts.keystore.record_gossip(accounted);
         written
             .map(|()| remember(&self.recorded, duty))
-            .inspect_err(|error| tracing::error!(%duty, %error, "nothing is gossiped"))
+            .inspect_err(|error| tracing::error!(%duty, %error, "cannot write the outlet record, so the message is not gossiped"))
             .is_ok()
     }
 
@@ -111,13 +112,13 @@ impl Outlet {
         if !remember(&self.begun, release.duty) {
             return Ok(());
         }
-        // The board first: the mirror takes the message from there to the other replicas.
+        // The message goes onto the board first, because the mirror copies it from there to the other replicas.
         shared.board.send_modify(|board| {
             board.post(&own, Source::Outlet);
         });
         let window = shared.schedule.window(slot);
         if let Some(block) = own.message.block() {
-            // Peers ask the sender for a block's transactions first.
+            // The block's transactions must be in the pool before sending, because peers request them from the sender first.
             let fetched = gossip.fetch_bodies(slot, block.archive, &block.tx_hashes, None);
             timeout(time_until(window.execute_until), fetched).await.map_err(|_| NotSent::Bodies)?;
         }
@@ -136,7 +137,8 @@ impl Outlet {
             if !wait_for_window(window).await {
                 return Err(NotSent::SlotOver);
             }
-            // Again after every wait: the attester may have been frozen meanwhile.
+            // The signatures are checked against the log after every wait, because the attester may have been frozen in the
+            // meantime.
             for SignedPart { duty, signature, .. } in own.parts() {
                 if !self.record(shared, &shared.parts.log.account(duty, signature)?) {
                     return Err(NotSent::Unrecorded);
@@ -150,7 +152,8 @@ impl Outlet {
     }
 }
 
-/// Makes the message of a release from this replica's own log. `None` if the duty has no message of its own, or a part is missing.
+/// Builds the gossip message for a released signature, using the payload in the local signing log. Returns `None` if the duty has
+/// no message of its own, or if a part of the message is missing.
 async fn message_of(
     log: &SigningLog,
     Release { duty, signature, block_signature }: Release,
@@ -168,7 +171,7 @@ async fn message_of(
             ConsensusMessage::Checkpoint(proposal)
         }
         Some(DutyPayload::Attestation(attestation)) => ConsensusMessage::Attestation(Attestation::new(attestation, signature)),
-        // A last block travels in its checkpoint, and an official node gossips what it has built by itself.
+        // A checkpoint's last block is sent inside the checkpoint proposal, and official nodes gossip their own messages.
         Some(_) | None => return Ok(None),
     };
     Ok(Some(Recovered { message, signer: part_of(&accounted), companion }))
@@ -178,7 +181,7 @@ const fn part_of(accounted: &Accounted) -> SignedPart {
     SignedPart { duty: *accounted.duty(), root: *accounted.root(), signature: accounted.signature() }
 }
 
-/// Waits until a message of ours may leave. Returns `false` if its slot is over.
+/// Waits until the slot's window for sending messages opens. Returns `false` if the window has already closed.
 pub(crate) async fn wait_for_window(window: &SlotWindow) -> bool {
     loop {
         match moment(window, ollin_clock::now()) {
@@ -199,7 +202,7 @@ fn moment(window: &SlotWindow, now: Duration) -> Moment {
     }
 }
 
-/// Adds a duty to a set, forgets old ones, and tells whether it is new.
+/// Inserts a duty into the set and removes the duties of old slots. Returns true if the duty was not yet in the set.
 fn remember(duties: &Mutex<BTreeSet<Duty>>, duty: Duty) -> bool {
     let mut duties = duties.lock();
     duties.retain(|known| known.slot.saturating_add(REMEMBERED_SLOTS) > duty.slot);

@@ -1,4 +1,4 @@
-//! Signed messages for tests. Validator `n` has the private key whose bytes are all `n`.
+//! Builds signed messages for tests. Every byte of validator `n`'s private key equals `n`.
 
 use alloy_primitives::{Address, B256, I256};
 use ollin_protocol::field::Fr;
@@ -32,7 +32,7 @@ pub(crate) fn turn() -> Turn {
     Turn { committee: [1, 2, 3, 4].map(address).into(), proposer: Some(address(PROPOSER)), is_hatch_open: false }
 }
 
-/// Returns the terms of a checkpoint. All variants have the same archive root.
+/// Returns checkpoint terms that differ for each `variant` but always have the same archive root.
 pub(crate) fn terms(variant: u64) -> CheckpointTerms {
     let header = CheckpointHeader { slot: SLOT, timestamp: variant, ..CheckpointHeader::default() };
     CheckpointTerms { header, archive: Fr::ZERO, fee_asset_price_modifier: I256::ZERO }

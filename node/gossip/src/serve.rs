@@ -1,4 +1,4 @@
-//! Answers peers' requests for transactions, and the challenges of nodes that talk only to validators.
+//! Responds to peers' requests for transactions, and to authentication challenges from nodes that connect only to validators.
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/services/reqresp/protocols`.
 
@@ -17,11 +17,11 @@ use tokio::sync::mpsc;
 
 use crate::gossip::{Gossip, Shared};
 
-/// Most transactions in one answer.
+/// The maximum number of transactions in one response to a peer.
 pub(crate) const BODIES_PER_ANSWER: usize = 16;
-/// Requests that are answered at once.
+/// The maximum number of peer requests that are handled concurrently.
 const ANSWERING: usize = 4;
-/// Time that a remote signer has for a challenge.
+/// The timeout for a remote signer to sign a peer's authentication challenge.
 const SIGN_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn run(gossip: &Gossip, mut requests: mpsc::Receiver<Request>) {
@@ -47,7 +47,7 @@ fn transactions(shared: &Shared, protocol: Protocol, bytes: &[u8]) -> Response {
     let holds = |hash| pool.holds(TxHash::new(hash));
     let body = |hash| pool.bytes(TxHash::new(hash));
     if protocol == Protocol::Tx {
-        // Official nodes answer a malformed list as an empty one.
+        // Official nodes treat a malformed list of hashes as an empty list, so this replica does too.
         return Response::Success(encode_tx_response(&bodies(decode_tx_request(bytes).unwrap_or_default(), holds, body)));
     }
     let Ok(request) = BlockTxsRequest::decode(bytes) else { return Response::BadRequest };
@@ -55,7 +55,8 @@ fn transactions(shared: &Shared, protocol: Protocol, bytes: &[u8]) -> Response {
     block_txs(request, listed, holds, body)
 }
 
-/// Answers a request for a block whose transactions are `listed`, or that is unknown here.
+/// Builds the response to a request for a block's transactions. `listed` holds the block's transaction hashes, or is `None` if
+/// this replica does not know the block.
 fn block_txs(
     request: BlockTxsRequest,
     listed: Option<Vec<Fr>>,
@@ -85,7 +86,8 @@ fn bodies(
     hashes.into_iter().filter(|hash| holds(*hash)).filter_map(body).take(BODIES_PER_ANSWER).collect()
 }
 
-/// Finds a block's transaction hashes among our claimed blocks, in the archive or on the board. A draft is in none of them.
+/// Looks up a block's transaction hashes by archive root: among the blocks claimed in the signing log, then in the archiver, then
+/// on the board. Drafts are in none of these, so they are never revealed.
 fn hashes_of_block(shared: &Shared, archive: Fr) -> Option<Vec<Fr>> {
     let (log, schedule) = (&shared.parts.log, &shared.schedule);
     let heard = || shared.board.borrow().block_by_archive(archive).map(|block| block.tx_hashes.clone());
@@ -99,28 +101,30 @@ fn hashes_of_block(shared: &Shared, archive: Fr) -> Option<Vec<Fr>> {
     };
     let archived =
         || Some(shared.parts.archiver.block_by_archive(archive).ok()??.transactions.iter().map(|hash| hash.get()).collect());
-    // The board comes last, because a proposer can name any archive root for a block that it has heard.
+    // The board is searched last, because a proposer can put another block's archive root into its own proposal.
     claimed().or_else(archived).or_else(heard)
 }
 
-/// Signs a listed peer's challenge. An empty answer says that no attester of ours can.
+/// Signs an authentication challenge from a peer on the configured list. The response is empty if the cluster signs for no
+/// attester in the keystore.
 async fn authenticate(shared: &Shared, bytes: &[u8]) -> Response {
     let Ok(AuthRequest { challenge, .. }) = AuthRequest::decode(bytes) else { return Response::BadRequest };
     let parts = &shared.parts;
     let attesters = parts.keystore.attesters();
     let mut waivers: Vec<_> = attesters.filter_map(|entry| parts.log.waive_challenge(entry.address, challenge)).collect();
-    // The peer ties an attester to one peer id, so each replica shows another attester if there are enough.
+    // The peer associates each attester with one peer id, so each replica uses a different attester if there are enough
+    // attesters.
     let Some(place) = usize::try_from(parts.log.replica().get()).ok().and_then(|replica| replica.checked_rem(waivers.len()))
     else {
         tracing::warn!(
-            "a peer that talks only to validators is not answered: the cluster signs for no attester of this keystore"
+            "cannot authenticate to a peer that accepts only validators: the cluster signs for no attester of this keystore"
         );
         return Response::Success(Vec::new());
     };
     match parts.keystore.sign_waived(waivers.swap_remove(place), None, Instant::now() + SIGN_TIMEOUT).await {
         Ok(signature) => Response::Success(AuthResponse { status: parts.network.status(), signature }.encode()),
         Err(error) => {
-            tracing::warn!(%error, "a peer's challenge is not signed");
+            tracing::warn!(%error, "cannot sign a peer's authentication challenge");
             Response::Failed
         }
     }
@@ -130,7 +134,8 @@ async fn authenticate(shared: &Shared, bytes: &[u8]) -> Response {
 mod tests {
     use super::*;
 
-    /// Returns the answer of a replica that holds the transactions with even hashes, each with its number as its body.
+    /// Returns the response of a replica that has only the transactions with even hashes. Each body is the hash's number as a
+    /// single byte.
     fn answer(listed: Option<u64>, explicit: &[u64], wanted: &[bool]) -> Response {
         let tx_hashes = explicit.iter().copied().map(Fr::from_u64).collect();
         let request = BlockTxsRequest { archive: Fr::from_u64(99), tx_hashes, wanted: wanted.iter().copied().collect() };

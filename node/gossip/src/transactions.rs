@@ -1,6 +1,7 @@
-//! Transactions by gossip: peers' go into the pool and on to other peers, and wallets' are published.
+//! Gossips transactions. Those from peers are added to the pool and forwarded, and those from wallets are published.
 //!
-//! Only what is wrong whatever the state and the settings is rejected. All else that the pool does not take is ignored.
+//! A peer is penalized only for a transaction that is invalid regardless of state and settings. Any other transaction that the
+//! pool refuses is ignored.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -19,19 +20,21 @@ use tokio::time::MissedTickBehavior;
 
 use crate::gossip::Shared;
 
-/// Longest time for which a verdict waits for the transaction's anchor block.
+/// The longest time that the verdict on a peer's transaction is delayed while its anchor block (the block whose state it read)
+/// has not arrived.
 const ANCHOR_PATIENCE: Duration = Duration::from_secs(2);
-/// Time that official nodes get to execute a proposed block. Until then they would reject a transaction that has read it, and punish us.
+/// The time allowed for official nodes to execute a proposed block. Before that, they would reject a transaction anchored to the
+/// block and penalize this replica for sending it.
 const EXECUTION_ALLOWANCE: Duration = Duration::from_secs(2);
-/// Most transactions that wait for their anchor block, and their most bytes.
+/// The maximum number and total size of the transactions that wait for their anchor block to arrive.
 const MAX_UNANCHORED: usize = 256;
 const MAX_UNANCHORED_BYTES: usize = 32 << 20;
-/// Most transactions that wait for official nodes to execute their anchor block.
+/// The maximum number of transactions that are delayed until official nodes have executed their anchor block.
 const MAX_HELD_BACK: usize = 4096;
-/// Pause between two checks of the waiting transactions.
+/// The interval at which waiting transactions are checked again.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
-/// The transactions that wait to be pooled or to be passed on.
+/// The state of transaction gossip: the transactions that wait to enter the pool or to be sent to peers.
 struct Relay<'a> {
     shared: &'a Shared,
     unanchored: Vec<Unanchored>,
@@ -39,15 +42,17 @@ struct Relay<'a> {
     shown: ShownBlocks,
 }
 
-/// A peer's transaction whose anchor block is ahead of our chain. Official nodes show empty proposed blocks, and we do not.
+/// A peer's transaction whose anchor block is ahead of this replica's chain. This can happen because official nodes expose empty
+/// proposed blocks, and Ollin does not.
 struct Unanchored {
     tx: CheckedTx,
     heard_at: Instant,
-    /// The pending verdict. The transaction is ignored when its time is up, and waits on without one.
+    /// The ticket for the pending gossip verdict. After `ANCHOR_PATIENCE` it is dropped, so the transaction is not forwarded,
+    /// although it may still enter the pool.
     ticket: Option<Ticket>,
 }
 
-/// A pooled transaction that is to reach our peers.
+/// A transaction in the pool that is waiting to be sent to peers.
 struct Outgoing {
     hash: TxHash,
     anchor: BlockNumber,
@@ -55,19 +60,19 @@ struct Outgoing {
 }
 
 enum Way {
-    /// A peer has brought it, and accepting the message forwards it.
+    /// The transaction came from a peer. Accepting its gossip message forwards it.
     Forward(Ticket),
-    /// A wallet has brought it here.
+    /// A wallet submitted the transaction to this replica, which publishes it.
     Publish,
-    /// A wallet has brought it to a replica without peers.
+    /// A wallet submitted the transaction to another replica that has no peers, so this replica publishes it instead.
     PublishForReplica,
 }
 
-/// The times at which the proposed tip reached each block that L1 does not hold yet.
+/// The time at which this replica's proposed tip reached each block that is not yet on L1.
 #[derive(Debug, Default)]
 struct ShownBlocks(VecDeque<(BlockNumber, Instant)>);
 
-/// Judges peers' transactions one at a time, and publishes those of wallets, for ever.
+/// Runs the transaction gossip loop, which validates peers' transactions one at a time and publishes wallets' transactions.
 pub(crate) async fn run(shared: &Shared, mut heard: mpsc::Receiver<Heard>, mut delegated: mpsc::Receiver<TxHash>) {
     let mut relay = Relay { shared, unanchored: Vec::new(), held_back: Vec::new(), shown: ShownBlocks::default() };
     let mut from_wallets = shared.parts.mempool.announcements();
@@ -99,11 +104,13 @@ impl Relay<'_> {
         }
     }
 
-    /// Offers a transaction to the pool, or keeps it until its anchor block has come. A dropped ticket ignores its message.
+    /// Offers a peer's transaction to the pool, or queues it until its anchor block arrives. Dropping the ticket gives the
+    /// message the verdict `Ignore`.
     async fn admit(&mut self, mut waiting: Unanchored) {
         let (hash, GlobalVariables { block_number: anchor, slot, .. }) = (waiting.tx.hash, anchor_of(&waiting.tx));
         if anchor > self.tips().proposed.block {
-            // The anchor's checkpoint may reach L1 at the very end of its slot, and is read a moment later.
+            // The anchor may still arrive in the following slot, because its checkpoint can reach L1 at the very end of its own
+            // slot and is read shortly afterwards.
             let may_come = slot_to_build(&self.shared.schedule).is_some_and(|now| slot <= now && now <= slot.saturating_add(1));
             let bytes = self.unanchored.iter().chain([&waiting]).map(|one| one.tx.size()).sum::<usize>();
             if may_come && self.unanchored.len() < MAX_UNANCHORED && bytes <= MAX_UNANCHORED_BYTES {
@@ -136,7 +143,8 @@ impl Relay<'_> {
         }
     }
 
-    /// Sends a transaction once official nodes know its anchor block, if it is still valid then.
+    /// Sends a transaction to peers, or delays it until official nodes should have executed its anchor block. Does nothing if the
+    /// transaction is no longer pending.
     async fn pass_on(&mut self, outgoing: Outgoing) {
         let (parts, tips, hash) = (&self.shared.parts, self.tips(), outgoing.hash);
         if outgoing.anchor > tips.proposed.block || !parts.mempool.pool().is_pending(hash) {
@@ -172,13 +180,13 @@ impl ShownBlocks {
         }
     }
 
-    /// Tells whether a proposed block has been shown here for so long that official nodes have executed it too.
+    /// Checks whether this replica has had a proposed block for long enough to assume that official nodes have executed it too.
     fn is_executed_elsewhere(&self, block: BlockNumber, now: Instant) -> bool {
         self.0.iter().find(|(shown, _)| *shown >= block).is_some_and(|(_, at)| now >= *at + EXECUTION_ALLOWANCE)
     }
 }
 
-/// Reads and checks a gossiped transaction. `Err` has the penalty for a bad one.
+/// Decodes a gossiped transaction and runs the stateless checks. On failure, returns the penalty for the sending peer.
 fn read(pool: &Pool, wrapped: &[u8]) -> Result<CheckedTx, Penalty> {
     let tx = unwrap_message(wrapped).ok().and_then(|bytes| Tx::from_peer_bytes(bytes).ok()).ok_or(Penalty::Severe)?;
     pool.check_body(tx).map_err(|_| Penalty::Moderate)
@@ -206,7 +214,7 @@ mod tests {
             |shown: &ShownBlocks, second| [6, 7, 8].map(|block| shown.is_executed_elsewhere(BlockNumber::new(block), at(second)));
         [(7, 0), (7, 1), (8, 1)].into_iter().for_each(|(proposed, second)| shown.follow(&tips(5, proposed), at(second)));
         assert_eq!([1, 2, 3].map(|second| known(&shown, second)), [[false; 3], [true, true, false], [true; 3]]);
-        // The slot is lost, and the next one proposes other blocks under the same numbers.
+        // The slot's blocks are discarded, and the next slot proposes different blocks with the same numbers.
         [(5, 12), (6, 13)].into_iter().for_each(|(proposed, second)| shown.follow(&tips(5, proposed), at(second)));
         assert_eq!(known(&shown, 14), [false; 3]);
     }

@@ -1,4 +1,5 @@
-//! What the pool's rules need to know of a transaction. Its body, a thousand times larger, stays on disk.
+//! The per-transaction metadata that the pool's rules use. The transaction's body is about a thousand times larger and stays on
+//! disk.
 
 use ollin_execution::{LeastCost, claimed_fee_juice};
 use ollin_protocol::field::Fr;
@@ -6,31 +7,32 @@ use ollin_protocol::tx::{Expiry, Tx, TxHash};
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-/// The priority fee and the hash of a transaction.
+/// The sort key of a transaction in the pool: its priority fee, then its hash.
 pub(crate) type Priority = (u128, TxHash);
 
-/// One transaction.
+/// The metadata of one transaction in the pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Entry {
     pub(crate) hash: TxHash,
     pub(crate) priority_fee: u128,
-    /// The most that it pays for a unit of L2 gas.
+    /// The maximum fee that the transaction pays per unit of L2 gas.
     pub(crate) max_fee: u128,
     pub(crate) payer: Fr,
-    /// The most that it can cost.
+    /// The maximum total fee that the transaction can cost its payer.
     pub(crate) fee_limit: Fr,
     pub(crate) nullifiers: Vec<Fr>,
-    /// Hash of the block whose state it has read.
+    /// The hash of the anchor block, whose state the transaction's private functions read.
     pub(crate) anchor: Fr,
     pub(crate) anchor_slot: Slot,
     pub(crate) expiry: Expiry,
     pub(crate) bytes: usize,
-    /// When it came here, in milliseconds since the Unix epoch.
+    /// The time at which this replica received the transaction, in milliseconds since the Unix epoch.
     pub(crate) received_ms: u64,
-    /// The fee juice that it brings its payer from L1. Stored behind the rest, where records without it end.
+    /// The fee juice that the transaction claims from L1 for its payer. It is stored after the serialized fields, so that records
+    /// without it can still be read.
     #[serde(skip)]
     pub(crate) claimed: Fr,
-    /// Not stored: it is read from the body at a start.
+    /// The transaction's minimum cost in a block. It is not stored, but recomputed from the body at startup.
     #[serde(skip)]
     pub(crate) cost: LeastCost,
 }
@@ -64,7 +66,8 @@ impl Entry {
         Some(if rest.is_empty() { entry } else { Self { claimed: Fr::try_from_slice(rest).ok()?, ..entry } })
     }
 
-    /// The greater comes first. The hash makes the order the same on every replica.
+    /// Returns the transaction's sort key, where a greater key means higher priority. The hash breaks ties, so that every replica
+    /// has the same order.
     pub(crate) const fn priority(&self) -> Priority {
         (self.priority_fee, self.hash)
     }

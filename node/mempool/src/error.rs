@@ -1,4 +1,4 @@
-//! Why a transaction is not in the pool, and why the pool cannot tell.
+//! The pool's error types: [`Refusal`] for a rejected transaction, and [`PoolError`] for a failure of the pool itself.
 
 use std::path::PathBuf;
 
@@ -7,77 +7,73 @@ use ollin_execution::Reasons;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::TxHash;
 
-/// Why a transaction is not taken, in the words of an official node.
+/// The reason why the pool refuses a transaction. The messages match those of an official node.
 ///
 /// Source: npm @aztec/p2p 4.1.2, `src/mem_pools/tx_pool_v2`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// By the validators.
+    /// The transaction failed validation.
     #[error("Invalid tx: {0}")]
     Invalid(Reasons),
-    /// Another one spends the same, and is not outbid.
+    /// A pending transaction has one of the same nullifiers, and the new transaction's priority fee is too low to replace it.
     #[error("Nullifier conflict with existing tx {rival}. Minimum required fee: {required}, got: {offered}")]
     Conflict {
-        /// The other one.
         rival: TxHash,
-        /// The priority fee that would replace it.
+        /// The priority fee needed to replace the pending transaction.
         required: u128,
-        /// This one's.
+        /// The priority fee of the new transaction.
         offered: u128,
     },
-    /// Another one spends the same, and is in the block of this slot.
+    /// A pending transaction has one of the same nullifiers, and cannot be replaced because a draft or proposal of the current
+    /// slot lists it.
     #[error("Nullifier conflict with existing tx {0}")]
     Drafted(TxHash),
-    /// Better ones of its payer leave too little.
+    /// The fee payer's balance does not cover this transaction after the payer's higher-priority transactions are paid.
     #[error("Fee payer {payer} has insufficient balance. Balance at transaction: {left}, required: {required}")]
     Balance {
-        /// Who pays.
         payer: Fr,
-        /// What they leave.
+        /// The balance that remains after the payer's higher-priority transactions.
         left: U256,
-        /// The most that this one can cost.
+        /// The maximum fee of the refused transaction.
         required: U256,
     },
-    /// The pool is full of better ones.
+    /// The pool is full, and the transaction's priority fee is too low to evict another transaction.
     #[error("Tx does not meet minimum priority fee. Required: {required}, got: {offered}")]
     Full {
-        /// The priority fee that would replace the worst.
+        /// The priority fee needed to evict the lowest-priority transaction.
         required: u128,
-        /// This one's.
+        /// The priority fee of the new transaction.
         offered: u128,
     },
 }
 
-/// Why this replica cannot tell now. It says nothing of a transaction.
+/// An error that keeps this replica's pool from handling a request right now. It does not mean that a transaction is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum PoolError {
-    /// There is no state to judge by.
+    /// The replica has not yet synced with L1, so it has no current state to validate against.
     #[error("L1 is not read up to its head yet")]
     NotSynced,
-    /// No space, no rights, or another process has the directory.
+    /// The pool's database failed, for example because the disk is full, permissions are missing, or another process has locked
+    /// the directory.
     #[error("the pool's store at {} cannot be used: {source}", .path.display())]
-    Store {
-        /// The directory.
-        path: PathBuf,
-        /// RocksDB's reason.
-        source: rocksdb::Error,
-    },
-    /// The chain cannot be read.
+    Store { path: PathBuf, source: rocksdb::Error },
+    /// Reading the chain from the archiver failed.
     #[error(transparent)]
     Archiver(#[from] ollin_archiver::ArchiverError),
-    /// The state cannot be read.
+    /// Reading the world state failed.
     #[error(transparent)]
     State(#[from] ollin_world_state::ReadError),
-    /// The price of gas cannot be read.
+    /// Reading the gas price from L1 failed.
     #[error(transparent)]
     L1(#[from] ollin_l1::L1Error),
-    /// A body is neither here nor with a replica that answers.
+    /// Neither this replica nor any reachable replica has the transaction's body.
     #[error("no replica has transaction {0}")]
     Missing(TxHash),
-    /// It is in this pool, from which no block is built.
+    /// The transaction is only in this follower's pool, because no other replica accepted it. Followers build no blocks, so the
+    /// wallet should send it again.
     #[error("This replica could hand the tx to no other: send it again, or to another replica")]
     NotHandedOver,
-    /// The process is ending.
+    /// A blocking task was interrupted because the process is shutting down.
     #[error("the work was interrupted: {0}")]
     Interrupted(#[from] tokio::task::JoinError),
 }

@@ -1,4 +1,4 @@
-//! The task that keeps this pool like those of the other replicas, and in line with the chain.
+//! The background task that keeps this replica's pool in sync with the other replicas' pools and with the chain.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -21,16 +21,17 @@ use crate::mempool::{Mempool, read_body};
 use crate::message::{Bodies, POOL, Request};
 use crate::pool::Pool;
 
-/// Pause between two comparisons with the other pools.
+/// The interval between two comparisons with the other replicas' pools.
 const COMPARE_EVERY: Duration = Duration::from_secs(1);
-/// After so many of them, and after each block, what was refused here gets another try: there may be room, or its anchor may have come.
+/// The number of pool comparisons after which refused transactions are fetched and tried again. A new block also triggers a
+/// retry. By then the pool may have space, or a missing anchor block may have arrived.
 const COMPARISONS_UNTIL_RETRY: usize = 10;
-/// Questions that are answered at once.
+/// The maximum number of requests from other replicas that are handled concurrently.
 const ANSWERING: usize = 16;
-/// Characters of another replica's reason that are kept.
+/// The maximum number of characters kept from the failure reason that another replica reports for a transaction.
 const REASON_CHARS: usize = 200;
 
-/// The background work of a [`Mempool`].
+/// The background task of a [`Mempool`]. It serves the other replicas' requests, compares pools with them, and follows the chain.
 pub struct Exchange {
     mempool: Mempool,
     questions: mpsc::Receiver<Question>,
@@ -38,14 +39,15 @@ pub struct Exchange {
 }
 
 impl Exchange {
-    /// Connects a pool to those of the other replicas. Nothing moves between them unless the exchange runs.
+    /// Connects a pool to the other replicas' pools, and returns its handle and background task. The task must run for the pools
+    /// to stay in sync.
     pub fn connect(pool: Pool, log: &SigningLog) -> (Mempool, Self) {
         let ((link, questions), (failed, failures)) = (log.link(POOL), mpsc::channel(4));
         let mempool = Mempool::new(pool, link, log.role(), failed);
         (mempool.clone(), Self { mempool, questions, failures })
     }
 
-    /// Works until `shutdown`.
+    /// Runs the background work until `shutdown` is cancelled.
     pub async fn run(self, shutdown: CancellationToken) {
         let Self { mempool, questions, failures } = self;
         tokio::select! {
@@ -60,10 +62,12 @@ impl Exchange {
 
 async fn serve(mempool: &Mempool, mut questions: mpsc::Receiver<Question>) {
     let serve_one = |Question { from, bytes, reply }| async move {
-        let Some(request) = POOL.decode(&bytes) else { return tracing::debug!(%from, "another pool is not understood") };
+        let Some(request) = POOL.decode(&bytes) else {
+            return tracing::debug!(%from, "cannot decode a pool request from another replica");
+        };
         match answer(mempool, from, request).await {
             Ok(answer) => drop(reply.send(answer)),
-            Err(error) => tracing::debug!(%from, %error, "another pool gets no answer"),
+            Err(error) => tracing::debug!(%from, %error, "cannot serve a pool request from another replica"),
         }
     };
     stream::poll_fn(|context| questions.poll_recv(context)).for_each_concurrent(ANSWERING, serve_one).await;
@@ -78,7 +82,7 @@ async fn answer(mempool: &Mempool, from: ReplicaId, request: Request) -> Result<
             mempool.await_anchor(&tx).await;
             Ok(POOL.encode(&take(mempool, tx).await?))
         }
-        // A replica that has lost L1 still counts as pending what the others have long mined.
+        // A replica that is behind L1 reports no transactions, because its pending transactions may have been mined long ago.
         Request::Pending if !mempool.pool().is_current() => Ok(POOL.encode(&Vec::<TxHash>::new())),
         Request::Pending => mempool.blocking(|pool| Ok(POOL.encode(&pool.pending()))).await,
         Request::Bodies(hashes) => {
@@ -98,10 +102,11 @@ async fn answer(mempool: &Mempool, from: ReplicaId, request: Request) -> Result<
 async fn take(mempool: &Mempool, tx: CheckedTx) -> Result<bool, PoolError> {
     let hash = tx.hash;
     let added = mempool.blocking(move |pool| pool.add(&tx, Source::Replica)).await?;
-    Ok(added.inspect_err(|refusal| tracing::debug!(%hash, %refusal, "another replica's transaction is not taken")).is_ok())
+    Ok(added.inspect_err(|refusal| tracing::debug!(%hash, %refusal, "refused a transaction from another replica")).is_ok())
 }
 
-/// Fetches what waits elsewhere and not here. A replica that was away would else never hear of it, and the next kill would lose it.
+/// Periodically fetches the transactions that are pending on other replicas but missing here. Otherwise a replica that was down
+/// would never get them, and another crash could lose them.
 async fn compare(mempool: &Mempool) {
     drop(mempool.pool().archiver.view().wait_for(|view| view.synced_at.is_some()).await);
     let tip = || mempool.pool().archiver.view().borrow().tips.proposed;
@@ -113,7 +118,7 @@ async fn compare(mempool: &Mempool) {
             }
             for replica in mempool.link.replicas() {
                 if let Err(error) = compare_with(mempool, replica, &mut tried).await {
-                    tracing::debug!(%replica, %error, "the pools are not compared");
+                    tracing::debug!(%replica, %error, "cannot compare pools with another replica");
                 }
             }
             tokio::time::sleep(COMPARE_EVERY).await;
@@ -125,7 +130,7 @@ async fn compare_with(mempool: &Mempool, replica: ReplicaId, tried: &mut BTreeSe
     let mut lacking: Vec<TxHash> = mempool.ask(replica, &Request::Pending).await.unwrap_or_default();
     lacking.truncate(MAX_PENDING);
     lacking.retain(|hash| !tried.contains(hash) && !mempool.pool().index.read().has_admitted(*hash));
-    // A replica of an earlier release, or one that is a block behind, lists mined transactions too.
+    // Mined transactions are filtered out, because a replica that runs an earlier release or is a block behind lists them too.
     let split = move |pool: &Pool| {
         let (mut mined, mut unknown) = (Vec::new(), Vec::new());
         for hash in lacking {
@@ -148,7 +153,7 @@ async fn follow(mempool: &Mempool) {
     while view.changed().await.is_ok() {
         let failure = mempool.blocking(Pool::follow).await.err().filter(|error| !matches!(error, PoolError::NotSynced));
         if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
-            tracing::warn!(%error, "the pool does not follow the chain");
+            tracing::warn!(%error, "cannot update the pool to match the chain");
         }
         was_failing = failure.is_some();
     }
@@ -156,11 +161,11 @@ async fn follow(mempool: &Mempool) {
 
 async fn drop_failed(mempool: &Mempool, mut failures: mpsc::Receiver<Vec<(TxHash, String)>>) {
     while let Some(failed) = failures.recv().await {
-        // The others first: what they still had would come back with the next comparison.
+        // The other replicas drop the transactions first. Otherwise the next pool comparison would fetch them back.
         let request = Request::Failed(failed.clone());
         join_all(mempool.link.replicas().into_iter().map(|replica| mempool.ask::<()>(replica, &request))).await;
         if let Err(error) = mempool.blocking(|pool| pool.fail(failed)).await {
-            tracing::warn!(%error, "transactions that failed are not dropped");
+            tracing::warn!(%error, "cannot drop failed transactions from the pool");
         }
     }
 }

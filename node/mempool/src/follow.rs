@@ -1,6 +1,8 @@
-//! Keeps the pool in line with the chain: what was mined, what came back, and what can no longer be mined.
+//! Updates the pool when the chain changes. It marks transactions as mined, restores those whose block was removed, and drops
+//! those that can no longer be mined.
 //!
-//! Only the transactions that new or lost blocks touch are judged again. All of them are judged after a start, a reorg on L1, or a long gap.
+//! Normally only the transactions affected by added or removed blocks are checked again. After startup, an L1 reorg or a long
+//! gap, all transactions are checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,19 +21,20 @@ use crate::error::PoolError;
 use crate::index::{Change, Index};
 use crate::pool::{Pool, Present};
 
-/// Most new blocks whose effects are read. After a longer gap it is cheaper to judge every transaction.
+/// The maximum number of new blocks whose effects are read in one update. After a longer gap, checking every transaction is
+/// cheaper.
 const MAX_NEW_BLOCKS: u64 = 64;
 
-/// The chain with which the pool was last brought in line.
+/// The chain position at which the pool was last updated.
 #[derive(Debug)]
 pub(crate) struct Followed {
     tip: BlockId,
-    /// The last block of that chain that L1 held.
+    /// The last block of that chain that was on L1.
     base: BlockId,
-    /// The blocks after `base`.
+    /// The proposed blocks after `base`, which were not yet on L1.
     proposed: Proposed,
     slot: Slot,
-    /// Transactions that have become pending without being judged at this tip.
+    /// The transactions that became pending without being validated against `tip`.
     unjudged: BTreeSet<TxHash>,
 }
 
@@ -41,13 +44,13 @@ struct BlockId {
     hash: Fr,
 }
 
-/// The part of the pool that has to be checked again.
+/// The transactions and balances that must be checked again after the chain has changed.
 #[derive(Debug, Default)]
 struct Touched {
     transactions: BTreeSet<TxHash>,
-    /// Slots of the public data tree, among which are the balances that may have changed.
+    /// The storage slots that may have changed in the public data tree. Some of them hold fee payers' balances.
     slots: BTreeSet<Fr>,
-    /// The last block that the followed chain and the present one are known to share.
+    /// The last block that the previous chain and the current chain are known to share.
     common: BlockNumber,
 }
 
@@ -59,7 +62,8 @@ impl Followed {
         Ok(Self { tip, base, proposed: present.proposed.clone(), slot: present.slot, unjudged: BTreeSet::new() })
     }
 
-    /// Notes that a transaction has become pending. `judged_on` is the state that has validated it, if any has.
+    /// Records that a transaction became pending. Unless it was validated against the current tip, the next update checks it
+    /// again. `judged_on` is the state that it was validated against, if any.
     pub(crate) fn note_pending(&mut self, hash: TxHash, judged_on: Option<&View>) {
         if judged_on.is_none_or(|state| BlockId::of(state, state.block()).ok() != Some(self.tip)) {
             self.unjudged.insert(hash);
@@ -93,16 +97,16 @@ impl Touched {
 }
 
 impl Pool {
-    /// Brings the pool in line with the chain.
+    /// Updates the pool to match the current chain.
     ///
     /// # Errors
-    /// [`PoolError`]; the next call does what is left.
+    /// [`PoolError`]. The next call completes the remaining work.
     pub fn follow(&self) -> Result<(), PoolError> {
         let slot = self.follow_admitted()?;
         self.follow_held(slot)
     }
 
-    /// Follows the chain with the pending and the mined transactions, and returns the slot that is open on L1.
+    /// Updates the pending and mined transactions to match the chain, and returns the slot that is open on L1.
     fn follow_admitted(&self) -> Result<Slot, PoolError> {
         let (mut index, mut followed) = (self.index.upgradable_read(), self.followed.lock());
         let present = self.present(GasFees::default())?;
@@ -110,7 +114,7 @@ impl Pool {
         if followed.as_ref().is_some_and(|before| (before.tip, before.slot) == (now.tip, now.slot)) {
             return Ok(present.slot);
         }
-        // It is taken out, so that everything is judged after an error.
+        // The previous position is taken out of `followed`, so that after an error the next call checks every transaction.
         let touched = followed.take().map(|before| self.touched_since(before, &index, &present)).transpose()?.flatten();
         let Touched { transactions, mut slots, common } = touched.unwrap_or_else(|| Touched::everything(&index));
 
@@ -132,7 +136,8 @@ impl Pool {
         Ok(present.slot)
     }
 
-    /// Finds what the chain may have changed since `before`. Returns `None` if that cannot be told from a few blocks.
+    /// Finds the transactions and storage slots affected by chain changes since `before`. Returns `None` if reading a few blocks
+    /// is not enough to determine them.
     fn touched_since(&self, before: Followed, index: &Index, present: &Present) -> Result<Option<Touched>, PoolError> {
         let (state, mut touched) = (&present.state, Touched { transactions: before.unjudged, ..Touched::default() });
         if before.tip.is_in(state)? {
@@ -147,13 +152,13 @@ impl Pool {
             return Ok(None);
         }
         for number in (touched.common.get()..state.block().get()).map(|parent| BlockNumber::new(parent + 1)) {
-            // The archiver may have gone on to another chain since `present` was read.
+            // The archiver may have switched to another chain since `present` was read.
             let Some(block) = self.archiver.block(number)? else { return Ok(None) };
             let is_present = BlockId { number, hash: block.hash }.is_in(state)?;
             let Some(effects) = self.archiver.effects(&block)?.filter(|_| is_present) else { return Ok(None) };
             touched.add(&effects, index);
         }
-        // Only an anchor of the slot that was open, or of the blocks that were only proposed, can be missing now.
+        // An anchor block can have disappeared only if it was in the previously open slot, or was proposed but not yet on L1.
         let oldest_doubtful =
             before.proposed.last().map_or(before.slot, |last| last.record.header.global_variables.slot.min(before.slot));
         let mut has_anchor = BTreeMap::new();
@@ -169,21 +174,23 @@ impl Pool {
         Ok(Some(touched))
     }
 
-    /// Returns the change that the chain has caused for a transaction, or `None` if it can still be mined.
+    /// Determines whether the chain has mined or invalidated a transaction. Returns `None` if it can still be mined.
     fn fate(&self, entry: &Entry, present: &Present) -> Result<Option<Change>, PoolError> {
         let dropped = |reason: Invalid| Ok(Some(Change::Dropped(entry.hash, reason.to_string())));
-        // By the blocks of `present`: one may have gone since, and the transaction would meet its own nullifiers.
+        // The proposed blocks are taken from the `present` snapshot. The archiver may have removed a block since, and the
+        // transaction would then seem to conflict with its own nullifiers.
         if let Some(place) = present.proposed.place_of(entry.hash) {
             return Ok(Some(Change::Mined(entry.hash, place.block)));
         }
         if let Some(block) = self.archiver.block_of(entry.hash)? {
-            // A block that came meanwhile is the next call's, which then knows whether it is still there.
+            // A block newer than the snapshot is left to the next call, which can check whether the block is still in the chain.
             return Ok((block <= present.state.block()).then_some(Change::Mined(entry.hash, block)));
         }
         if present.conditions.has_expired(entry.expiry) {
             return dropped(Invalid::Expired);
         }
-        // While its slot lasts, a block that a reorg took is published again.
+        // A missing anchor counts only after its slot has ended, because until then a block removed by a reorg is published
+        // again.
         if present.slot > entry.anchor_slot && present.state.find(Tree::Archive, entry.anchor)?.is_none() {
             return dropped(Invalid::UnknownAnchor);
         }
@@ -195,7 +202,8 @@ impl Pool {
         Ok(None)
     }
 
-    /// Decides on a transaction whose block is gone. One that was only fetched for a stranger's block has not passed admission.
+    /// Decides whether a transaction whose block was removed becomes pending or is dropped. It is checked again because it may
+    /// have been fetched for another proposer's block without passing admission.
     fn back_from_block(&self, entry: &Entry) -> Change {
         let Some(tx) = self.bytes(entry.hash).and_then(|bytes| Tx::from_bytes(&bytes).ok()) else {
             return Change::Pending(entry.clone());
@@ -207,7 +215,8 @@ impl Pool {
     }
 }
 
-/// Drops what the payers whose balances lie in `slots` can no longer pay.
+/// Returns changes that drop the transactions that their payers can no longer afford. Only payers whose balance is stored in
+/// `slots` are checked.
 fn unpayable(index: &Index, slots: &BTreeSet<Fr>, state: &View) -> Result<Vec<Change>, PoolError> {
     let mut changes = Vec::new();
     for (slot, payer) in slots.iter().filter_map(|slot| index.pending().balance_slots().get_key_value(slot)) {

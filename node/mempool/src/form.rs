@@ -1,4 +1,4 @@
-//! The validators that need no state: whether a transaction is for this chain, and its parts belong together.
+//! Stateless validation of transactions. It checks that a transaction is for this chain and that its parts are consistent.
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/msg_validators/tx_validator`.
 
@@ -10,27 +10,28 @@ use ollin_protocol::tx::{
     Calldata, ContractClass, ContractInstance, KernelEnd, MAX_TX_BYTES, PROTOCOL_CONTRACTS_HASH, Tx, TxError, VK_TREE_ROOT,
 };
 
-/// Fields of calldata over all public calls (`MAX_FR_CALLDATA_TO_ALL_ENQUEUED_CALLS`).
+/// The maximum number of calldata fields across all public calls of a transaction (`MAX_FR_CALLDATA_TO_ALL_ENQUEUED_CALLS`).
 const MAX_CALLDATA_FIELDS: usize = 16_000;
 
-/// The chain that transactions must be made for.
+/// The stateless transaction validator. It holds the chain id and rollup version that transactions must be made for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 pub(crate) struct Form {
     pub(crate) chain_id: u64,
     pub(crate) rollup_version: u64,
 }
 
-/// A transaction from a peer or another replica that has the right hash and form. Only [`crate::Pool::check_body`] makes one.
+/// A transaction from a peer or another replica whose hash and form have been verified. Outside this crate, only
+/// [`crate::Pool::check_body`] creates this type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckedTx(Tx);
 
-/// The reason why a peer's or another replica's bytes are no transaction of this chain.
+/// The reason why bytes from a peer or another replica are not a well-formed transaction for this chain.
 #[derive(Debug, thiserror::Error)]
 pub enum BadBody {
-    /// The bytes cannot be read.
+    /// The bytes cannot be decoded as a transaction.
     #[error(transparent)]
     Bytes(#[from] TxError),
-    /// The hash is wrong, or the parts do not belong together.
+    /// The transaction's hash is wrong, or it fails another stateless check.
     #[error("{0}")]
     Invalid(Reasons),
 }
@@ -50,7 +51,8 @@ impl Deref for CheckedTx {
 }
 
 impl Form {
-    /// What is wrong with a transaction whose hash was computed here.
+    /// Runs the stateless checks and returns all failures. The hash is not checked, so this replica must have computed or
+    /// verified it.
     pub(crate) fn check(self, tx: &Tx) -> Reasons {
         let constants = &tx.data.constants;
         let reasons = [
@@ -66,7 +68,7 @@ impl Form {
         reasons.into_iter().flatten().collect()
     }
 
-    /// Reads what another replica sent, whose hash is only claimed.
+    /// Decodes a transaction from another replica, and verifies its hash and form.
     pub(crate) fn read(self, bytes: &[u8]) -> Result<CheckedTx, BadBody> {
         if bytes.len() > MAX_TX_BYTES {
             return Err(BadBody::Invalid(Invalid::TooLarge.into()));
@@ -74,7 +76,8 @@ impl Form {
         self.check_claimed(Tx::from_bytes(bytes)?)
     }
 
-    /// Checks a transaction whose hash is only claimed. Every one that is not a wallet's passes here, so this is the place for its proof.
+    /// Verifies the hash and form of a transaction that states its own hash. Every transaction that does not come from a wallet
+    /// passes through here, so proof verification belongs here.
     pub(crate) fn check_claimed(self, tx: Tx) -> Result<CheckedTx, BadBody> {
         if tx.data.tx_hash() != tx.hash {
             return Err(BadBody::Invalid(Invalid::Hash.into()));
@@ -101,7 +104,7 @@ fn calldata(tx: &Tx) -> Option<Invalid> {
     if tx.calldata.iter().map(|calldata| calldata.values.len()).sum::<usize>() > MAX_CALLDATA_FIELDS {
         return Some(Invalid::CalldataTooLarge);
     }
-    // Each once: 65 calls may all name the longest.
+    // Each calldata is hashed only once, because all 65 calls could refer to the longest calldata.
     hashes.sort_unstable();
     hashes.dedup();
     hashes.into_iter().any(|hash| Calldata::new(tx.calldata_of(hash).to_vec()).hash != hash).then_some(Invalid::Calldata)

@@ -1,4 +1,5 @@
-//! Transactions that were fetched for a proposed block. They bypass admission, so they are kept apart until L1 has their block.
+//! Stores *held* transactions, which were fetched for a proposed block. They bypass admission, so they are kept apart from
+//! pending transactions until their block is on L1.
 
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::Slot;
@@ -10,13 +11,13 @@ use crate::index::{Change, Source};
 use crate::pool::{Pool, now_ms};
 
 impl Pool {
-    /// Keeps the transactions that a block of `slot` lists from being pushed out or dropped until that slot is over.
+    /// Protects the transactions that a block of `slot` lists from being evicted or dropped until that slot is over.
     pub fn reserve(&self, slot: Slot, listed: &[TxHash]) {
         let mut index = self.index.write();
         listed.iter().for_each(|hash| index.protect(*hash, slot));
     }
 
-    /// Holds transactions for a block of `slot`. Those beyond the limit of a slot are left out.
+    /// Stores transactions for a block of `slot` without running admission. Transactions beyond the per-slot limit are skipped.
     ///
     /// # Errors
     /// [`PoolError::Store`].
@@ -27,7 +28,8 @@ impl Pool {
         self.change(&mut index, new.iter().map(|tx| Change::Held(Entry::of(tx, now_ms()), slot)).collect(), &new)
     }
 
-    /// Marks the held transactions that L1 has as mined. Those whose slot lies before `open` pass admission or go.
+    /// Updates the transactions that are held for proposed blocks. Those that reached L1 are marked as mined. Those whose slot is
+    /// before `open` and that are in no block must pass admission, or are removed.
     pub(crate) fn follow_held(&self, open: Slot) -> Result<(), PoolError> {
         let held: Vec<(TxHash, Slot)> = self.index.read().held().collect();
         let on_l1 = self.archiver.view().borrow().tips.checkpointed.block;
@@ -43,7 +45,8 @@ impl Pool {
                 Some(_) | None => continue,
             };
             let mut index = self.index.upgradable_read();
-            // It may have been admitted meanwhile, or listed by a later block.
+            // The entry is checked again under the lock, because the transaction may have been admitted or listed by a later
+            // block in the meantime.
             if index.held().any(|held| held == (hash, slot)) {
                 self.change(&mut index, vec![change], &[])?;
             }

@@ -1,4 +1,5 @@
-//! Which transactions the pool holds, and who makes room for whom. No IO and no clock.
+//! The in-memory index of the pool, with the rules for admitting, replacing and evicting transactions. It does no IO and reads no
+//! clock.
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/mem_pools/tx_pool_v2`.
 
@@ -15,107 +16,111 @@ use crate::entry::Entry;
 use crate::error::Refusal;
 use crate::pending::{Pending, Totals};
 
-/// The most that [`PoolConfig::max_pending`] can be.
+/// The highest allowed value of [`PoolConfig::max_pending`].
 pub const MAX_PENDING: usize = 16_384;
-/// Mined transactions whose bodies are kept, where finality does not come. Official nodes ask for those of two unproven epochs, which
-/// are 4,608 on mainnet, and charge the committee with withholding if any is missing.
+/// The maximum number of mined transactions whose bodies are kept while finality is delayed. Official nodes request the bodies of
+/// two unproven epochs (4,608 on mainnet), and accuse the committee of withholding data if any is missing.
 const MAX_MINED: usize = 8_192;
-/// The part of a full pool that small transactions without public calls may keep, whatever others offer. A transaction that fails never
-/// pays the priority fee that it offers, so it could otherwise fill the pool for free.
+/// The percentage of a full pool that is reserved for small transactions without public calls, whatever fees others offer. A
+/// failing transaction never pays the priority fee that it offers, so such transactions could otherwise fill the pool for free.
 const PLAIN_PERCENT: usize = 25;
-/// Dropped transactions whose reasons are remembered.
+/// The maximum number of dropped transactions for which the reason is remembered.
 const MAX_DROPPED: usize = 4_096;
 
-/// The pool's settings. Replicas should agree on them, or they keep different transactions.
+/// The pool's settings. All replicas should use the same values, or their pools will contain different transactions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolConfig {
-    /// Whether transactions are taken at all.
+    /// True if the pool accepts transactions.
     pub is_open: bool,
-    /// How many may wait.
+    /// The maximum number of pending transactions.
     pub max_pending: usize,
-    /// How long one waits before a block takes it: by then the others have it too.
+    /// The minimum time that a transaction waits before it goes into a block, so that other nodes have received it by then.
     pub min_age: Duration,
-    /// By how many percent a wallet must outbid a transaction to replace it.
+    /// The percentage by which a wallet must raise the priority fee to replace a pending transaction.
     pub price_bump_percent: u64,
-    /// The functions that may run in setup.
+    /// The public functions that a transaction may call in its setup phase.
     pub allow_list: AllowList,
     /// The operator's limits for blocks.
     pub limits: ValidatorLimits,
 }
 
-/// What waits.
+/// Statistics about the pending transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PoolSummary {
-    /// Transactions.
+    /// The number of pending transactions.
     pub pending: usize,
-    /// Their bytes.
+    /// The total size of the pending transactions, in bytes.
     pub bytes: usize,
-    /// When the oldest came, in milliseconds since the Unix epoch.
+    /// The arrival time of the oldest pending transaction, in milliseconds since the Unix epoch.
     pub oldest_received_ms: Option<u64>,
 }
 
-/// What the pool knows of a hash.
+/// The status of a transaction hash in the pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// The pool has the body: pending, held for a block, or mined and not final.
+    /// The pool has the transaction's body. The transaction is pending, held for a block, or mined but not yet final.
     Held,
-    /// It had it, and dropped it for this reason.
+    /// The pool dropped the transaction for the given reason.
     Dropped(String),
-    /// Nothing.
+    /// The pool has no record of the transaction.
     Unknown,
 }
 
-/// A pending transaction, with what a proposer needs to know before it reads the body.
+/// A summary of a pending transaction, which lets a proposer select it without loading its body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
     /// The transaction's hash.
     pub hash: TxHash,
-    /// The account that pays its fee.
+    /// The account that pays the transaction's fee.
     pub payer: Fr,
-    /// The cost of its private part.
+    /// The minimum cost of the transaction in a block, which is the cost of its private part.
     pub cost: LeastCost,
-    /// The time of its arrival, in milliseconds since the Unix epoch.
+    /// The transaction's arrival time, in milliseconds since the Unix epoch.
     pub received_ms: u64,
 }
 
-/// Who brings a transaction.
+/// The origin of a transaction, which determines the rule for replacing a conflicting transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
-    /// It must outbid by the price bump.
+    /// The transaction came from a wallet. To replace another transaction, it must raise the priority fee by
+    /// `price_bump_percent`.
     Wallet,
-    /// Priority alone decides: else two replicas that took rivals would each keep their own for ever.
+    /// The transaction came from another replica or a peer, and any higher priority is enough to replace a conflicting
+    /// transaction. Otherwise two replicas with conflicting transactions would each keep their own forever.
     Replica,
 }
 
-/// What happens to one transaction.
+/// A change to the status of one transaction in the pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// It waits, for the first time or again.
+    /// The transaction becomes pending, for the first time or after its block was removed.
     Pending(Entry),
     /// The transaction is kept for a block of this slot, without having passed admission.
     Held(Entry, Slot),
     Mined(TxHash, BlockNumber),
     Dropped(TxHash, String),
-    /// Mined or held, and not needed any more.
+    /// The transaction was mined or held, and is deleted because it is no longer needed.
     Settled(TxHash),
 }
 
-/// The entries of a pool.
+/// The in-memory state of the pool: its pending, mined, held and recently dropped transactions.
 #[derive(Debug, Default)]
 pub(crate) struct Index {
     pending: Pending,
     mined: BTreeMap<TxHash, (BlockNumber, Entry)>,
-    /// Fetched for a block of that slot, which L1 does not hold yet. These count against no limit of the pool.
+    /// The transactions fetched for a block that is not yet on L1, each with the block's slot. They do not count towards the
+    /// limit on pending transactions.
     held: BTreeMap<TxHash, (Slot, Entry)>,
-    /// Named in a draft or in a proposal of that slot.
+    /// The transactions that must not be evicted because a draft or proposal lists them, each with the slot of that block.
     protected: BTreeMap<TxHash, Slot>,
     dropped: VecDeque<(TxHash, String)>,
-    /// Payers whose balance may have ceased to cover their transactions, although it has not changed.
+    /// The fee payers whose balance may no longer cover their pending transactions, even though the balance itself has not
+    /// changed.
     payers_to_check: BTreeSet<Fr>,
 }
 
 impl Default for PoolConfig {
-    /// The official defaults.
+    /// Returns the official node's default settings.
     fn default() -> Self {
         Self {
             is_open: true,
@@ -129,7 +134,7 @@ impl Default for PoolConfig {
 }
 
 impl PoolConfig {
-    /// `Err` has the priority fee that it would take.
+    /// Checks whether `new` pays enough to replace `old`. The error holds the priority fee that would be enough.
     fn outbids(&self, new: &Entry, old: &Entry, source: Source) -> Result<(), u128> {
         let bump = old.priority_fee.saturating_mul(self.price_bump_percent.into()) / 100;
         let required = old.priority_fee.saturating_add(bump.max(1));
@@ -139,7 +144,7 @@ impl PoolConfig {
 }
 
 impl Index {
-    /// What it takes to admit a valid transaction whose payer owns `balance`.
+    /// Computes the changes that admit a valid transaction, including any evictions. `balance` is the balance of its fee payer.
     pub(crate) fn admit(&self, new: Entry, source: Source, balance: Fr, config: &PoolConfig) -> Result<Vec<Change>, Refusal> {
         let (offered, mut out) = (new.priority_fee, BTreeMap::new());
         for rival in new.nullifiers.iter().flat_map(|nullifier| self.pending.spending(*nullifier)) {
@@ -159,7 +164,8 @@ impl Index {
         Ok(out.into_iter().map(|(hash, reason)| Change::Dropped(hash, reason)).chain([Change::Pending(new)]).collect())
     }
 
-    /// Returns the transaction that has to go, with the reason, if the pool is full although `leaving` go.
+    /// Picks a transaction to evict for `new`, with the reason, if the pool is still full after removing `leaving`. Fails if
+    /// `new` pays too little to evict it.
     fn make_room(
         &self,
         new: &Entry,
@@ -186,12 +192,12 @@ impl Index {
         Ok(Some((worst.hash, "The pool is full of txs with a higher priority fee".to_owned())))
     }
 
-    /// Returns the transactions of a payer that `balance` does not cover, when the better ones are paid first.
+    /// Returns the payer's pending transactions that `balance` does not cover when they are paid in order of priority.
     pub(crate) fn uncovered(&self, payer: Fr, balance: Fr) -> Vec<(TxHash, Refusal)> {
         self.uncovered_among(self.pending.of_payer(payer), self.pending.totals(payer), balance)
     }
 
-    /// Does the same as [`Self::uncovered`] for the payer of `new`, as if `new` had come and `leaving` had gone.
+    /// Returns the same as [`Self::uncovered`] for the payer of `new`, assuming that `new` is added and `leaving` is removed.
     fn uncovered_with(&self, new: &Entry, leaving: &BTreeMap<TxHash, String>, balance: Fr) -> Vec<(TxHash, Refusal)> {
         let left = leaving.keys().filter_map(|hash| self.pending.get(*hash)).filter(|old| old.payer == new.payer);
         let totals = left.fold(self.pending.totals(new.payer), Totals::minus).plus(new);
@@ -200,7 +206,8 @@ impl Index {
         self.uncovered_among(staying().take_while(is_worse).chain([new]).chain(staying().skip_while(is_worse)), totals, balance)
     }
 
-    /// Looks only at the worst entries, until the balance covers all the rest. Drafted transactions are always paid first.
+    /// Returns the entries that `balance` does not cover. It examines entries from the lowest priority upwards, and stops once
+    /// the balance covers all remaining entries. Transactions in a draft are always paid first.
     fn uncovered_among<'a>(
         &self,
         worst_first: impl Iterator<Item = &'a Entry>,
@@ -227,7 +234,8 @@ impl Index {
         uncovered
     }
 
-    /// The mined ones that are final, or the oldest of too many.
+    /// Returns changes that delete mined transactions whose block is final. If more than `MAX_MINED` would remain, the oldest are
+    /// deleted too.
     pub(crate) fn settled(&self, finalized: BlockNumber) -> Vec<Change> {
         let mut mined: Vec<_> = self.mined.iter().map(|(hash, (block, _))| (*block, *hash)).collect();
         mined.sort_unstable();
@@ -238,7 +246,7 @@ impl Index {
     pub(crate) fn apply(&mut self, change: Change) {
         match change {
             Change::Pending(entry) => {
-                // One that comes back from a lost block was not admitted against the present balance.
+                // A transaction that returns from a removed block has not been checked against its payer's current balance.
                 if self.remove(entry.hash).is_some() {
                     self.payers_to_check.insert(entry.payer);
                 }
@@ -267,23 +275,24 @@ impl Index {
         }
     }
 
-    /// Returns how many further transactions may be held for `slot`.
+    /// Returns how many more transactions may be stored for the proposed blocks of `slot`.
     pub(crate) fn room_to_hold(&self, slot: Slot) -> usize {
         MAX_TRANSACTIONS.saturating_sub(self.held().filter(|(_, until)| *until == slot).count())
     }
 
-    /// Returns the held transactions, each with its slot.
+    /// Returns the transactions that are held for proposed blocks, each with its block's slot.
     pub(crate) fn held(&self) -> impl Iterator<Item = (TxHash, Slot)> {
         self.held.iter().map(|(hash, (slot, _))| (*hash, *slot))
     }
 
-    /// Drafts of earlier slots can no longer land.
+    /// Ends the eviction protection for transactions in drafts of slots before `slot`, because those drafts can no longer reach
+    /// L1.
     pub(crate) fn begin_slot(&mut self, slot: Slot) {
         let released = self.protected.extract_if(.., |_, drafted| *drafted < slot);
         self.payers_to_check.extend(released.filter_map(|(hash, _)| Some(self.pending.get(hash)?.payer)));
     }
 
-    /// Returns the payers whose transactions have changed since the last call in a way that their balance may not cover.
+    /// Returns and clears the set of fee payers whose balance must be checked again because their pending transactions changed.
     pub(crate) fn take_payers_to_check(&mut self) -> BTreeSet<Fr> {
         std::mem::take(&mut self.payers_to_check)
     }
@@ -296,7 +305,7 @@ impl Index {
         self.pending.get(hash).is_some()
     }
 
-    /// Tells whether the transaction has passed admission, or is on the chain.
+    /// Checks whether the transaction is pending or mined, as opposed to unknown or merely held for a proposed block.
     pub(crate) fn has_admitted(&self, hash: TxHash) -> bool {
         self.is_pending(hash) || self.mined.contains_key(&hash)
     }
@@ -322,12 +331,12 @@ impl Index {
         self.mined.values().filter(move |(mined_in, _)| *mined_in > block).map(|(_, entry)| entry)
     }
 
-    /// Returns the hashes of the pending transactions, the best first.
+    /// Returns the hashes of the pending transactions, highest priority first.
     pub(crate) fn best(&self) -> Vec<TxHash> {
         self.pending.worst_first().rev().map(|entry| entry.hash).collect()
     }
 
-    /// Returns the pending transactions that are `wanted`, the best first.
+    /// Returns the pending transactions that match `wanted`, highest priority first.
     pub(crate) fn candidates(&self, wanted: impl Fn(&Entry) -> bool) -> impl Iterator<Item = Candidate> {
         self.pending.worst_first().rev().filter(move |entry| wanted(entry)).map(|entry| Candidate {
             hash: entry.hash,
@@ -347,7 +356,7 @@ impl Index {
 
     fn remove(&mut self, hash: TxHash) -> Option<Entry> {
         let pending = self.pending.remove(hash);
-        // Its claim from L1 may have paid for others.
+        // The removed transaction may have claimed fee juice from L1 that paid for the payer's other transactions.
         self.payers_to_check.extend(pending.iter().filter(|entry| !entry.claimed.is_zero()).map(|entry| entry.payer));
         pending.or_else(|| Some(self.mined.remove(&hash)?.1)).or_else(|| Some(self.held.remove(&hash)?.1))
     }

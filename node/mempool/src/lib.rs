@@ -1,18 +1,28 @@
-//! The transactions that wait for a block, the same on every full replica.
+//! The transaction pool. It stores the transactions that wait for a block, and keeps them the same on every full replica.
 //!
-//! - [`Mempool`]: takes a wallet's transaction and hands it to the other replicas before it answers; fetches bodies that are lacking.
-//! - [`Exchange`]: the task that answers the others, compares with them, and follows the chain.
-//! - [`Pool`]: this replica's own, on disk. `index` has its rules, which are those of official nodes.
+//! A wallet's transaction goes through these steps:
+//!
+//! 1. [`Mempool`] receives it and passes it to this replica's [`Pool`].
+//! 2. The pool validates it, applies the official node's replacement and eviction rules (the `index` module), and writes it to
+//!    disk.
+//! 3. [`Mempool`] offers it to the other replicas before responding to the wallet. On each of them, the [`Exchange`] task adds it
+//!    to the local pool.
+//! 4. A proposer finds it among the pool's [`Candidate`]s and puts it into a block.
+//! 5. The [`Exchange`] task follows the chain, marks the transaction as mined, and deletes it once its block is final.
+//!
+//! [`Exchange`] also compares the replicas' pools periodically, and [`Mempool`] fetches the transaction bodies that a block needs
+//! from other replicas.
 //!
 //! Invariants:
-//! - nothing enters on another replica's word: its hash and form are checked here;
-//! - a transaction in a draft is not pushed out before its slot is over;
-//! - a transaction that was fetched for a block is *held*: it is served and executed, and never enters a block of ours unless it passes
-//!   admission after that block's slot;
-//! - a mined one comes back if its block leaves the chain before it is final;
-//! - number and size of everything kept are bounded.
+//! - A transaction from another replica is not trusted. Its hash and form are checked again here.
+//! - A transaction in a draft is not evicted before the draft's slot is over.
+//! - A transaction that was fetched for a block is *held*. It can be served to peers and executed, but this cluster includes it
+//!   in a block of its own only if it passes admission after that block's slot.
+//! - A mined transaction returns to the pool if its block leaves the chain before it is final.
+//! - Everything that the pool stores is bounded in number and size.
 //!
-//! Proofs are not checked: that is what official nodes do on the `local` network, the only one that this version joins.
+//! Proofs are not checked. Official nodes do not check them either on the `local` network, which is the only network that this
+//! version joins.
 
 mod entry;
 mod error;

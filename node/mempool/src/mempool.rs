@@ -1,4 +1,5 @@
-//! The pool as part of a cluster.
+//! The cluster-wide interface to the pool. It accepts wallets' transactions, replicates them, and fetches missing bodies from
+//! other replicas.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -22,25 +23,29 @@ use crate::form::CheckedTx;
 use crate::message::{BODIES_AT_ONCE, Bodies, POOL, Request};
 use crate::pool::{Pool, Taken};
 
-/// How long a wallet's answer waits for further replicas once one has the transaction. Who takes longer fetches it by itself.
+/// The extra time that the response to a wallet waits for the remaining replicas, once one replica has accepted the transaction.
+/// Slower replicas fetch the transaction later.
 const STRAGGLERS: Duration = Duration::from_millis(100);
-/// How long another replica may take for an answer.
+/// The timeout for a request to another replica, and for reading gas prices from L1.
 const ANSWER: Duration = Duration::from_secs(5);
-/// How long a transaction waits for its anchor: the node that the wallet reads from may have seen L1 a moment sooner.
+/// The longest wait for a transaction's anchor block (the block whose state it read) to arrive. The node that the wallet reads
+/// from may have seen the block slightly earlier.
 const ANCHOR: Duration = Duration::from_secs(2);
-/// Hashes of wallets' transactions that may wait to be gossiped.
+/// The capacity of the channel that passes the hashes of wallets' new transactions to gossip.
 const ANNOUNCEMENTS: usize = 4096;
 
-/// Takes transactions for the whole cluster. Clones are the same one.
+/// A handle to the replicated transaction pool, which accepts transactions for the whole cluster. Clones share the same pool.
 #[derive(Clone)]
 pub struct Mempool {
     pool: Arc<Pool>,
     pub(crate) link: Link,
     role: watch::Receiver<Role>,
     failed: mpsc::Sender<Vec<(TxHash, String)>>,
-    /// Prices of gas, by the L1 block and the time that they were read for. Held while L1 is asked, so that many wallets cost one request.
+    /// A cache of gas prices, keyed by L1 block hash and target timestamp. The lock is held during the L1 request, so that
+    /// concurrent wallets share one request.
     fees: Arc<Mutex<BTreeMap<(B256, u64), GasFees>>>,
-    /// Wallets are judged one at a time: a flood leaves the other cores to the slot.
+    /// A single permit, so that wallets' transactions are validated one at a time. A flood then leaves the other cores free for
+    /// block production.
     wallets: Arc<Semaphore>,
     announcements: broadcast::Sender<TxHash>,
 }
@@ -51,21 +56,23 @@ impl Mempool {
         Self { pool: Arc::new(pool), link, role, failed, fees: Arc::default(), wallets, announcements }
     }
 
-    /// Returns the hashes of the new transactions that wallets send to this replica from now on. Other replicas' are not among them.
+    /// Subscribes to the hashes of new transactions that wallets submit to this replica. Transactions submitted to other replicas
+    /// are not included.
     pub fn announcements(&self) -> broadcast::Receiver<TxHash> {
         self.announcements.subscribe()
     }
 
-    /// This replica's own.
+    /// Returns this replica's local pool.
     pub fn pool(&self) -> &Pool {
         &self.pool
     }
 
-    /// Takes a wallet's transaction, whose hash was computed here, and hands it to the other replicas: whichever of them the wallet asks
-    /// next knows it. The same one twice is no error.
+    /// Adds a wallet's transaction to the pool and replicates it, so that the wallet's next request finds it on any replica. The
+    /// transaction's hash must have been computed by this replica. Sending the same transaction twice is not an error.
     ///
     /// # Errors
-    /// [`PoolError`] if it could not be judged.
+    /// [`PoolError`] if the transaction could not be validated, or if this replica is not the leader and no other replica
+    /// accepted it.
     pub async fn send(&self, tx: Tx) -> Result<Result<(), Refusal>, PoolError> {
         let hash = tx.hash;
         let submit = |pool: &Pool, tx: &Tx, fees| {
@@ -79,30 +86,32 @@ impl Mempool {
         let Ok((newness, Some(offer))) = &taken else { return Ok(taken.map(drop)) };
         let is_handed_over = self.hand_over(offer).await;
         if *newness == Taken::New {
-            // It fails only where p2p is off.
+            // Sending fails only if p2p is disabled, in which case nothing needs to be gossiped.
             drop(self.announcements.send(hash));
         }
-        // A leader may be the last full replica, and needs nobody to land it.
+        // The leader succeeds even without replication, because it may be the only full replica left and can include the
+        // transaction itself.
         if is_handed_over || self.role.borrow().active_term().is_some() { Ok(Ok(())) } else { Err(PoolError::NotHandedOver) }
     }
 
-    /// Whether no other full replica was heard a moment ago.
+    /// Checks whether this replica currently has no contact with any other full replica.
     pub fn is_alone(&self) -> bool {
         self.link.replicas().is_empty()
     }
 
-    /// What the official validators find wrong with a wallet's transaction.
+    /// Validates a wallet's transaction as an official node does, without adding it to the pool. Returns all reasons why it is
+    /// invalid.
     ///
     /// # Errors
-    /// [`PoolError`] if it could not be judged.
+    /// [`PoolError`] if the transaction could not be validated.
     pub async fn check(&self, tx: Tx) -> Result<Reasons, PoolError> {
         self.judge(tx, Pool::check).await
     }
 
-    /// The least that gas costs in the next checkpoint.
+    /// Returns the minimum gas prices for the next checkpoint.
     ///
     /// # Errors
-    /// [`PoolError`] if L1 does not tell.
+    /// [`PoolError`] if the prices cannot be read from L1.
     ///
     /// Source: npm @aztec/sequencer-client 4.1.2, `src/global_variable_builder/global_builder.ts`.
     pub async fn min_fees(&self) -> Result<GasFees, PoolError> {
@@ -111,10 +120,10 @@ impl Mempool {
         self.fees_at(schedule.slot_end(view.tip.slot.unwrap_or_default()).max(next_block)).await
     }
 
-    /// What gas would cost at a time near L1's head.
+    /// Returns the minimum gas prices at `timestamp`, which should be close to the time of the L1 head.
     ///
     /// # Errors
-    /// [`PoolError`] if L1 does not tell.
+    /// [`PoolError`] if the prices cannot be read from L1.
     pub async fn fees_at(&self, timestamp: u64) -> Result<GasFees, PoolError> {
         let read = async {
             let mut known = self.fees.lock().await;
@@ -130,7 +139,8 @@ impl Mempool {
         timeout(ANSWER, read).await.unwrap_or(Err(PoolError::NotSynced))
     }
 
-    /// The bodies of a block, in its order. Those that are not here are asked of all other replicas at once: a dead one costs no time.
+    /// Returns the transactions with these hashes, in the same order. Missing transactions are requested from all other replicas
+    /// concurrently, so a dead replica causes no delay.
     ///
     /// # Errors
     /// [`PoolError::Missing`].
@@ -148,20 +158,21 @@ impl Mempool {
         hashes.iter().map(|hash| found.remove(hash).ok_or(PoolError::Missing(*hash))).collect()
     }
 
-    /// Asks all other replicas once for transactions of a block of `slot`, and holds those that they have.
+    /// Requests transactions from every other replica once, and stores those that arrive for the block of `slot`.
     pub async fn hold_from_replicas(&self, slot: Slot, hashes: Vec<TxHash>) {
         let mut fetched = pin!(self.fetch_from_all(&hashes));
         while let Some(tx) = fetched.next().await {
             if let Err(error) = self.blocking(move |pool| pool.hold(slot, &[tx])).await {
-                tracing::warn!(%slot, %error, "a fetched transaction is not kept");
+                tracing::warn!(%slot, %error, "cannot store a fetched transaction");
             }
         }
     }
 
-    /// Has transactions that failed in a block dropped on every replica, so that a wallet hears the same from each. Returns at once.
+    /// Queues transactions that failed during block building to be dropped on every replica, so that all replicas report the same
+    /// status to wallets. Returns immediately.
     pub fn fail(&self, mut failed: Vec<(TxHash, String)>) {
         failed.truncate(MAX_TRANSACTIONS);
-        // What finds no room fails again in the next block.
+        // If the queue is full, the transactions stay in the pool and are reported again when they fail in the next block.
         if !failed.is_empty() {
             drop(self.failed.try_send(failed));
         }
@@ -175,7 +186,8 @@ impl Mempool {
         stream::select_all(fetches)
     }
 
-    /// Bodies from one replica, checked. It ends where an answer is missing.
+    /// Fetches transactions from one replica in batches, and checks their hash and form. The stream ends at the first request
+    /// that fails.
     pub(crate) fn fetch(&self, replica: ReplicaId, hashes: Vec<TxHash>) -> impl Stream<Item = CheckedTx> + Send {
         let next = move |mut asked: Vec<TxHash>| async move {
             asked.first()?;
@@ -192,10 +204,12 @@ impl Mempool {
 
     pub(crate) async fn ask<T: DeserializeOwned>(&self, replica: ReplicaId, request: &Request) -> Option<T> {
         let answer = self.link.ask(replica, &POOL.encode(request), ANSWER).await;
-        POOL.decode(&answer.inspect_err(|error| tracing::debug!(%replica, %error, "another pool does not answer")).ok()?)
+        POOL.decode(
+            &answer.inspect_err(|error| tracing::debug!(%replica, %error, "a pool request to another replica failed")).ok()?,
+        )
     }
 
-    /// Whether another replica has taken it.
+    /// Offers an encoded transaction to all other replicas, and returns true if at least one replica accepted it.
     async fn hand_over(&self, offer: &[u8]) -> bool {
         let mut answers: FuturesUnordered<_> =
             self.link.replicas().into_iter().map(|replica| self.link.ask(replica, offer, ANSWER)).collect();
@@ -208,13 +222,14 @@ impl Mempool {
         false
     }
 
-    /// Waits a moment if the anchor is later than the tip.
+    /// Waits briefly for the transaction's anchor block, if that block is ahead of the proposed tip.
     pub(crate) async fn await_anchor(&self, tx: &Tx) {
         let (anchor, mut view) = (tx.data.constants.anchor.global_variables.block_number, self.pool.archiver.view());
         drop(timeout(ANCHOR, view.wait_for(|view| view.tips.proposed.block >= anchor)).await);
     }
 
-    /// Runs `work` on a blocking thread. Hashes and disks stay off the runtime's threads, which the log's heartbeats share.
+    /// Runs `work` on a blocking thread. This keeps hashing and disk IO off the async runtime's threads, which also run Raft's
+    /// heartbeats.
     ///
     /// # Errors
     /// The error of `work`, or [`PoolError::Interrupted`].
@@ -242,11 +257,12 @@ impl Mempool {
     }
 }
 
-/// A replica checks what it hands on, so that a bad body tells of a fault there.
+/// Decodes and checks a transaction from another replica. A failure is logged as a warning, because replicas send only checked
+/// transactions, so it indicates a fault on the sender.
 pub(crate) fn read_body(pool: &Pool, replica: ReplicaId, bytes: &[u8]) -> Option<CheckedTx> {
     let read = pool.form.read(bytes).inspect_err(|error| {
         metrics::counter!("ollin_pool_bad_bodies_total").increment(1);
-        tracing::warn!(%replica, %error, "a body from another replica is dropped");
+        tracing::warn!(%replica, %error, "dropped an invalid transaction from another replica");
     });
     read.ok()
 }

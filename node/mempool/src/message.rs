@@ -1,4 +1,4 @@
-//! What the pools of two replicas say to each other.
+//! The requests and responses that the pools of two replicas exchange.
 
 use bytes::Bytes;
 use ollin_link::{Audience, Service};
@@ -7,24 +7,26 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) const POOL: Service = Service { number: 1, version: 1, audience: Audience::FullMembers, queue: 64 };
 
-/// Bodies in one answer: 4 MiB at most.
+/// The maximum number of transaction bodies in one response, which limits the response to 4 MiB.
 pub(crate) const BODIES_AT_ONCE: usize = 8;
 
-/// A question. Each has one type of answer.
+/// A request from one replica's pool to another's. Each variant has its own response type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// A wallet has brought this body. Answered by `bool`: whether it is in the pool now.
+    /// The sender offers a transaction that a wallet submitted. The response is a `bool`, which is true if the transaction is now
+    /// in the receiver's pool.
     Offer(Bytes),
-    /// What waits with you? Answered by `Vec<TxHash>`, the best first.
+    /// The sender requests the hashes of all pending transactions. The response is a `Vec<TxHash>`, highest priority first.
     Pending,
-    /// Answered by [`Bodies`].
+    /// The sender requests the transactions with these hashes. The response is [`Bodies`].
     Bodies(Vec<TxHash>),
-    /// These failed in a block, for these reasons. Answered by `()`.
+    /// The sender reports transactions that failed during block building, each with its reason, so that the receiver drops them.
+    /// The response is `()`.
     Failed(Vec<(TxHash, String)>),
 }
 
-/// For each hash that was asked for its body, if it is there. Of fixed length: a list of empty bodies would take 32 bytes of memory for
-/// each one on the wire.
+/// The response to a request for transaction bodies, with `None` for each unknown hash. The length is fixed because a list of
+/// empty bodies would take 32 bytes of memory for each byte on the wire.
 pub(crate) type Bodies = [Option<Bytes>; BODIES_AT_ONCE];
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The pending transactions, indexed so that admitting one or following a block does not look at all the others.
+//! Indexes the pending transactions, so that admitting a transaction or processing a block does not require scanning them all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,17 +9,18 @@ use ollin_protocol::tx::TxHash;
 
 use crate::entry::{Entry, Priority};
 
-/// The entries that wait for a block.
+/// The transactions that wait for a block, indexed by hash, priority, nullifier and fee payer.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     entries: BTreeMap<TxHash, Entry>,
     by_priority: BTreeSet<Priority>,
-    /// The priorities of those that are not [plain](ollin_execution::LeastCost::is_plain).
+    /// The priority keys of the transactions that are large or have public calls, and so are not
+    /// [plain](ollin_execution::LeastCost::is_plain).
     not_plain: BTreeSet<Priority>,
-    /// A nullifier has several transactions only while one of them is in a draft.
+    /// The index from nullifier to transaction. Several transactions can share a nullifier only while one of them is in a draft.
     by_nullifier: BTreeSet<(Fr, TxHash)>,
     payers: BTreeMap<Fr, Payer>,
-    /// The payers, by the slot of their balance in the public data tree.
+    /// The fee payers' addresses, keyed by the storage slot of their balance in the public data tree.
     by_balance_slot: BTreeMap<Fr, Fr>,
 }
 
@@ -30,7 +31,7 @@ struct Payer {
     totals: Totals,
 }
 
-/// The fee juice that some transactions can cost at most, and that they bring from L1.
+/// Two sums of fee juice over a set of transactions: their maximum fees, and the amounts that they claim from L1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Totals {
     pub(crate) fee_limits: U256,
@@ -38,7 +39,8 @@ pub(crate) struct Totals {
 }
 
 impl Totals {
-    /// Caps both amounts far above every real one, so that no sum of them overflows.
+    /// Returns the totals of a single transaction. Both amounts are capped far above any real value, so that sums cannot
+    /// overflow.
     pub(crate) fn of(entry: &Entry) -> Self {
         let [fee_limits, claims] = [entry.fee_limit, entry.claimed].map(|amount| amount.to_u256().min(U256::MAX >> 64));
         Self { fee_limits, claims }
@@ -56,7 +58,7 @@ impl Totals {
 }
 
 impl Pending {
-    /// Adds an entry whose hash is not there.
+    /// Adds an entry. No entry with the same hash may be present.
     pub(crate) fn insert(&mut self, entry: Entry) {
         self.by_priority.insert(entry.priority());
         self.not_plain.extend((!entry.cost.is_plain()).then(|| entry.priority()));
@@ -97,7 +99,7 @@ impl Pending {
         self.entries.len()
     }
 
-    /// Returns all entries, in no useful order.
+    /// Returns all entries, in no meaningful order.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Entry> {
         self.entries.values()
     }
@@ -110,18 +112,18 @@ impl Pending {
         self.len() - self.not_plain.len()
     }
 
-    /// Returns the entries that are large or have public calls, the worst first.
+    /// Returns the entries that are large or have public calls, lowest priority first.
     pub(crate) fn not_plain(&self) -> impl Iterator<Item = &Entry> {
         self.not_plain.iter().filter_map(|(_, hash)| self.get(*hash))
     }
 
-    /// Returns the entries that emit a nullifier.
+    /// Returns the entries that emit the given nullifier.
     pub(crate) fn spending(&self, nullifier: Fr) -> impl Iterator<Item = &Entry> {
         let from = self.by_nullifier.range((nullifier, TxHash::default())..);
         from.take_while(move |(spent, _)| *spent == nullifier).filter_map(|(_, hash)| self.get(*hash))
     }
 
-    /// Returns the entries of one payer, the worst first.
+    /// Returns the entries of one fee payer, lowest priority first.
     pub(crate) fn of_payer(&self, payer: Fr) -> impl Iterator<Item = &Entry> {
         self.payers.get(&payer).into_iter().flat_map(|payer| &payer.transactions).filter_map(|(_, hash)| self.get(*hash))
     }
@@ -130,7 +132,7 @@ impl Pending {
         self.payers.get(&payer).map(|payer| payer.totals).unwrap_or_default()
     }
 
-    /// Returns the payers, by the slot of their balance.
+    /// Returns the fee payers' addresses, keyed by the storage slot of their balance.
     pub(crate) const fn balance_slots(&self) -> &BTreeMap<Fr, Fr> {
         &self.by_balance_slot
     }

@@ -1,4 +1,5 @@
-//! This replica's pool: index and store, kept in step with each other and with the chain.
+//! This replica's local transaction pool. It keeps the in-memory index and the on-disk store consistent with each other and with
+//! the chain.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,13 +22,14 @@ use crate::form::{BadBody, CheckedTx, Form};
 use crate::index::{Candidate, Change, Index, PoolConfig, PoolSummary, Source, Standing};
 use crate::store::Store;
 
-/// The pool. What reads bodies or changes it blocks; the rest is answered from memory.
+/// This replica's local transaction pool. Methods that read transaction bodies or change the pool block on disk IO. All other
+/// methods use only memory.
 #[derive(Debug)]
 pub struct Pool {
-    /// Wallets, replicas, the sequencer and the chain all change it. One at a time decides and writes to the disk while others read on;
-    /// readers wait only while the result is applied.
+    /// The in-memory index, which wallets, other replicas, the sequencer and chain updates all change. A writer holds the
+    /// upgradable read lock while it decides and writes to disk, so readers wait only while the result is applied.
     pub(crate) index: RwLock<Index>,
-    /// The chain that the pool was last brought in line with. Lock `index` first.
+    /// The chain position at which the pool was last updated. Always lock `index` before this mutex.
     pub(crate) followed: Mutex<Option<Followed>>,
     store: Store,
     config: PoolConfig,
@@ -46,7 +48,7 @@ pub(crate) enum Taken {
 
 pub(crate) type Writer<'a> = RwLockUpgradableReadGuard<'a, Index>;
 
-/// The chain that the next block will stand on.
+/// A snapshot of the chain state, the slot and the block parameters for the next block.
 pub(crate) struct Present {
     pub(crate) state: View,
     pub(crate) proposed: Proposed,
@@ -75,7 +77,8 @@ impl Pool {
                 index.apply(Change::Mined(hash, block));
             }
         }
-        // Their slots are not stored. One that is still needed is listed again by its block, or else fetched again.
+        // The slots of held transactions are not stored, so a default slot is used. A transaction that is still needed will be
+        // listed by its block again, or fetched again.
         for entry in store.held()? {
             if !index.holds(entry.hash) {
                 index.apply(Change::Held(entry, Slot::default()));
@@ -85,7 +88,7 @@ impl Pool {
         Ok(Self { index: RwLock::new(index), followed: Mutex::default(), store, config, runtime, form, archiver, l1 })
     }
 
-    /// What transactions are judged by here, and are to be executed with.
+    /// Returns the execution runtime with which the pool validates transactions. Blocks must be executed with the same runtime.
     pub fn runtime(&self) -> Arc<Runtime> {
         Arc::clone(&self.runtime)
     }
@@ -95,7 +98,7 @@ impl Pool {
         self.config.limits
     }
 
-    /// Checks the hash and the form of a peer's transaction.
+    /// Verifies the hash of a peer's transaction and runs the stateless checks on it.
     ///
     /// # Errors
     /// [`BadBody`].
@@ -103,51 +106,54 @@ impl Pool {
         self.form.check_claimed(tx)
     }
 
-    /// Offers a peer's transaction to the pool, and tells whether it is newly taken.
+    /// Offers a peer's transaction to the pool. Returns true if it was added, and false if it was refused or already known.
     ///
     /// # Errors
-    /// [`PoolError`] if it could not be judged.
+    /// [`PoolError`] if the transaction could not be validated.
     pub fn admit(&self, tx: &CheckedTx) -> Result<bool, PoolError> {
         let taken = self.add(tx, Source::Replica)?;
-        Ok(taken.inspect_err(|refusal| tracing::debug!(hash = %tx.hash, %refusal, "a peer's transaction is not taken"))
+        Ok(taken.inspect_err(|refusal| tracing::debug!(hash = %tx.hash, %refusal, "refused a transaction from a peer"))
             == Ok(Taken::New))
     }
 
-    /// What waits.
+    /// Returns statistics about the pending transactions.
     pub fn summary(&self) -> PoolSummary {
         self.index.read().summary()
     }
 
-    /// What is known of a hash.
+    /// Returns the pool's status for a transaction hash.
     pub fn standing(&self, hash: TxHash) -> Standing {
         self.index.read().standing(hash)
     }
 
-    /// Whether this replica is up with the chain: else a transaction that it does not know may well be mined.
+    /// Checks whether this replica's archiver is healthy and at most two slots behind the wall clock. If not, a transaction
+    /// unknown to this replica may already be mined.
     pub fn is_current(&self) -> bool {
         let (view, slot_s) = (self.archiver.view().borrow().clone(), self.l1.schedule().slot_duration);
         view.fault.is_none() && view.synced_at.is_some_and(|head| head.timestamp.saturating_add(2 * slot_s) >= now_ms() / 1000)
     }
 
-    /// All that wait, the best first.
+    /// Returns the hashes of all pending transactions, highest priority first.
     pub fn pending(&self) -> Vec<TxHash> {
         self.index.read().best()
     }
 
-    /// Returns up to `limit` transactions that have waited long enough for a block and pay its price of L2 gas, the best first.
+    /// Returns up to `limit` pending transactions for a block, highest priority first. Each has waited at least `min_age` and can
+    /// pay `fee_per_l2_gas`.
     pub fn eligible(&self, fee_per_l2_gas: u128, limit: usize) -> Vec<Candidate> {
         let now = now_ms();
-        // Either way: a clock that was set back must not hold them up.
+        // The absolute difference is used so that setting the clock back does not delay transactions.
         let has_waited = |entry: &Entry| u128::from(now.abs_diff(entry.received_ms)) >= self.config.min_age.as_millis();
         self.index.read().candidates(|entry| entry.max_fee >= fee_per_l2_gas && has_waited(entry)).take(limit).collect()
     }
 
-    /// A body. One that is damaged on disk is dropped, so that the other replicas are asked for it.
+    /// Reads a transaction from disk. A corrupt transaction is dropped from the pool, so that it is fetched again from the other
+    /// replicas.
     pub fn body(&self, hash: TxHash) -> Option<Tx> {
         let read = || Tx::from_bytes(&self.bytes(hash)?).ok();
         self.holds(hash).then(read)?.or_else(|| {
             let mut index = self.index.upgradable_read();
-            // It may only have been on its way out.
+            // The read is repeated under the lock, because the first read may have raced with the transaction's removal.
             let again = read();
             if again.is_none() && index.holds(hash) {
                 tracing::warn!(%hash, "the body of a transaction is damaged on disk");
@@ -157,7 +163,8 @@ impl Pool {
         })
     }
 
-    /// Holds the transactions of a draft until its slot is over, whatever else comes. They must have been executed.
+    /// Protects the transactions of a draft from eviction until its slot is over, and adds those that the pool lacks. They skip
+    /// validation, so the caller must have executed them.
     ///
     /// # Errors
     /// [`PoolError::Store`].
@@ -171,38 +178,40 @@ impl Pool {
         self.change(&mut index, new.iter().map(|tx| Change::Pending(Entry::of(tx, now_ms()))).collect(), &new)
     }
 
-    /// Tells whether a transaction waits for a block.
+    /// Checks whether a transaction is pending, which means that it waits for a block.
     pub fn is_pending(&self, hash: TxHash) -> bool {
         self.index.read().is_pending(hash)
     }
 
-    /// Tells whether the pool has a transaction's body.
+    /// Checks whether the pool has a transaction's body.
     pub fn holds(&self, hash: TxHash) -> bool {
         self.index.read().holds(hash)
     }
 
-    /// Returns the official bytes of a transaction.
+    /// Returns a stored transaction in the official binary encoding.
     pub fn bytes(&self, hash: TxHash) -> Option<Vec<u8>> {
         self.store.body(hash)
     }
 
-    /// All official validators.
+    /// Runs all of the official node's checks on a transaction, both stateless and stateful.
     pub(crate) fn check(&self, tx: &Tx, gas_fees: GasFees) -> Result<Reasons, PoolError> {
         Ok(self.form.check(tx).and(self.validate(tx, &self.present(gas_fees)?)?))
     }
 
-    /// Takes a wallet's transaction.
+    /// Validates a wallet's transaction and adds it to the pool.
     pub(crate) fn submit(&self, tx: &Tx, gas_fees: GasFees) -> Result<Result<Taken, Refusal>, PoolError> {
         let reasons = self.check(tx, gas_fees)?;
         if reasons.is_empty() {
             return self.add(tx, Source::Wallet);
         }
-        // A wallet that lost the answer sends it again, and may find its own nullifiers spent.
+        // A known transaction is accepted even if it fails validation. A wallet that missed the response sends it again, and by
+        // then the transaction may be mined and its nullifiers spent.
         let is_known = self.holds(tx.hash) || self.archiver.block_of(tx.hash)?.is_some();
         Ok(if is_known && self.form.check(tx).is_empty() { Ok(Taken::Known) } else { Err(Refusal::Invalid(reasons)) })
     }
 
-    /// Takes a transaction of the right form. The price of gas is not looked at: it may fall.
+    /// Adds a transaction that has passed the stateless checks. Its fee is not compared with the current gas price, because the
+    /// price may fall.
     pub(crate) fn add(&self, tx: &Tx, source: Source) -> Result<Result<Taken, Refusal>, PoolError> {
         if let Err(reason) = check_provable(tx) {
             return Ok(Err(Refusal::Invalid(reason.into())));
@@ -211,7 +220,7 @@ impl Pool {
         if index.has_admitted(tx.hash) {
             return Ok(Ok(Taken::Known));
         }
-        // Under the lock: a block that `follow` has seen is seen here.
+        // The chain state is read under the index lock, so it includes every block that `follow` has already processed.
         let present = self.present(GasFees::default())?;
         let reasons = self.validate(tx, &present)?;
         if !reasons.is_empty() {
@@ -229,7 +238,7 @@ impl Pool {
         }
     }
 
-    /// Drops what failed in a block.
+    /// Drops pending transactions that failed during block building, except those that a draft or proposal lists.
     pub(crate) fn fail(&self, failed: Vec<(TxHash, String)>) -> Result<(), PoolError> {
         let mut index = self.index.upgradable_read();
         let waiting = failed.into_iter().filter(|(hash, _)| index.is_pending(*hash) && !index.is_protected(*hash));
@@ -246,7 +255,8 @@ impl Pool {
         Ok(if reasons.is_empty() && !fits { Invalid::GasLimitTooHigh.into() } else { reasons })
     }
 
-    /// By L1's time and not by the clock, so that all replicas judge alike.
+    /// Returns the state and parameters for the next block. The slot comes from L1's time rather than the local clock, so that
+    /// all replicas validate alike.
     pub(crate) fn present(&self, gas_fees: GasFees) -> Result<Present, PoolError> {
         let head = self.archiver.view().borrow().synced_at.ok_or(PoolError::NotSynced)?;
         let (schedule, Latest { state, proposed }) = (self.l1.schedule(), self.archiver.latest()?);

@@ -1,4 +1,5 @@
-//! Bodies and entries on disk. Nothing is synced: they outlive the process, and after a power cut the other replicas have them.
+//! Stores transaction bodies and their metadata in RocksDB. Writes are not fsynced. They survive a process crash, and after a
+//! power loss the other replicas still have the transactions.
 
 use std::path::{Path, PathBuf};
 
@@ -10,14 +11,14 @@ use crate::error::PoolError;
 use crate::form::Form;
 use crate::index::Change;
 
-/// Version of the records.
+/// The version of the on-disk record format.
 const FORMAT: u8 = 1;
 
-/// Holds the format and the chain.
+/// The key of the record that stores the format version, the chain id and the rollup version.
 const BINDING_KEY: &[u8] = b"0";
 const BODY: u8 = b'b';
 const ENTRY: u8 = b'e';
-/// The entry of a held transaction. Earlier releases do not read it.
+/// The key prefix for the metadata of a transaction that is held for a proposed block. Earlier releases ignore these records.
 const HELD: u8 = b'h';
 
 /// The pool's RocksDB.
@@ -28,7 +29,8 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Opens the store and reads its entries. One that is damaged, or of another format or chain, is begun anew.
+    /// Opens the store and reads its entries. A store that is corrupt, or belongs to another format or chain, is deleted and
+    /// created anew.
     pub(crate) fn open(path: &Path, form: Form) -> Result<(Self, Vec<Entry>), PoolError> {
         let failed = |source| PoolError::Store { path: path.to_owned(), source };
         let binding = postcard::to_stdvec(&(FORMAT, form)).expect("numbers can be written");
@@ -43,20 +45,20 @@ impl Store {
         Ok((Self { db, path: path.to_owned() }, Vec::new()))
     }
 
-    /// Reads the entries of the transactions that were held for a block. A damaged one is left out.
+    /// Reads the entries of the transactions that were held for a proposed block. Corrupt entries are skipped.
     pub(crate) fn held(&self) -> Result<Vec<Entry>, PoolError> {
         let rows = rows(&self.db, HELD).collect::<Result<Vec<_>, _>>();
         Ok(rows.map_err(|source| PoolError::Store { path: self.path.clone(), source })?.into_iter().flatten().collect())
     }
 
-    /// The official bytes of a transaction; `None` if they are not there as they were written.
+    /// Reads a transaction in the official binary encoding. Returns `None` if it is missing, unreadable or fails its checksum.
     pub(crate) fn body(&self, hash: TxHash) -> Option<Vec<u8>> {
         let stored =
             self.db.get_pinned(key(BODY, hash)).inspect_err(|error| tracing::warn!(%hash, %error, "a body cannot be read"));
         unsealed(&stored.ok()??).map(<[u8]>::to_vec)
     }
 
-    /// Writes changes and the bodies that are new with them, all or nothing.
+    /// Writes the changes and the new transaction bodies in one atomic batch.
     pub(crate) fn write(&self, changes: &[Change], bodies: &[&Tx]) -> Result<(), PoolError> {
         let mut batch = WriteBatch::default();
         for tx in bodies {
@@ -69,7 +71,7 @@ impl Store {
                     batch.delete(key(HELD, entry.hash));
                 }
                 Change::Held(entry, _) => batch.put(key(HELD, entry.hash), sealed(entry.to_bytes())),
-                // After a start the chain tells it again.
+                // The mined status is not stored, because it is read from the chain again at startup.
                 Change::Mined(..) => {}
                 Change::Dropped(hash, _) | Change::Settled(hash) => {
                     batch.delete(key(ENTRY, *hash));
@@ -89,14 +91,15 @@ fn options() -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.set_max_open_files(128);
-    // RocksDB divides that number among the shards, and a shard that is full closes files although others have room.
+    // A single shard is used because RocksDB splits the open file limit among shards, and a full shard closes files even when
+    // others have capacity.
     options.set_table_cache_num_shard_bits(0);
     options.set_keep_log_file_num(2);
     options.set_stats_dump_period_sec(0);
     options.set_write_buffer_size(8 << 20);
-    // Half of a body is padding.
+    // Compression pays off because about half of a transaction body is padding.
     options.set_compression_type(DBCompressionType::Lz4);
-    // A body is read once or twice.
+    // The block cache is disabled because each body is read only once or twice.
     let mut blocks = BlockBasedOptions::default();
     blocks.disable_cache();
     blocks.set_bloom_filter(10.0, false);
@@ -104,7 +107,8 @@ fn options() -> Options {
     options
 }
 
-/// `None` if they are of no use.
+/// Reads all pending and mined entries. Returns `None` if the store belongs to another format or chain, or if an entry is
+/// corrupt.
 fn entries(db: &DB, binding: &[u8]) -> Result<Option<Vec<Entry>>, rocksdb::Error> {
     match db.get(BINDING_KEY)? {
         None => db.put(BINDING_KEY, binding)?,
@@ -114,7 +118,7 @@ fn entries(db: &DB, binding: &[u8]) -> Result<Option<Vec<Entry>>, rocksdb::Error
     rows(db, ENTRY).collect()
 }
 
-/// Reads the entries of one kind; `None` for a damaged one.
+/// Iterates over the entries with the key prefix `kind`, yielding `None` for a corrupt entry.
 fn rows(db: &DB, kind: u8) -> impl Iterator<Item = Result<Option<Entry>, rocksdb::Error>> {
     let mut options = ReadOptions::default();
     options.set_iterate_range(PrefixRange([kind]));

@@ -1,4 +1,4 @@
-//! The limits that an inbound connection must pass before its handshake costs anything.
+//! Limits inbound connections by address and by memory use, before any work is spent on their handshake.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -14,19 +14,22 @@ use libp2p::{Multiaddr, PeerId};
 
 use crate::quota::Quotas;
 
-/// Most connections from one public address.
+/// The maximum number of inbound connections from one public IP address.
 const CONNECTIONS_PER_ADDRESS: usize = 8;
-/// Most new connections a second from one public address.
+/// The maximum number of new connections per second from one public IP address.
 const NEW_PER_SECOND: u32 = 5;
-/// Growth of the process above which no connection is accepted. Yamux lets each hostile connection buffer 16 MiB.
+/// The growth in process memory, in KiB, above which inbound connections are refused. The limit is needed because yamux lets each
+/// hostile connection buffer 16 MiB.
 const MAX_GROWTH_KIB: u64 = 512 << 10;
 
-/// Counts inbound connections by address, and watches the process's memory.
+/// A libp2p behaviour that refuses inbound connections when an address exceeds its limits or the process's memory has grown too
+/// much.
 #[derive(Debug)]
 pub(crate) struct Admission {
     connections: HashMap<ConnectionId, Ipv4Addr>,
     rates: Quotas<Ipv4Addr>,
-    /// The process's memory when it last had no inbound connection. Growth without any is not the doing of strangers.
+    /// The process's memory use when it last had no inbound connections. Growth is measured from here, because earlier growth was
+    /// not caused by inbound peers.
     baseline_kib: Option<u64>,
     has_grown: bool,
 }
@@ -47,7 +50,7 @@ impl Admission {
         Self { connections: HashMap::new(), rates: Quotas::new(), baseline_kib: None, has_grown: false }
     }
 
-    /// Takes the process's present memory, and forgets addresses that have been quiet.
+    /// Records the process's current memory use, and removes the rate limit state of idle addresses.
     pub(crate) fn tick(&mut self, now: Instant, memory_kib: Option<u64>) {
         self.rates.prune(now);
         if self.connections.is_empty() {
@@ -61,7 +64,8 @@ impl Admission {
         if self.has_grown {
             return Err(Refusal::Memory);
         }
-        // Many nodes share one private address, on a local network or behind a container's gateway.
+        // Private and loopback addresses are exempt, because many nodes share such an address on a local network or behind a
+        // container's gateway.
         if !address.is_private() && !address.is_loopback() {
             if !self.rates.take(address, NEW_PER_SECOND, now) {
                 return Err(Refusal::Rate);
@@ -75,7 +79,7 @@ impl Admission {
     }
 }
 
-/// Reads the memory that the process has allocated and touched, in KiB.
+/// Returns the process's resident anonymous memory, in KiB.
 pub(crate) fn memory_kib() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.split_whitespace().next()?.parse().ok())

@@ -1,4 +1,4 @@
-//! The swarm: its transport, its protocols and its limits on connections.
+//! Builds the libp2p swarm with its transport, protocols and connection limits.
 
 use std::time::Duration;
 
@@ -15,24 +15,28 @@ use crate::gossip::Gossipsub;
 use crate::identity::PeerKey;
 use crate::stream_watch::WatchedMuxer;
 
-/// Time for a connection's handshake, and for an answer to one of our requests.
+/// The timeout for a connection's handshake, and for a peer's response to a request from this node.
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time in which a peer's request is read and answered.
+/// The time allowed for reading a peer's request and responding to it.
 pub(crate) const ANSWER_TIME: Duration = Duration::from_secs(5);
-/// Only the mesh counts as use of a connection, and peers outside it must stay too.
+/// An effectively infinite idle timeout. libp2p treats a connection as idle unless its peer is in the gossip mesh, but peers
+/// outside the mesh must stay connected too.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 86_400);
-/// Connections above the peer limit, for those that are about to be told goodbye.
+/// The number of connections allowed above the peer limit, so that surplus peers can be sent a goodbye before they are
+/// disconnected.
 const SPARE_CONNECTIONS: usize = 20;
-/// Inbound handshakes at once. One public address may have eight, so a few silent connections do not shut other peers out.
+/// The maximum number of concurrent inbound handshakes. One public address can use only eight, so a few stalled connections
+/// cannot block other peers.
 const MAX_HANDSHAKES_INBOUND: u32 = 128;
 pub(crate) const MAX_DIALS: usize = 16;
-/// Most streams of a connection. A peer that opens more loses the whole connection.
+/// The maximum number of streams on one connection. If a peer opens more, the whole connection is closed.
 const MAX_STREAMS: usize = 64;
 const MAX_REQUESTS_PER_CONNECTION: usize = 16;
 
 pub(crate) type Requests = request_response::Behaviour<Codec>;
 
-/// All protocols. A request behaviour cannot choose among its protocols, so each one that we ask in has a behaviour of its own.
+/// The combined libp2p behaviour for all protocols. Each outbound request protocol has its own behaviour, because a
+/// request-response behaviour cannot choose a protocol per request.
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviour {
     pub(crate) admission: Admission,
@@ -44,7 +48,7 @@ pub(crate) struct Behaviour {
     pub(crate) block_txs: Requests,
 }
 
-/// Makes the swarm. It must be called on the runtime that is to run the connections.
+/// Builds the swarm. It must be called on the Tokio runtime that will run the connections.
 pub(crate) fn swarm(key: &PeerKey, config: &NetworkConfig, gossip: Gossipsub) -> Result<Swarm<Behaviour>, noise::Error> {
     let mut muxer = yamux::Config::default();
     muxer.set_max_num_streams(MAX_STREAMS);
@@ -75,7 +79,8 @@ fn requests(protocols: impl IntoIterator<Item = (Protocol, ProtocolSupport)>, ti
     Requests::new(protocols, config.with_max_concurrent_streams(MAX_REQUESTS_PER_CONNECTION))
 }
 
-/// Keeps a tenth of the places for peers that we have chosen, so that strangers cannot take all of them.
+/// Builds the connection limits. A tenth of the peer capacity is reserved for outbound connections, so that inbound peers cannot
+/// take all of it.
 fn limits(config: &NetworkConfig) -> connection_limits::Behaviour {
     let limit = |count: usize| Some(u32::try_from(count).unwrap_or(u32::MAX));
     let limits = connection_limits::ConnectionLimits::default()

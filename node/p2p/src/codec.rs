@@ -1,4 +1,5 @@
-//! The framing of requests and responses. It has no lengths: each side writes its message and closes its half of the stream.
+//! Encodes and decodes requests and responses. Messages have no length prefix. Instead, each side writes its message and closes
+//! its half of the stream.
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/services/reqresp`.
 
@@ -7,48 +8,50 @@ use std::io;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::request_response;
 
-/// Most bytes of a request.
+/// The maximum size of a request, in bytes.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
-/// Most bytes of a response without transactions.
+/// The maximum size of a response that carries no transactions, in bytes.
 const MAX_SMALL_RESPONSE_BYTES: usize = 1 << 10;
-/// Most bytes of a response with transactions: sixteen of the largest, and the bits of the largest block.
+/// The maximum size of a response that carries transactions, in bytes. It fits sixteen maximum-size transactions plus the
+/// availability bit vector of the largest block.
 const MAX_TXS_RESPONSE_BYTES: usize = (8 << 20) + (16 << 10);
 
-/// A request protocol.
+/// A request-response protocol of the Aztec p2p network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Protocol {
-    /// The list of our protocols. Official nodes open their gossip stream only after reading it.
+    /// A peer requests the list of protocols that this node supports. Official nodes open their gossip stream only after reading
+    /// the list.
     Identify,
-    /// A check that the peer answers.
+    /// A peer checks that the connection is alive.
     Ping,
-    /// The handshake that compares networks.
+    /// Two peers exchange their status in a handshake, to verify that they are on the same network.
     Status,
-    /// The announcement of a disconnect.
+    /// A peer announces that it is about to disconnect.
     Goodbye,
-    /// The handshake of a node that talks only to validators.
+    /// A node that connects only to validators sends an authentication challenge as its handshake.
     Auth,
-    /// Transactions by their hashes.
+    /// A peer requests transactions by their hashes.
     Tx,
-    /// Transactions of one block.
+    /// A peer requests the transactions of one block.
     BlockTxs,
 }
 
-/// The answer to a request.
+/// The response to a p2p request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Response {
-    /// The answer's bytes, before compression.
+    /// The request succeeded. The value is the uncompressed response body.
     Success(Vec<u8>),
-    /// The asking peer has exceeded its quota.
+    /// The requesting peer has exceeded its rate limit.
     RateLimited,
-    /// The request cannot be read.
+    /// The request could not be decoded.
     BadRequest,
-    /// The answering peer does not know what was asked for.
+    /// The responding peer does not have the requested data.
     NotFound,
-    /// The answering peer has failed, or has given no answer.
+    /// The responding peer had an internal error, or sent an empty response.
     Failed,
 }
 
-/// Reads and writes the messages of all protocols.
+/// The libp2p codec for the requests and responses of all protocols.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Codec;
 
@@ -56,9 +59,10 @@ impl Protocol {
     pub(crate) const ALL: [Self; 7] =
         [Self::Identify, Self::Ping, Self::Status, Self::Goodbye, Self::Auth, Self::Tx, Self::BlockTxs];
 
-    /// Returns the requests a second that one peer may send, and that all peers may send together.
+    /// Returns the protocol's rate limits in requests per second: the limit per peer, and the limit for all peers together.
     ///
-    /// Handshakes have no common limit: an official node hangs up when its handshake is refused, so a flood would cost us every new peer.
+    /// Handshakes have no shared limit. An official node disconnects when its handshake is refused, so a flood would otherwise
+    /// block every new peer.
     pub(crate) const fn quota(self) -> (u32, Option<u32>) {
         match self {
             Self::Identify | Self::Status | Self::Auth => (5, None),
@@ -115,7 +119,7 @@ impl request_response::Codec for Codec {
     type Response = Response;
 
     async fn read_request<T: AsyncRead + Unpin + Send>(&mut self, protocol: &Protocol, io: &mut T) -> io::Result<Self::Request> {
-        // A peer that asks for our protocols writes nothing, and keeps its half of the stream open.
+        // An identify request is not read, because the peer writes nothing and keeps its half of the stream open.
         let bytes = if *protocol == Protocol::Identify { Vec::new() } else { read_to_end(io, MAX_REQUEST_BYTES).await? };
         Ok((*protocol, bytes))
     }
@@ -125,7 +129,8 @@ impl request_response::Codec for Codec {
         Response::decode(&read_to_end(io, snap::raw::max_compress_len(limit)).await?, limit)
     }
 
-    /// Writes the request in one call. An official node takes each frame for a request of its own, and yamux splits above 16 KiB.
+    /// Writes the request in a single call. An official node treats each yamux frame as a separate request, and yamux splits
+    /// writes above 16 KiB.
     async fn write_request<T>(&mut self, _: &Protocol, io: &mut T, (_, bytes): Self::Request) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
@@ -138,7 +143,7 @@ impl request_response::Codec for Codec {
         T: AsyncWrite + Unpin + Send,
     {
         if *protocol != Protocol::Identify {
-            // An official node hangs up unless the status arrives in a frame of its own.
+            // An official node disconnects unless the status byte arrives in its own frame.
             io.write_all(&[response.status_byte()]).await?;
             io.flush().await?;
         }
@@ -150,9 +155,10 @@ impl request_response::Codec for Codec {
     }
 }
 
-/// Returns libp2p's identify message with its length in front. libp2p's own behaviour cannot be given the official protocol name.
+/// Encodes a libp2p identify message with its length prefix. libp2p's identify behaviour is not used because it cannot be given
+/// Aztec's protocol name.
 pub(crate) fn identify_message(public_key: &[u8]) -> Vec<u8> {
-    // The tags of the protobuf fields, all of which are byte strings.
+    // These are the protobuf tags of the message's fields, all of which are byte strings.
     const PUBLIC_KEY: u8 = 0x0a;
     const PROTOCOLS: u8 = 0x1a;
     const PROTOCOL_VERSION: u8 = 0x2a;
@@ -164,7 +170,7 @@ pub(crate) fn identify_message(public_key: &[u8]) -> Vec<u8> {
     with_length(&message)
 }
 
-/// Puts the length in front of `bytes`, as a protobuf varint.
+/// Prefixes `bytes` with their length as a protobuf varint.
 fn with_length(bytes: &[u8]) -> Vec<u8> {
     let (mut written, mut length) = (Vec::new(), bytes.len());
     while length >= 0x80 {
@@ -180,9 +186,10 @@ pub(crate) fn compress(bytes: &[u8]) -> io::Result<Vec<u8>> {
     Ok(snap::raw::Encoder::new().compress_vec(bytes)?)
 }
 
-/// Decompresses raw snappy, after checking the size that it announces.
+/// Decompresses raw Snappy data. Fails before allocating if the declared size exceeds `limit`.
 pub(crate) fn decompress(bytes: &[u8], limit: usize) -> io::Result<Vec<u8>> {
-    // Snappy expands three bytes to 64 at most, so a larger claim is a lie that would only cost us its allocation.
+    // Snappy expands three bytes to at most 64, so a larger declared size must be false. Rejecting it avoids a useless
+    // allocation.
     let limit = limit.min(bytes.len().saturating_mul(22));
     if snap::raw::decompress_len(bytes)? > limit {
         return Err(too_large(limit));

@@ -1,70 +1,73 @@
-//! The settings of one peer.
+//! The settings of this node's p2p network.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::Duration;
 
 use crate::identity::NodeRecord;
 
-/// The addresses and peers of this node, with the meaning of the official `P2P_*` settings.
+/// The addresses, peers and limits of this p2p node. The fields have the same meaning as the official `P2P_*` settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NetworkConfig {
-    /// Address of the TCP and UDP ports.
+    /// The local address on which the TCP and UDP ports listen.
     pub listen: SocketAddrV4,
-    /// Address at which other nodes reach this one.
+    /// The IP address at which other nodes reach this node.
     pub external_ip: Option<Ipv4Addr>,
-    /// Port at which other nodes reach this one.
+    /// The port at which other nodes reach this node.
     pub external_port: u16,
-    /// Whether the external address is learned from discovery when none is given.
+    /// True if the external address is learned through discovery when `external_ip` is not set.
     pub learns_ip: bool,
-    /// Number of peers above which unlisted ones are dropped.
+    /// The maximum number of peers. Above it, peers that are not in `listed` are disconnected.
     pub max_peers: usize,
-    /// Trusted and private peers. They are always dialled, and never dropped for their score or to make room.
+    /// The trusted and private peers. They are always dialled, and never disconnected for a low score or because of the peer
+    /// limit.
     pub listed: Vec<NodeRecord>,
-    /// Listed peers that get every message directly, outside the mesh. They must list this node in the same way.
+    /// The listed peers that receive every gossip message directly, outside the mesh. They must configure this node as preferred
+    /// too.
     pub preferred: Vec<NodeRecord>,
-    /// Settings of discv5; `None` if discovery is off.
+    /// The discv5 settings, or `None` if discovery is disabled.
     pub discovery: Option<DiscoveryConfig>,
-    /// Settings of gossipsub.
+    /// The gossipsub mesh settings.
     pub mesh: MeshConfig,
 }
 
 /// The settings of peer discovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiscoveryConfig {
-    /// The nodes that are asked first.
+    /// The nodes through which discovery first joins the network.
     pub bootnodes: Vec<NodeRecord>,
-    /// Whether bootnodes are also dialled as peers.
+    /// True if bootnodes are also dialled as regular peers.
     pub dials_bootnodes: bool,
-    /// Whether bootnodes of another network are left out.
+    /// True if bootnodes whose record names a different network are skipped.
     pub checks_bootnodes: bool,
-    /// Pause between two searches.
+    /// The interval between two searches for peers.
     pub interval: Duration,
-    /// Whether the routing table limits the nodes of one subnet. On a local network all nodes share one.
+    /// True if the routing table limits the number of nodes per subnet. The limit does not suit a local network, where all nodes
+    /// share one subnet.
     pub limits_subnets: bool,
 }
 
-/// The size and the pace of the gossip mesh.
+/// The size and heartbeat interval of the gossipsub mesh.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MeshConfig {
-    /// Number of peers that each topic's mesh aims for.
+    /// The target number of peers in each topic's mesh.
     pub target: usize,
-    /// Number below which peers are added to a mesh.
+    /// The mesh size below which peers are added.
     pub low: usize,
-    /// Number above which peers are removed from a mesh.
+    /// The mesh size above which peers are removed.
     pub high: usize,
-    /// Number of peers outside the mesh that are told the ids of new messages.
+    /// The number of peers outside the mesh that are sent the ids of new messages.
     pub lazy: usize,
-    /// Pause between two rounds of mesh maintenance.
+    /// The interval between two rounds of mesh maintenance.
     pub heartbeat: Duration,
 }
 
 impl NetworkConfig {
-    /// Tells whether other nodes can learn an address of this one. If not, it only dials out.
+    /// Checks whether this node can advertise an address to other nodes. If not, it makes only outbound connections.
     pub const fn accepts_connections(&self) -> bool {
         self.external_ip.is_some() || self.learns_ip
     }
 
-    /// Returns the settings of a node on the loopback address that finds no peers by itself.
+    /// Returns the settings for a node that listens on the loopback address and has discovery disabled.
     pub fn on_loopback(port: u16, listed: Vec<NodeRecord>) -> Self {
         Self {
             listen: SocketAddrV4::new(Ipv4Addr::LOCALHOST, port),

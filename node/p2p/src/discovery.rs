@@ -16,19 +16,19 @@ use crate::identity::{NodeRecord, PeerKey, is_aztec};
 use crate::network::NetworkError;
 use crate::peers::Event;
 
-/// Longest pause between two searches while this node has no peer.
+/// The maximum interval between two searches while this node has no peers.
 const SEARCH_WHILE_ALONE: Duration = Duration::from_secs(2);
-/// Time that a node has to answer. Source: npm @aztec/p2p 4.1.2, `src/services/discv5/discV5_service.ts`.
+/// The timeout for a discv5 request. Source: npm @aztec/p2p 4.1.2, `src/services/discv5/discV5_service.ts`.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const REQUESTS_PER_ADDRESS: u64 = 10;
 const REQUESTS_IN_ALL: u64 = 200;
-/// Ban of an address that exceeds its rate. It is short, because anybody can forge the sender of a UDP packet. The library
-/// lifts expired bans every five minutes, so one can last that long.
+/// The duration of the ban on an address that exceeds its rate limit. It is short because anyone can forge the sender of a UDP
+/// packet. discv5 lifts expired bans only every five minutes, so a ban can last that long.
 const BAN: Duration = Duration::from_secs(10);
-/// Number of nodes that must agree on our external address before the record names it.
+/// The number of nodes that must report the same external address for this node before it goes into this node's record.
 const VOTES_FOR_ADDRESS: usize = 3;
 
-/// The search for peers.
+/// The discv5 service that searches for peers.
 pub(crate) struct Discovery {
     discv5: Discv5,
     config: DiscoveryConfig,
@@ -39,7 +39,7 @@ pub(crate) struct Discovery {
 }
 
 impl Discovery {
-    /// Prepares discovery; `None` if it is switched off.
+    /// Configures discv5 without starting it. Returns `None` if discovery is disabled.
     pub(crate) fn new(network: &NetworkConfig, key: &PeerKey, own: &NodeRecord, version: &ProtocolVersion) -> Option<Self> {
         let config = network.discovery.clone()?;
         let mut builder = ConfigBuilder::new(ListenConfig::from_ip(IpAddr::V4(*network.listen.ip()), network.listen.port()));
@@ -59,7 +59,8 @@ impl Discovery {
         Some(Self { discv5, config, version: version.clone(), seeds, max_peers: network.max_peers })
     }
 
-    /// Searches for ever. It tells the network's loop of each node that can be dialled, and of each change of our own record.
+    /// Searches for peers until discv5 fails. Reports each dialable node, and each change of this node's own record, to the
+    /// network's event loop.
     pub(crate) async fn run(
         mut self,
         commands: mpsc::Sender<Command>,
@@ -95,7 +96,8 @@ impl Discovery {
         loop {
             let peers = view.borrow().peers.len();
             if peers < self.max_peers {
-                // Each time, because the table drops a bootnode that was down for a while.
+                // Missing seeds are added again before each search, because the routing table drops a bootnode that was down for
+                // a while.
                 for seed in self.seeds.iter().filter(|seed| self.discv5.find_enr(&seed.enr.node_id()).is_none()) {
                     if let Err(reason) = self.discv5.add_enr(seed.enr.clone()) {
                         tracing::debug!(peer = %seed.peer_id(), reason, "a node is not added to the routing table");
@@ -110,7 +112,7 @@ impl Discovery {
         }
     }
 
-    /// Passes a node on as a candidate if it is of our network and takes connections.
+    /// Reports a discovered node to the event loop as a dial candidate, if it is on the same network and has a TCP address.
     fn offer(&self, enr: Enr, commands: &mpsc::Sender<Command>) {
         let Ok(record) = NodeRecord::try_from(enr) else { return };
         let is_bootnode = self.config.bootnodes.iter().any(|bootnode| bootnode.peer_id() == record.peer_id());
@@ -120,7 +122,7 @@ impl Discovery {
         if !record.is_of(&self.version) {
             self.discv5.remove_node(&record.enr.node_id());
         } else if let Some(address) = record.tcp_address() {
-            // A candidate that finds no room is found again by the next search.
+            // If the command queue is full, the candidate is dropped, and a later search finds it again.
             drop(commands.try_send(Command::Tell(Event::Discovered(record.peer_id(), address))));
         }
     }

@@ -1,4 +1,4 @@
-//! Gossipsub, set up as official nodes expect it.
+//! Configures gossipsub to be compatible with official nodes.
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/services/{encoding.ts,gossipsub,libp2p/libp2p_service.ts}`.
 
@@ -16,28 +16,32 @@ use ollin_protocol::gossip::{ProtocolVersion, Topic, message_id};
 use crate::codec::{compress, decompress};
 use crate::config::MeshConfig;
 
-/// Most bytes of one RPC: what official nodes accept from others, and room for the control messages that they add when they forward it.
+/// The maximum size of one gossipsub RPC, in bytes. It is the size that official nodes accept, plus space for the control
+/// messages that they add when forwarding.
 const MAX_RPC_BYTES: usize = (4 << 20) + (64 << 10);
-/// Most bytes of an RPC's control part. Official nodes announce up to 5,000 ids at once, which take 110 KB.
+/// The maximum size of the control part of a gossipsub RPC, in bytes. Official nodes announce up to 5,000 message ids at once,
+/// which take 110 KB.
 const MAX_CONTROL_BYTES: usize = 128 << 10;
-/// Most bytes of a compressed message that we publish. An RPC above 4 MiB would make an official node forget us for gossip.
+/// The maximum compressed size of a message that this node publishes, in bytes. An official node stops gossiping with a peer that
+/// sends an RPC above 4 MiB.
 const MAX_PUBLISHED_BYTES: usize = 1 << 20;
-/// Most bytes of a compressed message that we forward. With its topic and its framing it stays below those 4 MiB.
+/// The maximum compressed size of a message that this node forwards, in bytes. With its topic and framing, the message stays
+/// below the 4 MiB that official nodes accept.
 const MAX_FORWARDED_BYTES: usize = (4 << 20) - 256;
 const MAX_MESSAGES_PER_RPC: usize = 500;
 const MAX_SUBSCRIPTIONS_PER_RPC: usize = 16;
-/// Messages that may wait to be written to one peer.
+/// The maximum number of outgoing messages queued for one peer.
 const QUEUED_PER_PEER: usize = 256;
-/// Shortest time for which the id of a message is remembered.
+/// The minimum time for which a message id is remembered to detect duplicates.
 const REMEMBER_IDS: Duration = Duration::from_secs(120);
 
 pub(crate) type Gossipsub = gossipsub::Behaviour<Snappy, MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>>;
 
-/// The four topics of one network.
+/// The four gossip topics, each with its full name on one network.
 #[derive(Clone, Debug)]
 pub(crate) struct Topics([(Topic, IdentTopic); 4]);
 
-/// Compresses outgoing messages, and decompresses incoming ones within their topic's limit.
+/// A gossipsub transform that compresses outgoing messages, and decompresses incoming messages up to their topic's size limit.
 #[derive(Clone, Debug)]
 pub(crate) struct Snappy(Topics);
 
@@ -58,13 +62,15 @@ impl Topics {
 impl DataTransform for Snappy {
     fn inbound_transform(&self, raw: RawMessage) -> io::Result<Message> {
         let topic = self.0.find(&raw.topic).ok_or_else(|| io::Error::other("the topic is not one of this network"))?;
-        // Gossipsub forwards a message as it came, and official nodes would punish us for either of these. An error costs the sender
-        // score and leaves no id behind, so an honest copy of the same message is still taken.
+        // Gossipsub forwards a message unchanged, and official nodes would penalize this node for a key field or an oversized
+        // message. Returning an error lowers the sender's score without recording the message id, so a valid copy of the same
+        // message is still accepted.
         if raw.key.is_some() || raw.data.len() > MAX_FORWARDED_BYTES {
             return Err(io::Error::other("the message names a key, or is too large to be forwarded"));
         }
-        // Gossipsub would drop a message that fails here without naming its sender. It is passed on as one that announces more bytes
-        // than it has, so that its sender gets the penalty for an undecodable message. The hash gives each such message its own id.
+        // Gossipsub would drop a message that fails to decompress without reporting its sender. The data is therefore replaced by
+        // a message with an impossible length prefix, so that the sender is penalized for an undecodable message. The appended
+        // hash gives each such message its own id.
         let undecodable = |_| [&u32::MAX.to_be_bytes()[..], &message_id("", &raw.data)].concat();
         let data = decompress(&raw.data, topic.max_bytes()).unwrap_or_else(undecodable);
         Ok(Message { source: raw.source, data, sequence_number: raw.sequence_number, topic: raw.topic })
@@ -79,14 +85,16 @@ impl DataTransform for Snappy {
     }
 }
 
-/// Makes the behaviour, without subscribing to any topic. `Err` has gossipsub's objection to the mesh's settings.
+/// Builds the gossipsub behaviour without subscribing to any topic. The error explains why gossipsub rejected the mesh settings.
 pub(crate) fn behaviour(topics: &Topics, mesh: MeshConfig, slot: Duration) -> Result<Gossipsub, String> {
     let config = gossipsub::ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
-        // Without this, messages are forwarded before they are judged, and other peers' faults count against us.
+        // Without this, messages would be forwarded before validation, and this node would be penalized for other peers' invalid
+        // messages.
         .validate_messages()
         .message_id_fn(|message| MessageId::new(&message_id(message.topic.as_str(), &message.data)))
-        // A forwarder can cut the last block off a checkpoint proposal, so every peer gets our own messages from us.
+        // This node sends its own messages directly to every peer, because a forwarding peer could strip the last block from a
+        // checkpoint proposal.
         .flood_publish(true)
         .heartbeat_initial_delay(mesh.heartbeat)
         .heartbeat_interval(mesh.heartbeat)
@@ -144,9 +152,10 @@ fn peer_scores(topics: &Topics, slot: Duration) -> PeerScoreParams {
     }
 }
 
-/// Returns the official rewards and the official penalty for invalid messages.
+/// Returns a topic's scoring parameters, with the official rewards and the official penalty for invalid messages.
 ///
-/// The official penalty for delivering too little is left out. It would empty our mesh whenever the whole network has no proposals.
+/// The official penalty for delivering too few messages is omitted. It would empty this node's mesh whenever the whole network
+/// has no proposals.
 fn topic_scores(topic: Topic, slot: Duration) -> TopicScoreParams {
     let is_rewarded = matches!(topic, Topic::CheckpointProposal | Topic::CheckpointAttestation);
     let reward = |weight: f64| if is_rewarded { weight } else { 0.0 };

@@ -1,4 +1,4 @@
-//! The means by which other tasks use the network.
+//! The [`Handle`] through which other tasks use the p2p network, and the types that it returns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::identity::NodeRecord;
 use crate::inbound::{Request, Verdict};
 use crate::peers::{Event, Penalty};
 
-/// A handle of the network. Clones use the same one.
+/// A handle for sending commands to the p2p network and reading its state. Clones refer to the same network.
 #[derive(Clone, Debug)]
 pub struct Handle {
     pub(crate) commands: mpsc::Sender<Command>,
@@ -22,18 +22,19 @@ pub struct Handle {
     pub(crate) status: watch::Sender<Status>,
 }
 
-/// The network as this node sees it.
+/// A snapshot of this node's peers and gossip meshes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NetworkView {
-    /// This node's own record.
+    /// This node's own discv5 record (ENR).
     pub record: NodeRecord,
-    /// The peers whose handshake has passed.
+    /// The connected peers that have completed the handshake.
     pub peers: Vec<PeerView>,
-    /// Number of peers in the mesh of each subscribed topic.
+    /// The number of peers in the mesh of each subscribed topic.
     pub mesh: BTreeMap<Topic, usize>,
-    /// The peers that have refused our authentication within the last hour.
+    /// The peers that have refused this node's authentication within the last hour.
     pub refused_by: Vec<PeerId>,
-    /// The listed peers among them. Any stranger can pose as a refusing node, so only these deserve a warning.
+    /// The peers in `refused_by` that the operator has configured. Only these justify a warning, because any unknown peer can
+    /// pretend to refuse authentication.
     pub refused_by_listed: Vec<PeerId>,
 }
 
@@ -42,37 +43,38 @@ pub struct NetworkView {
 pub struct PeerView {
     /// The peer's id.
     pub id: PeerId,
-    /// The score that we give it: 0, or less after penalties.
+    /// The score that this node gives the peer. It starts at 0 and becomes negative with penalties.
     pub score: f64,
 }
 
-/// The other replicas of this cluster, as far as they answer.
+/// The p2p information reported by the other reachable replicas of this cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Siblings {
-    /// Their peer ids. Replicas do not peer with each other.
+    /// The other replicas' peer ids. Replicas do not connect to each other over p2p.
     pub ids: BTreeSet<PeerId>,
-    /// The peers that have refused their authentication. Further attempts could shut out the address that the replicas share.
+    /// The peers that have refused another replica's authentication. Further attempts could get the IP address that the replicas
+    /// share banned.
     pub refused_by: BTreeSet<PeerId>,
 }
 
 /// The reason why a message was not published.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PublishError {
-    /// No peer takes the topic's messages now. It may be published again later.
+    /// No peer is currently subscribed to the topic. Publishing can be retried later.
     #[error("no peer is subscribed to the topic")]
     NoPeers,
-    /// The message cannot be sent.
+    /// The message could not be sent, for the given reason.
     #[error("{0}")]
     Failed(String),
 }
 
-/// The reason why a request has no answer.
+/// The reason why a request to a peer got no response.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// The request was not sent, because the peer would count it as one too many.
+    /// The request was not sent, because it would exceed the peer's rate limit.
     #[error("the peer has been asked too often")]
     Throttled,
-    /// The peer is gone, or has not answered.
+    /// The peer disconnected or did not respond in time.
     #[error("the peer does not answer")]
     NoAnswer,
 }
@@ -86,7 +88,8 @@ pub(crate) enum Command {
 }
 
 impl Handle {
-    /// Sends a message to every peer of its topic. A message that was published or heard before counts as sent.
+    /// Publishes a message to every peer that subscribes to its topic. Publishing a message that was already sent or received
+    /// counts as success.
     ///
     /// # Errors
     /// [`PublishError`].
@@ -96,7 +99,7 @@ impl Handle {
         published.await.unwrap_or_else(|_| Err(PublishError::Failed("the network has stopped".to_owned())))
     }
 
-    /// Asks a connected peer for transactions of a block. The request must be shorter than 16 KiB.
+    /// Requests a block's transactions from a connected peer. The encoded request must be shorter than 16 KiB.
     ///
     /// # Errors
     /// [`RequestError`], after ten seconds at the latest.
@@ -106,7 +109,7 @@ impl Handle {
         answered.await.unwrap_or(Err(RequestError::NoAnswer))
     }
 
-    /// Answers a peer's request.
+    /// Sends the response to a peer's request.
     pub async fn respond(&self, request: Request, response: Response) {
         self.send(Command::Respond { request, response }).await;
     }
@@ -116,27 +119,28 @@ impl Handle {
         self.send(Command::Tell(Event::Penalized(peer, penalty))).await;
     }
 
-    /// Tells the network who the other replicas are.
+    /// Updates the network's information about the other replicas of this cluster.
     pub async fn set_siblings(&self, siblings: Siblings) {
         self.send(Command::Tell(Event::Siblings(siblings))).await;
     }
 
-    /// Sets the status with which handshakes are answered.
+    /// Sets the status that this node sends in handshakes.
     pub fn set_status(&self, status: Status) {
         self.status.send_replace(status);
     }
 
-    /// Returns the status with which handshakes are answered.
+    /// Returns the status that this node sends in handshakes.
     pub fn status(&self) -> Status {
         self.status.borrow().clone()
     }
 
-    /// Returns the view of the network, which changes with its peers and their subscriptions.
+    /// Subscribes to snapshots of the network, which are updated when peers or their subscriptions change.
     pub fn view(&self) -> watch::Receiver<Arc<NetworkView>> {
         self.view.clone()
     }
 
-    /// Sends a command. If the loop has ended, the command is dropped with its reply channel, which tells the caller.
+    /// Sends a command to the event loop. If the loop has stopped, the command is dropped, and the caller notices because its
+    /// reply channel closes.
     async fn send(&self, command: Command) {
         drop(self.commands.send(command).await);
     }

@@ -17,62 +17,57 @@ use zeroize::Zeroizing;
 
 /// The first bytes of a secp256k1 private key in libp2p's protobuf form.
 const KEY_PREFIX: &str = "08021220";
-/// Most bytes that are read of a key file.
+/// The maximum number of bytes read from a key file.
 const MAX_KEY_FILE_BYTES: u64 = 1024;
-/// The record's key under which a node names its network.
+/// The key of the ENR entry in which a node states its Aztec network.
 const NETWORK_KEY: &str = "aztec";
 
 /// The key that identifies a node to its peers. It is unrelated to the attester keys.
 #[derive(Clone)]
 pub struct PeerKey(secp256k1::Keypair);
 
-/// A node's signed record.
+/// A node's signed discovery record (ENR), with the peer id derived from its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeRecord {
     pub(crate) enr: Enr,
     peer: PeerId,
 }
 
-/// An error in reading or making a peer key.
+/// An error from reading or creating a peer key.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    /// The text is no key. The message never quotes it.
+    /// The text is not a valid peer key. The message never includes the text, which may be secret.
     #[error("a peer key is {KEY_PREFIX} followed by 64 hexadecimal digits")]
     Form,
-    /// The file holds no key.
+    /// The file does not contain a valid peer key.
     #[error("{} holds no peer key ({KEY_PREFIX} and 64 hexadecimal digits): restore it, or remove it to get a new key", .0.display())]
     Content(PathBuf),
     /// The file cannot be read or written.
     #[error("the peer key's file {} cannot be used: check its folder and rights, or set PEER_ID_PRIVATE_KEY_PATH", .path.display())]
-    File {
-        /// The file.
-        path: PathBuf,
-        /// The system's reason.
-        source: io::Error,
-    },
+    File { path: PathBuf, source: io::Error },
 }
 
-/// The reason why a text is no usable node record.
+/// An error from parsing a node record (ENR).
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The text cannot be decoded, or its signature is wrong.
     #[error("it is no valid node record")]
     Form,
-    /// Aztec nodes have secp256k1 keys only.
+    /// The record's key is not a secp256k1 key, the only type that Aztec nodes use.
     #[error("its key is not a secp256k1 key")]
     KeyType,
 }
 
 impl PeerKey {
-    /// Makes a random key.
+    /// Generates a random key.
     pub fn generate() -> Self {
         Self(secp256k1::Keypair::generate())
     }
 
-    /// Reads the key in `path`, or makes one and writes it there, readable by its owner only.
+    /// Reads the key from `path`. If the file does not exist, generates a key and writes it there, readable only by its owner.
     ///
     /// # Errors
-    /// [`KeyError`]. A file that holds no key is never replaced.
+    /// [`KeyError`]. An existing file with invalid content is never overwritten.
     pub fn load_or_create(path: &Path) -> Result<Self, KeyError> {
         let failed = |source| KeyError::File { path: path.to_owned(), source };
         let mut content = Zeroizing::new(Vec::new());
@@ -87,7 +82,7 @@ impl PeerKey {
         }
     }
 
-    /// Returns the key in the official form.
+    /// Returns the secret key as hex text, in the format that official nodes use.
     pub fn expose(&self) -> Zeroizing<String> {
         Zeroizing::new(format!("{KEY_PREFIX}{}", hex::encode(self.0.secret().to_bytes())))
     }
@@ -97,11 +92,12 @@ impl PeerKey {
         self.keypair().public().to_peer_id()
     }
 
-    /// Signs a record that names `address` for both TCP and UDP. Peers replace a record only by one with a higher `sequence`.
+    /// Creates and signs a node record that advertises `address` for both TCP and UDP. Peers replace a stored record only if the
+    /// new record has a higher `sequence`.
     pub fn record(&self, version: &ProtocolVersion, address: SocketAddrV4, sequence: u64) -> NodeRecord {
         let mut builder = Enr::builder();
         builder.seq(sequence).tcp4(address.port()).add_value(NETWORK_KEY, &version.as_str().as_bytes());
-        // Without an address the record says so by naming none, and discovery may fill it in.
+        // If the external IP address is unknown, the record omits it, and discovery may fill it in later.
         if !address.ip().is_unspecified() {
             builder.ip4(*address.ip()).udp4(address.port());
         }
@@ -117,7 +113,7 @@ impl PeerKey {
         CombinedKey::secp256k1_from_bytes(&mut self.0.secret().to_bytes()).expect("both libraries take the same keys")
     }
 
-    /// Writes the key beside its place and renames it, so that a crash leaves no half of a key.
+    /// Writes the key to a temporary file and renames the file to `path`, so that a crash cannot leave a partial key.
     fn write(&self, path: &Path) -> io::Result<()> {
         if let Some(folder) = path.parent() {
             std::os::unix::fs::DirBuilderExt::mode(fs::DirBuilder::new().recursive(true), 0o700).create(folder)?;
@@ -161,17 +157,17 @@ impl NodeRecord {
         self.peer
     }
 
-    /// Returns the address at which the node takes connections, if it names one.
+    /// Returns the address at which the node accepts TCP connections, if the record has one.
     pub fn tcp_address(&self) -> Option<SocketAddrV4> {
         self.enr.tcp4_socket()
     }
 
-    /// Returns the address at which the node answers discovery, if it names one.
+    /// Returns the node's UDP address for discovery, if the record has one.
     pub fn udp_address(&self) -> Option<SocketAddrV4> {
         self.enr.udp4_socket()
     }
 
-    /// Tells whether the node names this network.
+    /// Checks whether the record states the Aztec network that `version` identifies.
     pub fn is_of(&self, version: &ProtocolVersion) -> bool {
         self.enr
             .get_decodable::<bytes::Bytes>(NETWORK_KEY)
@@ -179,7 +175,7 @@ impl NodeRecord {
     }
 }
 
-/// Tells whether a record is that of an Aztec node, of whatever network.
+/// Checks whether a record belongs to an Aztec node on any network.
 pub(crate) fn is_aztec(enr: &Enr) -> bool {
     enr.get_raw_rlp(NETWORK_KEY).is_some()
 }
@@ -215,7 +211,7 @@ mod tests {
 
     use super::*;
 
-    /// A key, its peer id and its record, made by npm @aztec/p2p 4.1.2.
+    /// A key with its peer id and node record, generated by npm @aztec/p2p 4.1.2.
     const KEY: &str = "0802122095f59ba30d8d4d0c030af6074d9349e8825bb2c2305928ebab1fda43803e1749";
     const PEER_ID: &str = "16Uiu2HAkw7C8H2oeBoDeX5dfqHjNqVHX5Bq82EnidszPxsFp6Srb";
     const RECORD: &str = "enr:-MG4QIZbvttuZGWaXky9syenkHdEpbQikFllwRS-lsbGetG_eRnuRpU6g9p-RIwXGieFUgdNpE-K0qnhooVqCR_SLcQHhWF6dGVjpTAwLTMxMzM3LTVm\

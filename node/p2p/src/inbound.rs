@@ -1,4 +1,4 @@
-//! The queues by which gossip messages and requests leave the network's loop.
+//! The bounded queues that deliver gossip messages and peers' requests from the network's event loop to their consumers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,44 +13,49 @@ use crate::codec::{Protocol, Response};
 use crate::handle::Command;
 use crate::peers::Penalty;
 
-/// Messages and counted bytes of each kind that may wait for their verdict. With the uncounted bytes they take less than 64 MiB.
+/// The capacity of each gossip queue, as (messages, bytes). The first `UNCOUNTED_BYTES` of each message do not count towards the
+/// byte limit. Including those bytes, the queues take less than 64 MiB.
 const PROPOSALS: (usize, usize) = (64, 30 << 20);
 const ATTESTATIONS: (usize, usize) = (1024, 0);
 const TRANSACTIONS: (usize, usize) = (256, 24 << 20);
-/// Bytes of each message that are not counted, so that large messages never displace an attestation or an ordinary proposal.
+/// The number of bytes of each message that do not count towards a queue's byte limit. Large messages can therefore never crowd
+/// out an attestation or an ordinary proposal.
 const UNCOUNTED_BYTES: usize = 8 << 10;
-/// One peer may fill a quarter of a queue's places and a third of its bytes, so that it cannot keep other peers' messages out.
+/// The divisors that limit one peer to a quarter of a queue's messages and a third of its bytes, so that it cannot crowd out
+/// other peers.
 const PEER_SHARE: (usize, usize) = (4, 3);
-/// Requests that may wait for their answer.
+/// The capacity of the queue of peers' requests that wait for a response.
 const REQUESTS: usize = 64;
-/// Room for all verdicts and answers that can be outstanding, and as much again for the handles' own commands.
+/// The capacity of the event loop's command channel. It fits every verdict and response that can be outstanding, and as many
+/// again for other commands.
 pub(crate) const COMMANDS: usize = 2 * (PROPOSALS.0 + ATTESTATIONS.0 + TRANSACTIONS.0 + REQUESTS);
 
-/// The receiving ends of the four queues.
+/// The receiving ends of the four queues for incoming proposals, attestations, transactions and requests.
 #[derive(Debug)]
 pub struct Inbound {
-    /// Block proposals and checkpoint proposals.
+    /// The queue of gossiped block proposals and checkpoint proposals.
     pub proposals: mpsc::Receiver<Heard>,
-    /// Attestations.
+    /// The queue of gossiped attestations.
     pub attestations: mpsc::Receiver<Heard>,
-    /// Transactions.
+    /// The queue of gossiped transactions.
     pub transactions: mpsc::Receiver<Heard>,
-    /// Requests for transactions, and challenges of listed peers.
+    /// The queue of peers' requests for transactions, and of authentication challenges from configured peers.
     pub requests: mpsc::Receiver<Request>,
 }
 
-/// A gossip message that waits for its verdict.
+/// A received gossip message that waits to be validated.
 #[derive(Debug)]
 pub struct Heard {
-    /// The topic that it came on.
+    /// The topic on which the message arrived.
     pub topic: Topic,
-    /// The decompressed bytes, with the length in front.
+    /// The decompressed message, including its length prefix.
     pub bytes: Vec<u8>,
-    /// The means to judge it.
+    /// The ticket through which the consumer reports its verdict on the message.
     pub ticket: Ticket,
 }
 
-/// The right to judge one message. It holds the message's place in its queue, and ignores the message if it is dropped unused.
+/// A handle for reporting the verdict on one gossip message. The message counts against its queue's capacity while the ticket
+/// exists. Dropping the ticket without a verdict ignores the message.
 #[derive(Debug)]
 pub struct Ticket {
     message: Option<MessageId>,
@@ -60,23 +65,23 @@ pub struct Ticket {
     _room: [[OwnedSemaphorePermit; 2]; 2],
 }
 
-/// The fate of a gossip message.
+/// The result of validating a gossip message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The message is forwarded.
+    /// The message is valid and is forwarded to other peers.
     Accept,
-    /// The message is not forwarded, and its sender is not to blame.
+    /// The message is not forwarded, and its sender is not penalized.
     Ignore,
-    /// The message is not forwarded, and its sender loses score.
+    /// The message is not forwarded, and its sender's score is lowered by the given penalty.
     Reject(Penalty),
 }
 
-/// A peer's request that the network's loop cannot answer by itself.
+/// A peer's request that the network's event loop cannot handle itself, and passes to a consumer.
 #[derive(Debug)]
 pub struct Request {
-    /// The asking peer.
+    /// The peer that sent the request.
     pub peer: PeerId,
-    /// The protocol that it asks in.
+    /// The protocol of the request.
     pub protocol: Protocol,
     /// The request's bytes.
     pub bytes: Vec<u8>,
@@ -84,7 +89,7 @@ pub struct Request {
     pub(crate) channel: ResponseChannel<Response>,
 }
 
-/// The sending ends of the four queues.
+/// The sending ends of the four queues for incoming proposals, attestations, transactions and requests.
 pub(crate) struct Queues {
     proposals: Queue,
     attestations: Queue,
@@ -96,12 +101,12 @@ pub(crate) struct Queues {
 struct Queue {
     sender: mpsc::Sender<Heard>,
     room: Room,
-    /// The messages and bytes that one peer may have in the queue.
+    /// The maximum number of messages and bytes that one peer may have in the queue.
     share: (usize, usize),
     peer_shares: HashMap<PeerId, Room>,
 }
 
-/// Free places and free bytes.
+/// The remaining capacity of a queue, or of one peer's share of it, in messages and in bytes.
 struct Room {
     messages: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
@@ -113,7 +118,8 @@ impl Ticket {
         self.peer
     }
 
-    /// Gives the verdict. Gossipsub forgets a message after six heartbeats, and a later verdict forwards nothing.
+    /// Reports the verdict on the message. Gossipsub caches a message for only six heartbeats, so a later `Accept` forwards
+    /// nothing.
     pub fn judge(mut self, verdict: Verdict) {
         self.send(verdict);
     }
@@ -126,7 +132,8 @@ impl Ticket {
             Verdict::Reject(_) => "rejected",
         };
         metrics::counter!("ollin_p2p_messages_total", "topic" => self.topic.name(), "verdict" => word).increment(1);
-        // If the loop has ended or is far behind, gossipsub forgets the message by itself.
+        // Sending fails if the event loop has stopped or is far behind. That is harmless, because gossipsub expires the message
+        // by itself.
         drop(self.commands.try_send(Command::Judge { message, peer: self.peer, verdict }));
     }
 }
@@ -153,7 +160,7 @@ impl Queues {
         )
     }
 
-    /// Puts a message into the queue of its kind. `None` if there is no room for it.
+    /// Adds a message to the queue for its topic. Returns `None` if the queue or the peer's share of it is full.
     pub(crate) fn push(&mut self, peer: PeerId, message: MessageId, topic: Topic, bytes: Vec<u8>) -> Option<()> {
         let queue = match topic {
             Topic::BlockProposal | Topic::CheckpointProposal => &mut self.proposals,
@@ -165,7 +172,7 @@ impl Queues {
         queue.sender.try_send(Heard { topic, bytes, ticket }).ok()
     }
 
-    /// Forgets the peers of which no message waits.
+    /// Removes the per-peer accounting of peers that have no queued messages.
     pub(crate) fn prune(&mut self) {
         for queue in [&mut self.proposals, &mut self.attestations, &mut self.transactions] {
             queue.peer_shares.retain(|_, share| Arc::strong_count(&share.messages) > 1);

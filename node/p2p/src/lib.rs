@@ -1,13 +1,18 @@
-//! A peer of the Aztec p2p network: libp2p for gossip and requests, and discv5 to find other peers.
+//! A peer of the Aztec p2p network. It uses libp2p for gossip and requests, and discv5 to find other peers.
 //!
-//! This crate passes bytes, and knows neither L1 nor the pool. [`Network::open`] returns the task to run, a [`Handle`] to publish and to
-//! ask, and the [`Inbound`] queues.
+//! This crate only transports bytes, and depends on neither L1 nor the pool. [`Network::open`] returns the task to run, a
+//! [`Handle`] for publishing and sending requests, and the [`Inbound`] queues.
 //!
-//! A gossip message arrives as [`Heard`] in the queue of its kind. It is forwarded to other peers only once its [`Ticket`] is given the
-//! verdict [`Verdict::Accept`]. Each kind has a bounded queue of its own, so a flood of one kind displaces no other. A message that finds
-//! no room is ignored and counted.
+//! A gossip message goes through these steps:
 //!
-//! The network's own loop answers the status handshake, pings and goodbyes. Scores, bans and dialling are decided without IO, in `peers`.
+//! 1. The [`Network`] event loop receives the decompressed message from gossipsub.
+//! 2. The loop puts it, as a [`Heard`], into the [`Inbound`] queue for its kind. Each kind has its own bounded queue, so a flood
+//!    of one kind displaces no other. If the queue is full, the message is ignored and counted.
+//! 3. The consumer validates the message and gives a [`Verdict`] to its [`Ticket`].
+//! 4. The message is forwarded to other peers only if the verdict is [`Verdict::Accept`]. A rejection lowers the sender's score.
+//!
+//! The event loop itself responds to status handshakes, pings and goodbyes. The `peers` module decides scores, bans and dialling,
+//! without IO.
 
 mod admission;
 mod behaviour;

@@ -1,4 +1,4 @@
-//! The loop that drives the swarm.
+//! The event loop that drives the libp2p swarm.
 
 mod requests;
 
@@ -34,12 +34,12 @@ use crate::peers::{Action, Event, Goodbye, Peers};
 use crate::quota::Quotas;
 use crate::unread::UnreadAnswers;
 
-/// Pause between two rounds of dialling, dropping peers and refreshing the view.
+/// The interval of the periodic work: dialling, disconnecting unwanted peers and refreshing the `NetworkView`.
 const TICK: Duration = Duration::from_millis(250);
-/// Time that a goodbye gets to reach its peer before the connection is closed.
+/// The delay between sending a goodbye and closing the connection, so that the goodbye can reach the peer.
 const GOODBYE_TIME: Duration = Duration::from_millis(300);
 
-/// The task that runs the network.
+/// The p2p network's event loop, which owns the swarm and all peer state.
 pub struct Network {
     swarm: Swarm<Behaviour>,
     peers: Peers,
@@ -52,13 +52,13 @@ pub struct Network {
     view: watch::Sender<Arc<NetworkView>>,
     own_record: watch::Sender<NodeRecord>,
     identify: Vec<u8>,
-    /// Quotas of the requests that we answer, by protocol, for one peer or for all.
+    /// The rate limits for incoming requests, by protocol and peer. A `None` peer stands for the limit shared by all peers.
     served: Quotas<(Protocol, Option<PeerId>)>,
-    /// Quotas of the requests that we send.
+    /// The rate limits for outgoing requests, by peer.
     asked: Quotas<PeerId>,
     awaited: HashMap<OutboundRequestId, oneshot::Sender<Result<Response, RequestError>>>,
     unread: UnreadAnswers<libp2p::request_response::InboundRequestId>,
-    /// Peers that were told goodbye, each with the time at which it is disconnected.
+    /// The peers that were sent a goodbye, each with the time at which to disconnect it.
     leaving: VecDeque<(Instant, PeerId)>,
 }
 
@@ -68,25 +68,24 @@ pub enum NetworkError {
     /// A port cannot be bound.
     #[error("cannot listen on {address} ({transport}): is another process using the port? Set P2P_PORT or P2P_LISTEN_ADDR")]
     Listen {
-        /// The address.
         address: SocketAddrV4,
-        /// `TCP` or `UDP`.
+        /// The transport, which is `TCP` or `UDP`.
         transport: &'static str,
-        /// The system's reason.
         source: io::Error,
     },
-    /// libp2p refuses a setting.
+    /// libp2p rejected the configuration.
     #[error("the p2p network cannot be set up: {0}")]
     Setup(String),
-    /// Discovery has failed.
+    /// The discv5 service could not start or has stopped.
     #[error("peer discovery has failed: {0}")]
     Discovery(String),
 }
 
 impl Network {
-    /// Binds the ports and subscribes to `topics`. It must be called on the runtime that is to run the network.
+    /// Binds the ports and subscribes to the topics in `subscribed`. It must be called on the Tokio runtime that will run the
+    /// network.
     ///
-    /// `slot` is the length of the rollup's slots, by which scores decay.
+    /// `slot` is the duration of the rollup's slots, which determines how fast gossip scores decay.
     ///
     /// # Errors
     /// [`NetworkError`].
@@ -105,7 +104,8 @@ impl Network {
         let mut swarm = behaviour::swarm(key, config, gossip).map_err(|error| NetworkError::Setup(error.to_string()))?;
         listen(&mut swarm, config)?;
 
-        // The time as sequence number makes peers replace the record of an earlier start, whose address may have been another.
+        // Using the time as the sequence number makes peers replace the record from an earlier run, which may have had a
+        // different address.
         let sequence = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let address = SocketAddrV4::new(config.external_ip.unwrap_or(Ipv4Addr::UNSPECIFIED), config.external_port);
         let record = key.record(&version, address, sequence);
@@ -143,7 +143,7 @@ impl Network {
         Ok((network, handle, inbound))
     }
 
-    /// Runs the network until `shutdown`, and then tells the peers goodbye.
+    /// Runs the event loop until `shutdown` is cancelled, and then sends a goodbye to every peer.
     ///
     /// # Errors
     /// [`NetworkError::Discovery`].
@@ -264,7 +264,8 @@ impl Network {
     fn perform(&mut self, action: Action) {
         match action {
             Action::Dial(peer, address) => {
-                // From the listening port, a new process would collide with the connections that its predecessor has left.
+                // The dial uses a new port. If it reused the listening port, a restarted process would collide with connections
+                // left over from the previous process.
                 let dial = DialOpts::peer_id(peer).addresses(vec![tcp_multiaddr(address)]).allocate_new_port().build();
                 if self.swarm.dial(dial).is_err() {
                     self.tell(Event::DialFailed(peer));
@@ -279,7 +280,7 @@ impl Network {
                 self.swarm.behaviour_mut().goodbye.send_request(&peer, (Protocol::Goodbye, vec![reason as u8]));
                 self.leaving.push_back((Instant::now() + GOODBYE_TIME, peer));
             }
-            // It fails only if the peer has gone already.
+            // Disconnecting fails only if the peer is already disconnected.
             Action::Disconnect(peer) => self.swarm.disconnect_peer_id(peer).unwrap_or_default(),
             Action::SetScore(peer, score) => {
                 self.swarm.behaviour_mut().gossip.set_application_score(&peer, score);
@@ -305,7 +306,8 @@ impl Network {
 fn listen(swarm: &mut Swarm<Behaviour>, config: &NetworkConfig) -> Result<(), NetworkError> {
     let address = config.listen;
     let failed = |transport| move |source| NetworkError::Listen { address, transport, source };
-    // Discovery binds its port later, and libp2p would share its own with another process. So both are tried here.
+    // Both ports are test-bound here to detect conflicts at startup. Discovery binds its port only later, and libp2p would
+    // silently share its port with another process.
     if config.discovery.is_some() {
         UdpSocket::bind(address).map_err(failed("UDP"))?;
     }
@@ -320,7 +322,7 @@ fn tcp_multiaddr(address: SocketAddrV4) -> Multiaddr {
     Multiaddr::from(*address.ip()).with(multiaddr::Protocol::Tcp(address.port()))
 }
 
-/// Cuts a text that a peer may have chosen down to 100 printable characters, for the log.
+/// Reduces text that may come from a peer to at most 100 printable characters, so that it is safe to log.
 fn printable(text: &str) -> String {
     text.chars().filter(|character| *character == ' ' || character.is_ascii_graphic()).take(100).collect()
 }

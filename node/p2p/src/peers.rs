@@ -1,4 +1,4 @@
-//! Decides whom to dial, whom to keep and whom to ban. It has no IO and no clock.
+//! Decides which peers to dial, keep and ban. The module is a state machine that does no IO and reads no clock.
 //!
 //! Scores follow the official ones. Source: npm @aztec/p2p 4.1.2, `src/services/peer-manager`.
 
@@ -18,56 +18,61 @@ use record::{Connection, Link, Record};
 use crate::behaviour::MAX_DIALS;
 use crate::handle::{PeerView, Siblings};
 
-/// Score below which an unlisted peer is disconnected, and score below which it is banned.
+/// The scores below which a peer is disconnected and banned, respectively. They do not apply to peers that the operator
+/// configured.
 const DISCONNECT_BELOW: f64 = -50.0;
 const BAN_BELOW: f64 = -100.0;
-/// Most peers that are remembered while they are not connected.
+/// The maximum number of disconnected peers whose records are kept.
 const MAX_REMEMBERED: usize = 1024;
-/// Failed dials after which an unlisted peer is left alone for [`PAUSE`].
+/// The number of consecutive failures after which a discovered peer is not dialled for [`PAUSE`].
 const MAX_FAILED_DIALS: u32 = 3;
-/// Time for which a peer is not dialled after it could not be reached, or proved to be of another network.
+/// The time for which a peer is not dialled after it was unreachable or turned out to be on another network.
 const PAUSE: Duration = Duration::from_secs(300);
-/// Time within which a node hangs up after refusing our authentication: its heartbeat of 30 s, and a margin.
+/// The time within which an official node disconnects after it refuses an authentication. It is that node's 30 s heartbeat plus a
+/// margin.
 const REFUSAL_WINDOW: Duration = Duration::from_secs(35);
-/// Time for which nobody dials a node that has refused our authentication. It shuts out the whole address after four refusals.
+/// The time for which no replica dials a node that refused a replica's authentication. Such a node bans the whole IP address
+/// after four refusals.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(3600);
-/// Shortest time between two rounds of reconnecting after the loss of another replica.
+/// The minimum interval between two rounds of reconnecting to validator-only nodes. A round is triggered when another replica
+/// becomes unreachable.
 const RECONNECT_EVERY: Duration = Duration::from_secs(60);
 
-/// All peers that this node knows of.
+/// The state machine that tracks all known peers and decides which to dial, disconnect or ban.
 #[derive(Debug)]
 pub(crate) struct Peers {
     records: BTreeMap<PeerId, Record>,
     own: PeerId,
     max_peers: usize,
     siblings: Siblings,
-    /// Time of the latest or the next round of reconnecting, and whether it is still to be done.
+    /// The time of the last or next round of reconnecting to validator-only nodes, and a flag that is true while the round is
+    /// still pending.
     reconnect: Option<(Instant, bool)>,
 }
 
-/// Something that has happened on the network.
+/// An input to the peer state machine.
 #[derive(Clone, Debug)]
 pub(crate) enum Event {
-    /// Some time has passed.
+    /// The periodic timer fired.
     Tick,
     Discovered(PeerId, SocketAddrV4),
     DialFailed(PeerId),
-    /// The first connection to the peer is open.
+    /// The first connection to the peer was opened.
     Connected(PeerId),
-    /// The last connection to the peer is closed.
+    /// The last connection to the peer was closed.
     Disconnected(PeerId),
     Handshake(PeerId, Handshake),
     Penalized(PeerId, Penalty),
     /// The peer has delivered a gossip message.
     Delivered(PeerId),
-    /// The peer talks only to validators, and has asked us to authenticate.
+    /// The peer connects only to validators, and has sent this node an authentication challenge.
     Challenged(PeerId),
-    /// The peer has announced that it hangs up.
+    /// The peer has announced that it will disconnect.
     SaidGoodbye(PeerId),
     Siblings(Siblings),
 }
 
-/// The outcome of asking a peer for its status.
+/// The outcome of the status handshake with a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Handshake {
     Passed,
@@ -75,19 +80,19 @@ pub(crate) enum Handshake {
     Failed,
 }
 
-/// Something that the network's loop is to do.
+/// An output of the peer state machine, which the network's event loop carries out.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Action {
     Dial(PeerId, SocketAddrV4),
     AskStatus(PeerId),
-    /// Tell the peer why, and then disconnect.
+    /// The event loop sends the peer a goodbye with this reason, and then disconnects.
     SayGoodbye(PeerId, Goodbye),
     Disconnect(PeerId),
-    /// Give gossipsub the peer's score.
+    /// The event loop passes the peer's score to gossipsub.
     SetScore(PeerId, f64),
 }
 
-/// The reason for a disconnect, with its official number.
+/// The reason sent in a goodbye message. The discriminants are the official node's reason codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Goodbye {
     Shutdown = 1,
@@ -118,7 +123,7 @@ impl Peers {
         Self { records, own, max_peers, siblings: Siblings::default(), reconnect: None }
     }
 
-    /// Advances on one event.
+    /// Processes one event and returns the actions to perform.
     pub(crate) fn step(&mut self, now: Instant, event: Event) -> Vec<Action> {
         let action = match event {
             Event::Tick => return self.tick(now),
@@ -145,13 +150,13 @@ impl Peers {
         self.records.get(peer).is_some_and(|record| record.is_listed)
     }
 
-    /// Returns the peers whose handshake has passed.
+    /// Returns the connected peers that have passed the handshake, with their scores.
     pub(crate) fn view(&self, now: Instant) -> Vec<PeerView> {
         let ready = self.connections().filter(|(_, _, connection)| connection.has_passed);
         ready.map(|(id, record, _)| PeerView { id, score: record.score(now) }).collect()
     }
 
-    /// Returns the peers that have refused our authentication within the last hour, the listed ones first.
+    /// Returns the peers that have refused this node's authentication within the last hour, with configured peers first.
     pub(crate) fn refused_by(&self, now: Instant) -> Vec<PeerId> {
         let refusing = self.records.iter().filter(|(_, record)| record.has_refused && now < record.next_dial);
         let mut peers: Vec<PeerId> = refusing.map(|(peer, _)| *peer).collect();
@@ -169,7 +174,7 @@ impl Peers {
         actions
     }
 
-    /// Returns the disconnects of other replicas, of peers with a low score, and of peers above the limit.
+    /// Returns actions that disconnect unwanted peers: other replicas, banned or low-scoring peers, and peers above the limit.
     fn unwanted(&mut self, now: Instant) -> Vec<Action> {
         let (mut actions, mut kept) = (Vec::new(), Vec::new());
         for (peer, record) in &mut self.records {
@@ -190,15 +195,18 @@ impl Peers {
         }
         let excess = kept.len().saturating_sub(self.max_peers);
         kept.retain(|(_, is_listed, ..)| !is_listed);
-        // The worst go first, and of equals the newest, so that a flood of new peers displaces nobody.
+        // The lowest scores are disconnected first, and among equal scores the newest connections, so that a flood of new peers
+        // displaces no existing peer.
         kept.sort_by(|one, other| one.2.total_cmp(&other.2).then(other.3.cmp(&one.3)));
         actions.extend(kept.into_iter().take(excess).map(|(peer, ..)| Action::SayGoodbye(peer, Goodbye::MaxPeers)));
         actions
     }
 
-    /// Returns the disconnects of the nodes that have challenged us and never gossiped to us, once that is due.
+    /// Returns actions that disconnect the validator-only nodes that sent a challenge but never any gossip, if a reconnect round
+    /// is due.
     ///
-    /// Such a node hears only the first replica that has authenticated as an attester, and challenges only new connections.
+    /// Such a node accepts only the first replica that authenticates as a given attester, and challenges only new connections.
+    /// Reconnecting lets this replica take over from a replica that was lost.
     fn reconnect_mute(&mut self, now: Instant) -> Vec<Action> {
         let Some((_, is_pending @ true)) = self.reconnect.as_mut().filter(|(at, _)| *at <= now) else { return Vec::new() };
         *is_pending = false;
@@ -245,7 +253,8 @@ impl Peers {
         let Link::Open(connection) = record.link else { return None };
         record.back_off(now);
         give_up_after_failures(record, now);
-        // A validators-only node gossips only to peers whose authentication it has accepted.
+        // A quick disconnect after a challenge, without any gossip, counts as a refusal. A validator-only node gossips only to
+        // peers whose authentication it accepted.
         let is_unanswered = !connection.is_leaving && !connection.has_delivered;
         record.has_refused = is_unanswered && connection.challenged_at.is_some_and(|at| now <= at + REFUSAL_WINDOW);
         if record.has_refused {
@@ -257,7 +266,7 @@ impl Peers {
     fn handshake(&mut self, peer: PeerId, outcome: Handshake, now: Instant) -> Option<Action> {
         match outcome {
             Handshake::Passed => self.note(peer, |connection| connection.has_passed = true),
-            // A listed peer is dropped only for being of another network.
+            // A configured peer is kept after a failed handshake. Only being on another network disconnects it.
             Handshake::Failed if self.is_listed(&peer) => self.note(peer, |connection| connection.has_passed = true),
             Handshake::Failed => self.leave(Action::Disconnect(peer)),
             Handshake::OtherNetwork => {
@@ -270,7 +279,8 @@ impl Peers {
     fn set_siblings(&mut self, siblings: Siblings, now: Instant) -> Option<Action> {
         let has_lost_one = !self.siblings.ids.is_subset(&siblings.ids);
         if has_lost_one && self.reconnect.is_none_or(|(_, is_pending)| !is_pending) {
-            // The replicas' peer ids are random, so each waits another time, between one second and ten.
+            // The delay of one to ten seconds is derived from this replica's random peer id, so that the replicas reconnect at
+            // different times.
             let spread = self.own.to_bytes().last().map_or(0, |byte| u64::from(*byte) * 9_000 / 255);
             let earliest = self.reconnect.map_or(now, |(last, _)| now.max(last + RECONNECT_EVERY));
             self.reconnect = Some((earliest + Duration::from_millis(1_000 + spread), true));
@@ -279,7 +289,8 @@ impl Peers {
         None
     }
 
-    /// Marks the connection that `action` ends, and returns the action unless that connection is ending already.
+    /// Marks the connection that `action` closes as closing. Returns the action, or `None` if the connection is already closing
+    /// or closed.
     fn leave(&mut self, action: Action) -> Option<Action> {
         let (Action::Disconnect(peer) | Action::SayGoodbye(peer, _)) = action else { return Some(action) };
         let Link::Open(connection) = &mut self.records.get_mut(&peer)?.link else { return None };
@@ -293,12 +304,13 @@ impl Peers {
         None
     }
 
-    /// Returns the connections that are not ending.
+    /// Returns the open connections that are not being closed.
     fn connections(&self) -> impl Iterator<Item = (PeerId, &Record, Connection)> {
         self.records.iter().filter_map(|(peer, record)| Some((*peer, record, record.connection()?)))
     }
 
-    /// Returns a peer's record, and makes room for it if it is new. Bans are the last to be forgotten.
+    /// Returns a peer's record, creating it if needed. If too many records are kept, a disconnected peer's record is evicted, and
+    /// banned peers are evicted last.
     fn record(&mut self, peer: PeerId, now: Instant) -> &mut Record {
         let idle = || self.records.iter().filter(|(_, record)| record.link == Link::None && !record.is_listed);
         if !self.records.contains_key(&peer)
@@ -313,7 +325,8 @@ impl Peers {
     }
 }
 
-/// Forgets the address of an unlisted peer that cannot be reached or keeps hanging up. It is dialled again if discovery finds it again.
+/// Removes the address of a discovered peer that is repeatedly unreachable or keeps disconnecting. The peer is dialled again only
+/// if discovery finds it again.
 fn give_up_after_failures(record: &mut Record, now: Instant) {
     if !record.is_listed && record.failures >= MAX_FAILED_DIALS {
         (record.address, record.next_dial, record.failures) = (None, record.next_dial.max(now + PAUSE), 0);

@@ -1,4 +1,4 @@
-//! Limits on how often something may happen.
+//! A rate limiter with a separate quota for each key.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Rate limits by key. A key may use a whole second's quota at once, and regains it evenly.
+/// A set of rate limits, one for each key. A key may use a whole second's quota in a burst, and the quota refills at a constant
+/// rate.
 #[derive(Debug)]
 pub(crate) struct Quotas<K> {
-    /// For each key, the time at which its quota is whole again.
+    /// The time at which each key's quota will be full again.
     refilled_at: HashMap<K, Instant>,
 }
 
@@ -18,7 +19,7 @@ impl<K: Eq + Hash> Quotas<K> {
         Self { refilled_at: HashMap::new() }
     }
 
-    /// Takes one unit of the key's quota, and tells whether there was one.
+    /// Consumes one unit of the key's quota. Returns false if the quota is exhausted.
     pub(crate) fn take(&mut self, key: K, per_second: u32, now: Instant) -> bool {
         let refilled_at = self.refilled_at.entry(key).or_insert(now);
         let after = (*refilled_at).max(now) + SECOND / per_second;
@@ -29,7 +30,7 @@ impl<K: Eq + Hash> Quotas<K> {
         is_allowed
     }
 
-    /// Forgets the keys whose quota is whole, which bounds the memory by one second's keys.
+    /// Removes the keys whose quota is full again. This bounds memory to the keys used in the last second.
     pub(crate) fn prune(&mut self, now: Instant) {
         self.refilled_at.retain(|_, refilled_at| *refilled_at > now);
     }

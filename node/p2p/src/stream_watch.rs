@@ -1,7 +1,8 @@
-//! Closes a connection when the stream on which its peer gossips has ended.
+//! Closes a connection when the peer's inbound gossip stream has ended.
 //!
-//! Gossipsub drops that stream after an RPC that it cannot read, tells nobody, and expects the peer to open another. An official node never
-//! does, so the connection would stay and carry no more gossip. A new connection brings a new stream.
+//! Gossipsub silently drops that stream after an RPC that it cannot decode, and expects the peer to open a new stream. An
+//! official node never does, so the connection would stay open without carrying gossip. Closing it leads to a new connection with
+//! a new stream.
 
 use std::io;
 use std::pin::Pin;
@@ -13,18 +14,18 @@ use futures::task::AtomicWaker;
 use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt, SubstreamBox};
 
-/// The start of the names of gossipsub's protocols.
+/// The common prefix of gossipsub's protocol names.
 const GOSSIP_PROTOCOL: &[u8] = b"/meshsub/";
-/// Bytes of a stream within which the peer has named its first protocol.
+/// The number of bytes at the start of a stream that are searched for the name of the protocol that the peer proposes.
 const OPENING_BYTES: usize = 40;
 
-/// A connection whose inbound gossip streams are counted.
+/// A stream multiplexer that counts a connection's inbound gossip streams, and fails the connection when the last one ends.
 pub(crate) struct WatchedMuxer {
     inner: StreamMuxerBox,
     streams: Arc<GossipStreams>,
 }
 
-/// A stream of such a connection.
+/// A stream of a `WatchedMuxer`. It inspects its first bytes to detect whether it carries gossip.
 pub(crate) struct WatchedStream {
     inner: SubstreamBox,
     streams: Arc<GossipStreams>,
@@ -39,7 +40,7 @@ struct GossipStreams {
 }
 
 enum Kind {
-    /// The peer has opened the stream, and has written only these bytes so far.
+    /// The peer opened the stream, and its protocol is not yet known. The value holds the bytes read so far.
     Opening(Vec<u8>),
     Gossip,
     Other,

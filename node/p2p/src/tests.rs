@@ -1,4 +1,4 @@
-//! Whole peers on the loopback address.
+//! End-to-end tests that run complete p2p nodes on the loopback address.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -32,7 +32,7 @@ impl Node {
             interval: Duration::from_millis(100),
             limits_subnets: false,
         });
-        // Another test may take a free port first.
+        // Opening is retried, because another test may take the free port first.
         let attempt = |_| {
             let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
             let config = NetworkConfig { discovery: discovery.clone(), ..NetworkConfig::on_loopback(port, records(listed)) };

@@ -1,4 +1,4 @@
-//! Bounds the memory of answers that their peers have not read yet.
+//! Limits the memory used by responses that peers have not yet read.
 
 use std::collections::HashMap;
 use std::time::Instant;
@@ -7,12 +7,13 @@ use libp2p::PeerId;
 
 use crate::behaviour::ANSWER_TIME;
 
-/// Unread bytes from which one peer gets no further answer.
+/// The number of unread response bytes at which a peer gets no further responses.
 const MAX_BYTES_OF_PEER: usize = 4 << 20;
-/// Unread bytes of all peers from which only listed peers get further answers. Each byte is held twice, plain and compressed.
+/// The total number of unread response bytes at which only configured peers get further responses. Each byte is held twice in
+/// memory, uncompressed and compressed.
 const MAX_BYTES: usize = 32 << 20;
 
-/// The answers that are being written, by their request.
+/// The responses that are still being written, by request id, each with its peer, size and start time.
 #[derive(Debug)]
 pub(crate) struct UnreadAnswers<Id>(HashMap<Id, (PeerId, usize, Instant)>);
 
@@ -21,7 +22,7 @@ impl<Id: Eq + std::hash::Hash> UnreadAnswers<Id> {
         Self(HashMap::new())
     }
 
-    /// Tells whether a peer may get a further answer.
+    /// Checks whether the limits on unread bytes allow another response to this peer.
     pub(crate) fn has_room(&self, peer: PeerId, is_listed: bool) -> bool {
         let of_all: usize = self.0.values().map(|(_, bytes, _)| bytes).sum();
         let of_peer: usize = self.0.values().filter(|(to, ..)| *to == peer).map(|(_, bytes, _)| bytes).sum();
@@ -32,12 +33,12 @@ impl<Id: Eq + std::hash::Hash> UnreadAnswers<Id> {
         self.0.insert(request, (peer, bytes, now));
     }
 
-    /// Forgets an answer that was read or has failed.
+    /// Removes a response that the peer has read or that has failed.
     pub(crate) fn remove(&mut self, request: &Id) {
         self.0.remove(request);
     }
 
-    /// Forgets the answers whose streams have timed out, in case their end was reported before they were noted.
+    /// Removes the responses whose streams have timed out. This covers a response whose end was reported before it was inserted.
     pub(crate) fn prune(&mut self, now: Instant) {
         self.0.retain(|_, (.., since)| now < *since + ANSWER_TIME);
     }

@@ -1,4 +1,4 @@
-//! Contracts and transactions with public calls, made without a wallet.
+//! Test helpers that build contracts and transactions with public calls, without a wallet.
 
 use ollin_avm::{Assembler, Opcode, Tag};
 use ollin_dev_l1::test_transaction;
@@ -11,7 +11,7 @@ use ollin_protocol::tx::{
 };
 use ollin_protocol::units::BlockNumber;
 
-/// The block that they are made for, on a chain whose test accounts are funded.
+/// The block parameters that the test transactions are built for, on a chain with funded test accounts.
 pub const CONDITIONS: Conditions = Conditions {
     block: BlockNumber::new(2),
     timestamp: 1_000,
@@ -19,31 +19,32 @@ pub const CONDITIONS: Conditions = Conditions {
     mana_limit: 200_000_000,
 };
 
-/// The rollup's version.
+/// The rollup version of the test transactions.
 pub const VERSION: u64 = 7;
 
-/// The limit of every teardown.
+/// The teardown gas limit of the test transactions.
 pub const TEARDOWN_GAS: Gas = Gas { da_gas: 10_000, l2_gas: 800_000 };
 
-/// A call that private functions ask for.
+/// A public call that a transaction's private functions enqueue.
 #[derive(Clone, Debug, Default)]
 pub struct Call {
-    /// Who is called.
+    /// The address of the called contract.
     pub contract: Fr,
-    /// Who calls.
+    /// The address of the caller.
     pub sender: Fr,
-    /// Whether it may not change state.
+    /// True if the call must not change state.
     pub is_static: bool,
-    /// With what.
+    /// The calldata passed to the contract.
     pub calldata: Vec<Fr>,
 }
 
-/// A call by somebody.
+/// Creates a non-static call from an arbitrary fixed sender.
 pub fn call(contract: Fr, calldata: &[Fr]) -> Call {
     Call { contract, sender: Fr::from_u64(42), is_static: false, calldata: calldata.to_vec() }
 }
 
-/// A transaction with all the L2 gas that one can have. Its only nullifier follows from `seed`; its hash does not cover it.
+/// Builds a transaction with the given public calls and the maximum L2 gas limit. Its only nullifier is derived from `seed`. Its
+/// hash is not recomputed and does not match its contents.
 pub fn transaction(seed: u64, setup: &[Call], application: &[Call], teardown: Option<&Call>) -> Tx {
     let (mut tx, mut part) = (test_transaction(VERSION, seed), PublicPart::default());
     let mut request = |call: &Call| {
@@ -70,19 +71,20 @@ pub fn transaction(seed: u64, setup: &[Call], application: &[Call], teardown: Op
     tx
 }
 
-/// The public part of a [`transaction`].
+/// Returns the public part of a transaction that was built by [`transaction`].
 pub fn part(tx: &mut Tx) -> &mut PublicPart {
     let KernelEnd::Public(part) = &mut tx.data.end else { panic!("it has no public calls") };
     part
 }
 
-/// Adds a contract of a class of its own, at the next address from 100 on. Neither address nor id is derived from anything.
+/// Adds a contract with a new class, at the next free address from 100 on. The address and the class id are made up rather than
+/// derived by hashing.
 pub fn deploy(contracts: &mut Published, bytecode: &[u8]) -> Fr {
     let number = 100 + contracts.instances.len() as u64;
     deploy_at(contracts, Fr::from_u64(number), Fr::from_u64(number << 32), bytecode).address
 }
 
-/// Adds a contract of the class `id`.
+/// Adds a contract at `address`, together with its class `id` that holds `bytecode`.
 pub fn deploy_at<'a>(contracts: &'a mut Published, address: Fr, id: Fr, bytecode: &[u8]) -> &'a mut ContractInstance {
     let class =
         ContractClass { id, artifact_hash: Fr::ZERO, private_functions_root: Fr::ZERO, packed_bytecode: bytecode.to_vec() };
@@ -97,7 +99,7 @@ pub fn deploy_at<'a>(contracts: &'a mut Published, address: Fr, id: Fr, bytecode
     })
 }
 
-/// Private transactions that emit the contracts' nullifiers.
+/// Builds private transactions that emit the deployment nullifiers of the given contracts.
 pub fn deployments(contracts: &Published) -> Vec<Tx> {
     let nullifiers: Vec<Fr> = contracts.instances.keys().copied().map(deployment_nullifier).collect();
     let emitting = |nullifiers: &[Fr]| {
@@ -109,19 +111,19 @@ pub fn deployments(contracts: &Published) -> Vec<Tx> {
     nullifiers.chunks(MAX_NULLIFIERS).map(emitting).collect()
 }
 
-/// Code that runs `body` and returns cell 1.
+/// Assembles a program that runs `body` and returns memory cell 1.
 pub fn returning(body: impl FnOnce(&mut Assembler) -> &mut Assembler) -> Vec<u8> {
     body(&mut Assembler::default()).set(2, Tag::U32, 1).op(Opcode::Return, &[2, 1]).bytecode.clone()
 }
 
-/// Code that goes on from `start` by repeating `body` until the gas is gone.
+/// Assembles a program that runs `start` and then repeats `body` until it runs out of gas.
 pub fn endless(start: &Assembler, body: impl Fn(&mut Assembler) -> &mut Assembler) -> Vec<u8> {
     let mut code = start.clone();
     (0..100).fold(&mut code, |code, _| body(code)).with(Opcode::Jump, &[], start.bytecode.len());
     code.bytecode
 }
 
-/// A list of the kernels.
+/// Collects items into a fixed-width padded list, as used in kernel outputs.
 pub fn padded<T: Default + PartialEq, const N: usize>(items: impl IntoIterator<Item = T>) -> Padded<T, N> {
     Padded::new(items.into_iter().collect()).expect("tests keep to the kernels' widths")
 }

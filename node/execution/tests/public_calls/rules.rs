@@ -1,4 +1,4 @@
-//! What no vector shows: validators, the limits of a block, publications and upgrades.
+//! Tests the rules that the official test vectors do not cover: validation, block limits, contract publication and upgrades.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -60,7 +60,7 @@ fn selector(signature: &str) -> Fr {
     Fr::from_u64(poseidon2_hash_bytes(signature.as_bytes()).to_u256().wrapping_to::<u32>().into())
 }
 
-/// Revertibly, a class of at most 31 bytes.
+/// Makes `tx` publish a class in its revertible part, and returns the class id. The bytecode may be at most 31 bytes long.
 fn publish_class(tx: &mut Tx, bytecode: &[u8]) -> Fr {
     let class = ContractClass { id: ONE, artifact_hash: ONE, private_functions_root: ONE, packed_bytecode: bytecode.to_vec() };
     let (id, mut chunk) = (class.compute_id().unwrap(), [0; 32]);
@@ -80,7 +80,7 @@ fn publish_class(tx: &mut Tx, bytecode: &[u8]) -> Fr {
     id
 }
 
-/// Revertibly.
+/// Makes `tx` publish a contract instance in its revertible part.
 fn publish_instance(tx: &mut Tx, address: Fr, class_id: Fr) {
     let (mut fields, effects) = ([ONE; 16], &mut part(tx).revertible.side_effects);
     fields[0] = "0x1a7e1badb79abdd38c684b3c8306ffe7ecb33c69e3380d9855730aaaa83a21a8".parse().unwrap();
@@ -111,7 +111,8 @@ fn a_publication_that_was_reverted_is_gone_although_its_code_is_cached() {
     assert_eq!(logs, [(0, 0), (1, 1)]);
 }
 
-/// Has the first of two contracts, which return 1 and 2, announce an upgrade to the other's class, after it has set its delay.
+/// Deploys two contracts that return 1 and 2. The first contract then sets its upgrade delay and schedules an upgrade to the
+/// second contract's class.
 fn upgraded(delay: u64) -> (Chain, Fr, Arc<Published>) {
     let (mut chain, [contract, _]) = Chain::with([constant(1), constant(2)], "");
     let ask = |function, argument| Call { sender: contract, ..call(Fr::from_u64(2), &[selector(function), argument]) };

@@ -1,4 +1,4 @@
-//! What the official simulator has made of 281 programs and 138 transactions.
+//! Compares execution with the official simulator's recorded results for 281 programs and 138 transactions.
 
 use ollin_avm::{End, Halt, Outcome};
 use ollin_dev_l1::Funded;
@@ -39,7 +39,7 @@ fn every_opcode_has_the_official_result_and_gas() {
         fork.apply(&executed.effect).unwrap();
         same_outcome(&executed.calls[0], expected);
         assert_eq!(executed.billed_gas, sum(tx.data.gas_used, gas(&expected["gasUsed"])));
-        // These vectors leave out the first nullifier, the fee, and all but the head of a long log.
+        // These vectors omit the first nullifier and the fee write, and keep only the start of a long log.
         for (index, log) in executed.effect.public_logs.iter_mut().enumerate() {
             let recorded = &expected["publicLogs"][index];
             let head = list(&recorded["fields"]).len();
@@ -93,7 +93,7 @@ fn sequence(file: &'static str) {
         let cause =
             executed.revert.as_ref().map(|revert| json!({ "depth": revert.cause.stack.len(), "exitPc": revert.cause.offsets }));
         assert_eq!(cause.as_ref(), expected.get("cause"));
-        // A failed insertion is listed as a call of nobody.
+        // The vectors list a failed insertion of private effects as a call to address 0, which is skipped here.
         let calls: Vec<_> = list(&expected["calls"]).iter().filter(|call| call["contractAddress"] != 0).collect();
         assert_eq!(executed.calls.len(), calls.len());
         executed.calls.iter().zip(calls).for_each(|(found, expected)| same_outcome(found, expected));
@@ -111,7 +111,8 @@ fn same_outcome(found: &Outcome, expected: &Value) {
     assert!(official_words(found.end).iter().any(|words| message.contains(words)), "{:?} for {message}", found.end);
 }
 
-/// Some official messages name only the opcode.
+/// Returns fragments of the messages that the official simulator gives for this outcome. Some official messages name only the
+/// opcode.
 const fn official_words(end: End) -> &'static [&'static str] {
     match end {
         End::Returned => &[""],
@@ -206,7 +207,8 @@ fn message(value: &Value) -> L2ToL1Message {
     L2ToL1Message { recipient, content, contract_address: fr(&value["contractAddress"]) }
 }
 
-/// The simulator leaves out what is empty, and does not hash messages.
+/// Converts a recorded simulator result into a `TxEffect`. It fills in the empty fields that the simulator omits, and hashes the
+/// L2-to-L1 messages.
 fn effect(result: &Value, tx: &Tx) -> TxEffect {
     let mut whole = json!({
         "revertCode": 0, "txHash": tx.hash, "transactionFee": 0, "noteHashes": [], "nullifiers": [], "l2ToL1Msgs": [],

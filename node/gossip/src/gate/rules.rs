@@ -1,4 +1,5 @@
-//! The gate's rules: plain functions of a message, the time and its slot's committee.
+//! The validation rules for gossiped proposals and attestations. They are pure functions of the message, the time and the slot's
+//! committee.
 //!
 //! A message that official nodes accept is never rejected here, because its sender may be an honest forwarder.
 //!
@@ -15,26 +16,27 @@ use ollin_protocol::units::SigningRoot;
 
 use crate::committees::Turn;
 
-/// A message with the signers of its signatures.
+/// A decoded proposal or attestation, with the signer recovered for each of its signatures.
 #[derive(Clone, Debug)]
 pub(crate) struct Recovered {
     pub(crate) message: ConsensusMessage,
-    /// The message's own signature.
+    /// The signature of the message's author.
     pub(crate) signer: SignedPart,
-    /// The proposer's signature that travels in it: of the last block in a checkpoint, or of the checkpoint in an attestation.
+    /// The proposer's signature that is embedded in the message, if any. In a checkpoint proposal it covers the last block, and
+    /// in an attestation it covers the checkpoint.
     pub(crate) companion: Option<SignedPart>,
 }
 
-/// One signature of a message.
+/// One signature in a message, with the duty and the signing root that it covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SignedPart {
-    /// The duty, whose attester is the recovered signer.
+    /// The signed duty. Its attester is the address recovered from the signature.
     pub(crate) duty: Duty,
     pub(crate) root: SigningRoot,
     pub(crate) signature: Signature,
 }
 
-/// The reason why a message is not forwarded. Its text is the label in the metrics.
+/// The reason why a message is not forwarded. Its `Display` text is used as a metric label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
     #[error("undecodable")]
@@ -55,7 +57,7 @@ pub(crate) enum Refusal {
     UnlistedTransaction,
     #[error("wrong_transaction_hash")]
     WrongTransactionHash,
-    /// The message bears a signature of ours that this replica's log does not bind.
+    /// The message carries a signature by one of this cluster's attesters that the local signing log does not bind.
     #[error("unaccounted")]
     Unaccounted,
     #[error("known")]
@@ -64,7 +66,7 @@ pub(crate) enum Refusal {
     EmbeddedEquivocation,
     #[error("board_full")]
     BoardFull,
-    /// The process is ending, or its outlet record cannot be written.
+    /// The process is shutting down, or its outlet record cannot be written.
     #[error("internal")]
     Internal,
 }
@@ -96,7 +98,8 @@ impl From<WireError> for Refusal {
 }
 
 impl Recovered {
-    /// Recovers the signers. `known` is a signature that was recovered before: all attestations of a slot repeat the proposer's.
+    /// Recovers the signer of each signature in the message. `known` is an already recovered signature, which saves work because
+    /// all attestations of a slot repeat the proposer's signature.
     pub(crate) fn of(message: ConsensusMessage, domain: &SigningDomain, known: Option<SignedPart>) -> Result<Self, Refusal> {
         let part = |slot, kind, root, signature| {
             let known = known.filter(|known| (known.root, known.signature) == (root, signature)).map(|known| known.duty.attester);
@@ -126,7 +129,7 @@ impl Recovered {
         std::iter::once(self.signer).chain(self.companion)
     }
 
-    /// Checks that each signer has that duty in the slot.
+    /// Checks that proposals are signed by the slot's proposer and attestations by a committee member.
     pub(crate) fn check_signers(&self, turn: &Turn) -> Result<(), Refusal> {
         let proposer = turn.proposer.ok_or(Refusal::NoCommittee)?;
         for Duty { attester, kind, .. } in self.parts().map(|part| part.duty) {
@@ -137,11 +140,13 @@ impl Recovered {
                 return Err(Refusal::NotProposer);
             }
         }
-        // Official nodes accept a last block of the neighbouring slot while both windows are open. It can never belong to the checkpoint.
+        // A checkpoint whose last block is from another slot can never be valid. It is ignored without a penalty, because
+        // official nodes accept it while the gossip windows of both slots are open.
         if self.parts().any(|part| part.duty.slot != self.message.slot()) { Err(Refusal::NearSlot) } else { Ok(()) }
     }
 
-    /// Checks that the proposer has signed the embedded transactions, and that its block lists them.
+    /// Checks that the transactions embedded in a proposal are signed by the proposer, are listed in the block, and match their
+    /// hashes.
     pub(crate) fn check_embedded(&self, embedded: &EmbeddedTxs, domain: &SigningDomain) -> Result<(), Refusal> {
         if recover(&domain.embedded_txs_root(&embedded.txs), &embedded.signature) != Ok(self.signer.duty.attester) {
             return Err(Refusal::NotProposer);
@@ -172,7 +177,7 @@ mod tests {
 
     const STRANGER: u8 = 9;
 
-    /// Returns the verdict on bytes whose slot is open.
+    /// Returns the verdict on an encoded message, skipping the check of its slot's timing.
     fn verdict(topic: Topic, bytes: &[u8]) -> Verdict {
         let judged = ConsensusMessage::decode(topic, bytes).map_err(Refusal::from);
         let judged = judged.and_then(|(message, _)| Recovered::of(message, &DOMAIN, None)?.check_signers(&turn()));
@@ -200,7 +205,7 @@ mod tests {
 
     #[test]
     fn undecodable_bytes_and_signatures_that_nobody_makes_are_rejected() {
-        // Both messages have their signature behind the 380 bytes of the terms.
+        // In both messages, the signature follows the 380 bytes of the checkpoint's terms.
         let cases =
             [(checkpoint(PROPOSER, terms(0), None), Penalty::Moderate), (attestation(2, PROPOSER, terms(0)), Penalty::Severe)];
         for (message, penalty) in cases {

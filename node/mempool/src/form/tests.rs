@@ -1,4 +1,5 @@
-//! Bodies from another replica. The words for wallets are compared with an official node's in the scenario `follower`.
+//! Tests the validation of transactions from another replica. The `follower` scenario separately compares the error messages for
+//! wallets with an official node's.
 
 use ollin_dev_l1::test_transaction;
 
@@ -11,7 +12,7 @@ fn a_body_that_does_not_hash_to_its_name_is_refused() {
     let tx = test_transaction(7, 1);
     let bytes = tx.to_bytes();
     assert_eq!(*FORM.read(&bytes).unwrap(), tx);
-    // The proof is not under the hash.
+    // The proof's bytes are not changed, because the hash does not cover them.
     for index in (31..32 + tx.data.size()).step_by(997) {
         let mut changed = bytes.clone();
         changed[index] ^= 1;

@@ -3,7 +3,7 @@ use rand::{Rng, SeedableRng};
 
 use super::*;
 
-/// Every payer owns this, and a transaction costs 1.
+/// The balance of every fee payer in these tests, where each transaction costs 1.
 const BALANCE: u64 = 3;
 const ROOM: usize = 5;
 
@@ -11,7 +11,7 @@ fn hash(number: u64) -> TxHash {
     TxHash::new(Fr::from_u64(number))
 }
 
-/// With a payer and a nullifier of its own.
+/// Creates an entry whose fee payer and nullifier are unique to `number`.
 fn entry(number: u64, priority_fee: u128) -> Entry {
     let own = Fr::from_u64(number);
     Entry { hash: hash(number), priority_fee, payer: own, fee_limit: Fr::from_u64(1), nullifiers: vec![own], ..Entry::default() }

@@ -1,4 +1,5 @@
-//! The network's part in requests: it answers the simple ones, passes the others on, and sends ours.
+//! Handles request-response traffic in the event loop. It responds to simple requests, queues the others for a consumer, and
+//! sends this node's requests.
 
 use std::time::Instant;
 
@@ -13,7 +14,8 @@ use crate::handle::RequestError;
 use crate::inbound::Request;
 use crate::peers::{Event, Handshake, Penalty};
 
-/// Most requests a second that we send to one peer. An official node penalises the eleventh, and requests bunch up on their way.
+/// The maximum number of requests per second that this node sends to one peer. An official node penalizes more than ten, and the
+/// margin allows for requests arriving in bursts.
 const ASKED_PER_SECOND: u32 = 8;
 
 type RequestEvent = request_response::Event<(Protocol, Vec<u8>), Response>;
@@ -30,7 +32,7 @@ impl Network {
             RequestEvent::Message { .. } | RequestEvent::OutboundFailure { .. } => return,
         };
         if !self.has_quota(peer, protocol) {
-            // No penalty: official nodes repeat a request at once after an empty answer.
+            // The peer is not penalized, because official nodes retry a request immediately after an empty response.
             metrics::counter!("ollin_p2p_refusals_total", "reason" => "request_quota").increment(1);
             return self.respond(channel, Response::RateLimited);
         }
@@ -43,8 +45,9 @@ impl Network {
             Protocol::Status => self.respond(channel, Response::Success(self.handle.status().encode())),
             Protocol::Goodbye => self.tell(Event::SaidGoodbye(peer)),
             Protocol::Auth if !self.peers.is_listed(&peer) => {
-                // The signature would tell a stranger which attester this address speaks for.
-                tracing::info!(%peer, "a node that talks only to validators is not answered: list it in P2P_TRUSTED_PEERS to join it");
+                // The challenge is not signed, because the signature would reveal to an unknown peer which attester runs at this
+                // IP address.
+                tracing::info!(%peer, "not authenticating to a node that accepts only validators: list it in P2P_TRUSTED_PEERS to join it");
                 self.respond(channel, Response::Success(Vec::new()));
             }
             Protocol::Auth | Protocol::Tx | Protocol::BlockTxs => {
@@ -56,7 +59,7 @@ impl Network {
         }
     }
 
-    /// Sends an answer that may be large, unless too many earlier ones are unread.
+    /// Sends a potentially large response, or `RateLimited` if too many bytes of earlier responses are still unread.
     pub(super) fn respond_within_memory(&mut self, request: Request, response: Response) {
         if let Response::Success(body) = &response {
             if !self.unread.has_room(request.peer, self.peers.is_listed(&request.peer)) {
@@ -69,7 +72,7 @@ impl Network {
     }
 
     fn respond(&mut self, channel: ResponseChannel<Response>, response: Response) {
-        // It fails only if the peer has stopped waiting.
+        // Sending fails only if the peer has stopped waiting for the response.
         drop(self.swarm.behaviour_mut().server.send_response(channel, response));
     }
 
@@ -126,7 +129,8 @@ impl Network {
     fn judge_status(&self, peer: PeerId, response: Response) -> Handshake {
         let status = match response {
             Response::Success(bytes) => Status::decode(&bytes),
-            // A busy official node refuses handshakes. If it is of another network, it hangs up after asking for our status.
+            // A busy official node rate-limits handshakes, so this counts as a pass. If the node is on another network, it
+            // disconnects after requesting this node's status.
             Response::RateLimited => return Handshake::Passed,
             Response::BadRequest | Response::NotFound | Response::Failed => return Handshake::Failed,
         };

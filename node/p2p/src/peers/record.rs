@@ -3,45 +3,45 @@
 use std::net::SocketAddrV4;
 use std::time::{Duration, Instant};
 
-/// Share of a score that is left after a minute.
+/// The fraction of a peer's score that remains after one minute.
 const DECAY_PER_MINUTE: f64 = 0.9;
-/// Length of a peer's first ban. Each further one lasts twice as long, up to [`LONGEST_BAN`].
+/// The duration of a peer's first ban. Each further ban lasts twice as long, up to [`LONGEST_BAN`].
 const FIRST_BAN: Duration = Duration::from_secs(3600);
 const LONGEST_BAN: Duration = Duration::from_secs(12 * 3600);
-/// Pause before the first new dial. Each failure in a row doubles it, up to [`LONGEST_BACKOFF`].
+/// The delay before the first redial. Each consecutive failure doubles it, up to [`LONGEST_BACKOFF`].
 const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 const LONGEST_BACKOFF: Duration = Duration::from_secs(8);
-/// Age from which a connection counts as a success, so that its end starts the back-off anew.
+/// The age at which a connection counts as stable. When a stable connection ends, the dial backoff is reset.
 const STABLE: Duration = Duration::from_secs(60);
 
-/// The points that a peer loses for a fault.
+/// The amount by which a peer's score is lowered for misbehaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Penalty {
-    /// 2 points, for something that an honest peer may do by accident.
+    /// The peer loses 2 points. This is for faults that an honest peer may commit by accident.
     Mild,
-    /// 10 points.
+    /// The peer loses 10 points.
     Moderate,
-    /// 50 points, for something that no honest peer does.
+    /// The peer loses 50 points. This is for faults that no honest peer commits.
     Severe,
 }
 
 #[derive(Debug)]
 pub(super) struct Record {
-    /// Where the peer is dialled, if that is known.
+    /// The address at which to dial the peer, if known.
     pub(super) address: Option<SocketAddrV4>,
-    /// Whether an operator has named the peer.
+    /// True if the operator configured this peer as trusted, private or preferred.
     pub(super) is_listed: bool,
     pub(super) known_since: Instant,
     pub(super) link: Link,
-    /// Earliest time of the next dial.
+    /// The earliest time at which the peer may be dialled again.
     pub(super) next_dial: Instant,
-    /// Dials and connections in a row that have failed.
+    /// The number of consecutive failed dials and short-lived connections.
     pub(super) failures: u32,
-    /// Whether the last connection ended because the peer refused our authentication.
+    /// True if the last connection ended because the peer refused this node's authentication.
     pub(super) has_refused: bool,
     /// The score right after the latest penalty, and the time of that penalty.
     pub(super) last_penalty: Option<(f64, Instant)>,
-    /// End and length of the latest ban.
+    /// The end time and the duration of the peer's latest ban.
     pub(super) last_ban: Option<(Instant, Duration)>,
 }
 
@@ -55,13 +55,13 @@ pub(super) enum Link {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Connection {
     pub(super) since: Instant,
-    /// Whether the status handshake has passed.
+    /// True if the status handshake has succeeded.
     pub(super) has_passed: bool,
-    /// Whether the peer has delivered a gossip message.
+    /// True if the peer has delivered a gossip message on this connection.
     pub(super) has_delivered: bool,
-    /// Time at which the peer asked us to authenticate.
+    /// The time at which the peer sent an authentication challenge, if it did.
     pub(super) challenged_at: Option<Instant>,
-    /// Whether either side has decided to end the connection.
+    /// True if either side has decided to close the connection.
     pub(super) is_leaving: bool,
 }
 
@@ -86,7 +86,7 @@ impl Record {
         }
     }
 
-    /// Returns the connection, unless there is none or it is ending.
+    /// Returns the peer's connection if it is open and not being closed.
     pub(super) fn connection(&self) -> Option<Connection> {
         let Link::Open(connection) = self.link else { return None };
         (!connection.is_leaving).then_some(connection)
@@ -95,7 +95,7 @@ impl Record {
     pub(super) fn score(&self, now: Instant) -> f64 {
         let Some((score, at)) = self.last_penalty else { return 0.0 };
         let score = score * DECAY_PER_MINUTE.powf(now.saturating_duration_since(at).as_secs_f64() / 60.0);
-        // Any negative score keeps a peer out of the mesh, so a forgiven one must reach zero.
+        // A score near zero is rounded to zero, because any negative score keeps a peer out of the gossip mesh.
         if score > -0.1 { 0.0 } else { score }
     }
 
@@ -103,7 +103,7 @@ impl Record {
         self.last_penalty.is_some()
     }
 
-    /// Lowers the score, and returns it.
+    /// Lowers the peer's score by the penalty, and returns the new score.
     pub(super) fn penalize(&mut self, penalty: Penalty, now: Instant) -> f64 {
         let points = match penalty {
             Penalty::Mild => 2.0,
@@ -117,7 +117,7 @@ impl Record {
         self.last_ban.is_some_and(|(until, _)| now < until)
     }
 
-    /// Bans the peer, unless it is banned already. The ban takes the place of its score.
+    /// Bans the peer unless it is already banned, and resets its score to zero.
     pub(super) fn ban(&mut self, now: Instant) {
         if !self.is_banned(now) {
             let length = self.last_ban.map_or(FIRST_BAN, |(_, last)| (last * 2).min(LONGEST_BAN));
@@ -126,7 +126,7 @@ impl Record {
         self.last_penalty = None;
     }
 
-    /// Notes that a dial or a connection has ended, and puts the next dial off.
+    /// Records that a dial failed or a connection ended, and delays the next dial with exponential backoff.
     pub(super) fn back_off(&mut self, now: Instant) {
         if matches!(self.link, Link::Open(connection) if now >= connection.since + STABLE) {
             self.failures = 0;

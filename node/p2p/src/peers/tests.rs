@@ -11,7 +11,7 @@ fn peer(number: u16) -> PeerId {
     PeerId::from_bytes(&[&[0, 2][..], &number.to_be_bytes()].concat()).unwrap()
 }
 
-/// A node that lists peer 1 and keeps three peers, on a clock of whole seconds.
+/// A test wrapper around `Peers` with a clock of whole seconds. Peer 1 is configured, and the peer limit is three.
 struct Node {
     peers: Peers,
     start: Instant,
