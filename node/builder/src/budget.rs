@@ -1,4 +1,4 @@
-//! How many transactions a block needs and takes.
+//! Computes the minimum and maximum number of transactions for a block, and its gas and time budget.
 //!
 //! Source: npm @aztec/sequencer-client 4.1.2, `src/client/sequencer-client.ts`, `src/sequencer/checkpoint_proposal_job.ts`.
 
@@ -9,40 +9,43 @@ use ollin_execution::{Room, ValidatorLimits};
 use crate::claims::Claims;
 use crate::pace::SubSlot;
 
-/// How a proposer fills blocks.
+/// The settings that control how a proposer fills blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockPolicy {
-    /// With fewer transactions a sub-slot gets no block.
+    /// The minimum number of transactions in a block. A sub-slot with fewer gets no block.
     pub min_transactions: usize,
-    /// A slot that has no block by its last sub-slot gets one all the same.
+    /// True if a slot that has no block by its last sub-slot gets a block anyway, even an empty one.
     pub builds_if_empty: bool,
-    /// The most transactions of a block.
+    /// The maximum number of transactions in a block.
     pub max_per_block: Option<usize>,
-    /// The most of a checkpoint.
+    /// The maximum number of transactions in a checkpoint.
     pub max_per_checkpoint: Option<usize>,
-    /// The most of a block that our own validator would attest. Unlike `max_per_block`, it never replaces a block's share.
+    /// The maximum number of transactions in a block that our own validator would attest. This is only an extra cap, whereas
+    /// `max_per_block` replaces the block's share of `max_per_checkpoint`.
     pub max_attested_per_block: Option<usize>,
-    /// What a block may take, in percent of an even share of its checkpoint.
+    /// The part of a checkpoint's limits that one block may use, in percent of an even split between the sub-slots.
     pub allocation_percent: u64,
 }
 
-/// What one block is filled by.
+/// The limits for filling one block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
-    /// With fewer transactions it is not made, unless it is full.
+    /// The minimum number of transactions. A block with fewer is built only if it is full.
     pub least: usize,
-    /// The most transactions that it takes.
+    /// The maximum number of transactions.
     pub most: usize,
-    /// Its part of the checkpoint's gas.
+    /// The block's share of the checkpoint's gas.
     pub share: Room,
-    /// For executing and hashing.
+    /// The time allowed for executing and hashing the block.
     pub time: Duration,
 }
 
 impl BlockPolicy {
-    /// Returns the policy with a default for a proposer among official validators, whose own proposers take no more.
+    /// Returns the policy with a limit of 32 transactions per block, unless a limit is already set. This default is for a network
+    /// with official validators, whose own proposers include no more than that.
     ///
-    /// Their trees alone take 12 to 38 ms a transaction, so that they might not attest a larger block in time.
+    /// Official validators need 12 to 38 ms per transaction just to update their trees, so they might not attest a larger block
+    /// in time.
     #[must_use]
     pub fn among_peers(self) -> Self {
         const OFFICIAL_MAX_PER_BLOCK: usize = 32;
@@ -50,7 +53,7 @@ impl BlockPolicy {
         if is_unbounded { Self { max_per_block: Some(OFFICIAL_MAX_PER_BLOCK), ..self } } else { self }
     }
 
-    /// Returns the policy within the operator's limits for validation, so that we build nothing that we would not attest.
+    /// Returns the policy capped by the operator's validation limits, so that we never build a block that we would not attest.
     #[must_use]
     pub fn within(self, limits: ValidatorLimits) -> Self {
         let lower = |one: Option<usize>, other: Option<usize>| one.into_iter().chain(other).min();
@@ -61,7 +64,7 @@ impl BlockPolicy {
         }
     }
 
-    /// Of the block that follows `earlier`.
+    /// Returns the budget of the next block, given the `earlier` blocks of the same checkpoint.
     pub fn budget(&self, earlier: &Claims, sub_slot: SubSlot, mana_limit: u128) -> Budget {
         let part = |whole: usize| {
             let part = (whole as u128 * u128::from(self.allocation_percent)).div_ceil(u128::from(sub_slot.count.max(1)) * 100);
@@ -103,7 +106,7 @@ mod tests {
         allocation_percent: 120,
     };
 
-    /// After so many blocks of one transaction each.
+    /// Returns the minimum and maximum transaction count of the block that follows `blocks` blocks of one transaction each.
     fn bounds(policy: BlockPolicy, blocks: usize, number: u64, count: u64) -> (usize, usize) {
         let earlier = Claims { blocks: several(1, 3).blocks[..blocks].to_vec(), checkpoint: None };
         let budget = policy.budget(&earlier, SubSlot { number, count, time: Duration::ZERO }, 1);

@@ -1,4 +1,4 @@
-//! The blocks and the checkpoint of one slot, as far as they are claimed or about to be.
+//! Collects the block and checkpoint payloads of one slot that are claimed in the signing log or about to be.
 
 use ollin_consensus::{BoundDuty, DutyKind};
 use ollin_planted::{Fault, planted};
@@ -8,31 +8,32 @@ use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::units::{BlockIndex, CheckpointNumber};
 use serde::{Deserialize, Serialize};
 
-/// What a proposer claims in a slot, from its first block on.
+/// The payloads that a proposer claims in one slot: its blocks and, at the end, its checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claims {
-    /// In order.
+    /// The slot's blocks, in order.
     pub blocks: Vec<BlockPayload>,
-    /// Over all of them, once it is closed.
+    /// The checkpoint that covers all the blocks, or `None` until it is closed.
     pub checkpoint: Option<CheckpointPayload>,
 }
 
-/// What this process has asked for, perhaps without hearing an answer.
+/// A claim that this process has submitted to the signing log. The response may not have arrived, so the claim may still commit.
 #[derive(Clone, Debug)]
 pub struct Asked {
-    /// How many blocks the log bound then.
+    /// The number of blocks that were bound in the log when the claim was submitted.
     pub after: usize,
-    /// Those, and what was asked for.
+    /// The payloads that were already bound, followed by the newly submitted ones.
     pub claims: Claims,
 }
 
 impl Claims {
-    /// A checkpoint that has no block but the one in it.
+    /// Creates the claims for a checkpoint that consists of a single block.
     pub fn single(checkpoint: CheckpointPayload) -> Self {
         Self { blocks: vec![checkpoint.last_block.clone()], checkpoint: Some(checkpoint) }
     }
 
-    /// Returns another proposer's blocks, and its checkpoint if that is given. The fields that no signature covers are left empty.
+    /// Converts another proposer's gossiped blocks into payloads, along with its checkpoint if `closing` is given. Fields that no
+    /// signature covers are left empty.
     pub fn heard(blocks: &[BlockProposal], closing: Option<ProposeArgs>, checkpoint: CheckpointNumber) -> Self {
         let payload = |block: &BlockProposal| {
             let BlockProposal { header, index, in_hash, archive, .. } = *block;
@@ -56,9 +57,12 @@ impl Claims {
         Self { blocks, checkpoint: closed }
     }
 
-    /// What the log binds of a proposer's duties. `None` if the checkpoint's payload was dropped: then the slot is over.
+    /// Reads the payloads that the log has bound to the proposer's duties, using `bound` to look up each duty.
+    ///
+    /// Returns `None` if the log has dropped the checkpoint's payload, which means that the slot is over.
     pub fn bound(bound: impl Fn(DutyKind) -> Option<BoundDuty>) -> Option<Self> {
-        // Before the blocks: the log may move on meanwhile, and a checkpoint is never bound before one of them.
+        // Read the checkpoint before the blocks, because the log may advance between the reads. A checkpoint is never bound
+        // before its blocks, so this order cannot miss any of them.
         let checkpoint = match bound(DutyKind::CheckpointProposal).map(|bound| bound.payload) {
             Some(Some(DutyPayload::Checkpoint(checkpoint))) => Some(checkpoint),
             Some(_) => return None,
@@ -70,13 +74,16 @@ impl Claims {
             };
             Some(block)
         };
-        // A checkpoint may end before a block that could not be rebuilt (rule R16).
+        // Stop at the checkpoint's block count. The checkpoint may leave out a bound block that could not be rebuilt (rule R16).
         let count = checkpoint.as_ref().map_or(u64::MAX, |checkpoint| checkpoint.block_count.into());
         Some(Self { blocks: (0..count).map_while(block).collect(), checkpoint })
     }
 
-    /// What a slot goes on with (rule R14): what the log binds comes first. As long as it binds nothing new, what this process has asked
-    /// for may still commit, so that neither another root nor the next block may follow it.
+    /// Returns the payloads with which the slot must continue: the bound payloads in `self`, or the unanswered claim in `asked`
+    /// (rule R14).
+    ///
+    /// The log wins if it has bound anything since `asked` was submitted. Otherwise that claim may still commit, so it must be
+    /// retried before a different root or the next block is claimed.
     #[must_use]
     pub fn or_asked(self, asked: Option<&Asked>) -> Self {
         let is_open = |asked: &&Asked| self.checkpoint.is_none() && self.blocks.len() == asked.after;
@@ -84,12 +91,12 @@ impl Claims {
         asked.filter(|_| !planted(Fault::DraftForgotten)).map_or(self, |asked| asked.claims.clone())
     }
 
-    /// Whether nothing is claimed.
+    /// Checks whether there is neither a block nor a checkpoint.
     pub const fn is_empty(&self) -> bool {
         self.blocks.is_empty() && self.checkpoint.is_none()
     }
 
-    /// In all blocks.
+    /// Returns the total number of transactions in all blocks.
     pub fn transactions(&self) -> usize {
         self.blocks.iter().map(|block| block.tx_hashes.len()).sum()
     }
@@ -100,7 +107,7 @@ mod tests {
     use super::*;
     use crate::sample::{drafted, several};
 
-    /// As the log answers that binds these payloads.
+    /// Returns the result of `Claims::bound` for a log that has bound these payloads.
     fn bound(blocks: &[BlockPayload], checkpoint: Option<&CheckpointPayload>) -> Option<Claims> {
         let payloads = blocks.iter().cloned().map(DutyPayload::Block).chain(checkpoint.cloned().map(DutyPayload::Checkpoint));
         let payloads: Vec<_> = payloads.collect();

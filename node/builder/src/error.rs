@@ -1,17 +1,17 @@
-//! The errors of building and repeating a block.
+//! Defines the errors from building and re-executing a block.
 
 use ollin_l1::L1Error;
 use tokio::task::JoinError;
 
 use crate::proposal::{AbandonReason, BuildError};
 
-/// The reason that a block was not built or repeated. Each variant calls for another reaction.
+/// An error from building or re-executing a block. The caller handles each variant differently.
 #[derive(Debug, thiserror::Error)]
 pub enum ExecutionError {
-    /// Something is missing now. The same step may succeed later.
+    /// Something that the execution needs is missing at the moment. A retry may succeed.
     #[error(transparent)]
     Unavailable(Unavailable),
-    /// The blocks do not come out as they were given, so they must not be sent or attested.
+    /// The blocks could not be reproduced exactly as given, so they must not be sent or attested.
     #[error(transparent)]
     Abandoned(AbandonReason),
     /// The checkpoint cannot be built.
@@ -19,34 +19,34 @@ pub enum ExecutionError {
     NotBuilt(BuildError),
 }
 
-/// Something that an execution needs and does not have at the moment.
+/// A temporary reason why a block cannot be executed.
 #[derive(Debug, thiserror::Error)]
 pub enum Unavailable {
-    /// The archiver is behind.
-    #[error("L1 is not read up to the slot yet")]
+    /// The archiver has not yet synced L1 up to the slot.
+    #[error("the archiver has not synced L1 up to the slot yet")]
     NotSynced,
-    /// The rollup would refuse a checkpoint of this proposer.
+    /// The rollup contract would reject a checkpoint from this proposer.
     #[error("the contract does not take a proposal for the slot yet: {0}")]
     NotProposable(String),
-    /// L1 does not answer.
+    /// A request to L1 failed.
     #[error(transparent)]
     L1(#[from] L1Error),
-    /// The archive cannot be read or written.
+    /// The archiver's database cannot be read or written.
     #[error("the archiver cannot be read: {0}")]
     Archiver(#[from] ollin_archiver::ArchiverError),
-    /// The trees cannot be read.
-    #[error("the world state: {0}")]
+    /// The world state's trees cannot be read.
+    #[error("the world state failed: {0}")]
     State(#[from] ollin_world_state::SealError),
-    /// The pool fails, or lacks a transaction.
-    #[error("the pool: {0}")]
+    /// The transaction pool returned an error or lacks a transaction.
+    #[error("the transaction pool failed: {0}")]
     Pool(#[from] ollin_mempool::PoolError),
-    /// The block is not worth making yet.
-    #[error("fewer transactions wait than SEQ_MIN_TX_PER_BLOCK, and SEQ_BUILD_CHECKPOINT_IF_EMPTY is off")]
+    /// Too few transactions are pending to build a block.
+    #[error("fewer transactions are pending than SEQ_MIN_TX_PER_BLOCK, and SEQ_BUILD_CHECKPOINT_IF_EMPTY is off")]
     TooFewTransactions,
-    /// A stranger's block was not executed before its deadline.
+    /// Another proposer's block was not executed before its deadline.
     #[error("the block was not executed before the slot's last L1 block")]
     OutOfTime,
-    /// The process is ending.
+    /// The execution task was interrupted because the process is shutting down.
     #[error("the execution was interrupted: {0}")]
     Interrupted(#[from] JoinError),
 }

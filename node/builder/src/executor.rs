@@ -1,5 +1,5 @@
-//! A slot's blocks: filled from the pool, or repeated from their hashes. Either way their effects are on the disk before anybody counts
-//! on them.
+//! Executes the blocks of a slot, either by filling a new block from the pool or by re-executing a given list of transaction
+//! hashes. In both cases the block's effects are written to disk before the result is returned.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -29,86 +29,91 @@ use crate::progress::{Made, Progress};
 use crate::proposal::{AbandonReason, L1Inputs, Proposal, Recipients};
 use crate::suspects::Suspects;
 
-/// Forks of one slot that stay in memory: that of the claimed blocks, and those of drafts on top of it. Any other is made again from the disk.
+/// The maximum number of world-state forks kept in memory per slot. They hold the claimed blocks and the drafts on top of them.
+/// An evicted fork is rebuilt from disk when needed.
 const FORKS: usize = 4;
 
-/// Executes blocks, for the sequencer and for rehearsals. Clones are the same one.
+/// A handle that builds and re-executes blocks for the sequencer and for rehearsals. Clones share the same state.
 #[derive(Clone)]
 pub struct Executor {
     archiver: ArchiverHandle,
     mempool: Mempool,
-    /// Of two slots, the newest first. Sequencer and rehearsals share them, so that a successor goes on where it has rehearsed.
+    /// The cached forks of the latest two slots, newest first. The sequencer and rehearsals share this cache, so a new leader
+    /// continues from the blocks that it rehearsed as a follower.
     forks: Arc<parking_lot::Mutex<VecDeque<Progress>>>,
-    /// Held while blocks are repeated: who wants the same ones meanwhile finds their fork afterwards.
+    /// A lock held while blocks are re-executed. A second caller that needs the same blocks waits for it and then finds their
+    /// fork in the cache.
     repeating: Arc<Mutex<()>>,
-    /// Held while a block is filled.
+    /// The payers and transactions that recently wasted block time. The lock is held while a block is filled.
     suspects: Arc<parking_lot::Mutex<Suspects>>,
     last: watch::Sender<Option<ExecutedBlock>>,
 }
 
-/// Claims whose every byte an execution here has given.
+/// Payloads that this replica has built, or has reproduced byte for byte, by executing their blocks.
 #[derive(Clone, Debug)]
 pub struct Executed {
     /// The blocks, and their checkpoint once it is closed.
     pub claims: Claims,
-    /// Once the checkpoint is closed.
+    /// The checkpoint with its blobs, or `None` until the checkpoint is closed.
     pub proposal: Option<Proposal>,
 }
 
-/// The proposer of the blocks that are repeated.
+/// The proposer of the blocks that are re-executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Author {
-    /// Our cluster's. Their effects are synced to the disk, and their transactions are pending ones.
+    /// Our cluster proposed the blocks. Their effects are fsynced, and their transactions are pending in the pool.
     Ours,
-    /// Another proposer's. They must keep the operator's limits, and the caller has put their transactions into the pool.
+    /// Another proposer made the blocks. They must stay within the operator's limits, and the caller must have added their
+    /// transactions to the pool.
     Stranger {
         /// The time at which the execution of the blocks is given up, so that it does not delay the next slot.
         deadline: Instant,
     },
 }
 
-/// A block to build.
+/// A request to build one block.
 #[derive(Clone, Copy, Debug)]
 pub struct Order {
-    /// The slot.
+    /// The slot that the block belongs to.
     pub slot: Slot,
-    /// Count only for the first block of a checkpoint.
+    /// The recipients of rewards and fees. They are used only for a checkpoint's first block, and later blocks inherit them.
     pub recipients: Recipients,
     /// The sub-slot in which the block is made.
     pub sub_slot: SubSlot,
-    /// The limits by which the block is filled.
+    /// The limits for filling the block.
     pub budget: Budget,
 }
 
-/// A block with transactions that was executed here.
+/// Statistics about a non-empty block that this replica has executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExecutedBlock {
-    /// Its slot.
+    /// The slot that the block belongs to.
     pub slot: Slot,
-    /// Its number.
+    /// The block's number in the L2 chain.
     pub number: BlockNumber,
-    /// Its transactions.
+    /// The number of transactions in the block.
     pub transactions: usize,
-    /// Spent on them.
+    /// The time spent executing the transactions.
     pub execution: Duration,
-    /// Spent on the trees.
+    /// The time spent hashing the state trees.
     pub hashing: Duration,
-    /// Who came to the same before it was claimed, if it was built here.
+    /// The replica that re-executed the block with the same result before it was claimed. It is set only if this replica built
+    /// the block.
     pub rehearsed_by: Option<ReplicaId>,
 }
 
-/// The result of executing a draft, which the leader compares with its own.
+/// A follower's result from executing a draft. The leader compares it with its own result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ready {
-    /// The slot.
+    /// The slot that the draft belongs to.
     pub slot: Slot,
-    /// Archive root after the last block.
+    /// The archive root after the last block.
     pub archive: Fr,
-    /// Versioned hashes of the checkpoint's blobs, in order; none while it is open.
+    /// The versioned hashes of the checkpoint's blobs, in order. The list is empty until the checkpoint is closed.
     pub blob_hashes: Vec<B256>,
 }
 
-/// What a claimed block is made again of.
+/// The input for rebuilding a claimed block: its stored effects, or the bodies of its transactions.
 enum Source {
     Effects(BlockContent),
     Bodies(Vec<Tx>),
@@ -124,9 +129,10 @@ impl Author {
 }
 
 impl Executed {
-    /// What every replica comes to that executes the same on the same view of L1.
+    /// Returns a summary of the execution that replicas can compare. It is equal on all replicas that execute the same blocks
+    /// with the same view of L1.
     pub fn ready(&self) -> Ready {
-        // What `encode_blob_input` made reads back.
+        // The decoding error can be ignored, because `encode_blob_input` produced these bytes.
         let commitments = self.proposal.as_ref().and_then(|proposal| decode_blob_input(&proposal.blob_input).ok());
         let blob_hashes = commitments.iter().flatten().map(BlobCommitment::versioned_hash).collect();
         let last = self.claims.blocks.last().map(|last| (last.header.global_variables.slot, last.archive));
@@ -136,7 +142,7 @@ impl Executed {
 }
 
 impl Executor {
-    /// An executor on the archiver's state.
+    /// Creates an executor that works on the archiver's world state and takes transactions from `mempool`.
     pub fn new(archiver: ArchiverHandle, mempool: Mempool) -> Self {
         Self {
             archiver,
@@ -158,23 +164,23 @@ impl Executor {
         self.mempool.pool().limits()
     }
 
-    /// The last block with transactions that this process has executed.
+    /// Returns statistics about the last non-empty block that this process executed.
     pub fn last(&self) -> Option<ExecutedBlock> {
         *self.last.borrow()
     }
 
-    /// Whether as many transactions wait as a block needs, whatever gas will cost.
+    /// Checks whether the pool has enough pending transactions for the next block. The gas price is ignored.
     pub fn has_enough(&self, earlier: &Claims, budget: &Budget) -> bool {
         budget.least == 0
             || self.waiting(&earlier.blocks, 0, budget.least.saturating_add(earlier.transactions())).len() >= budget.least
     }
 
-    /// Whether no other full replica was heard a moment ago.
+    /// Checks whether this replica has had no recent contact with any other full replica.
     pub fn is_alone(&self) -> bool {
         self.mempool.is_alone()
     }
 
-    /// Notes which replica has rehearsed the last block of `slot`, for the status.
+    /// Records which replica rehearsed the last block of `slot`, so that the status output can show it.
     pub fn note_rehearsal(&self, slot: Slot, replica: ReplicaId) {
         self.last.send_modify(|last| {
             if let Some(last) = last.as_mut().filter(|last| last.slot == slot) {
@@ -183,10 +189,11 @@ impl Executor {
         });
     }
 
-    /// Builds the block that follows `earlier` from the best transactions, and in the last sub-slot closes the checkpoint.
+    /// Builds the block that follows `earlier` from the pool's highest-priority transactions. In the last sub-slot it also closes
+    /// the checkpoint.
     pub async fn build(&self, earlier: &[BlockPayload], order: Order, inputs: L1Inputs) -> Result<Executed, ExecutionError> {
         let (this, earlier) = (self.clone(), self.progress(earlier, &inputs, Author::Ours).await?);
-        // Not on the runtime's threads, which the log's heartbeats share.
+        // Use a blocking thread, because the async runtime's threads also run Raft's heartbeats.
         let built = spawn_blocking(move || {
             let begin = || Progress::begin(order.slot, order.recipients, &inputs, this.archiver.state());
             let earlier = earlier.map_or_else(begin, Ok)?;
@@ -197,13 +204,14 @@ impl Executor {
         built.await?
     }
 
-    /// Closes a checkpoint that gets no further block.
+    /// Closes a checkpoint over `blocks` without adding another block.
     pub async fn close(&self, blocks: &[BlockPayload], inputs: L1Inputs) -> Result<Executed, ExecutionError> {
         let (this, progress) = (self.clone(), self.progress(blocks, &inputs, Author::Ours).await?.ok_or_else(no_block)?);
         spawn_blocking(move || this.closed(progress, &inputs)).await?
     }
 
-    /// Makes drafted, claimed or another proposer's blocks again, and their checkpoint if they have one (rule R16).
+    /// Re-executes the blocks in `claims`, and their checkpoint if there is one, and checks that the result matches (rule R16).
+    /// The blocks may be drafts, claimed blocks, or another proposer's blocks.
     pub async fn repeat(&self, claims: Claims, inputs: L1Inputs, author: Author) -> Result<Executed, ExecutionError> {
         let (this, progress) = (self.clone(), self.progress(&claims.blocks, &inputs, author).await?.ok_or_else(no_block)?);
         let Some(checkpoint) = claims.checkpoint.clone() else { return Ok(open(&progress)) };
@@ -214,19 +222,20 @@ impl Executor {
         closed.await?
     }
 
-    /// How many of these blocks, from the first on, have their fork here.
+    /// Returns how many of the leading `blocks` are already executed and cached in memory.
     pub fn held(&self, blocks: &[BlockPayload]) -> usize {
         self.fork(blocks).map_or(0, |progress| progress.blocks().len())
     }
 
-    /// Shows claimed blocks to wallets and to the pool, as far as they are executed here.
+    /// Passes claimed blocks to the archiver as proposed, which makes them visible to wallets and the pool. Blocks that this
+    /// replica has not executed are left out.
     pub async fn show(&self, blocks: &[BlockPayload]) -> Result<(), Unavailable> {
         let (archiver, Some(progress)) = (self.archiver.clone(), self.fork(blocks)) else { return Ok(()) };
         Ok(spawn_blocking(move || archiver.propose(progress.proposed)).await??)
     }
 
-    /// The state after `blocks`: from memory, else from the effects that an execution here has left, else from the bodies. `None`
-    /// without blocks.
+    /// Returns the state after `blocks`, or `None` if the list is empty. It uses a cached fork if possible, then effects stored
+    /// by an earlier execution, and otherwise executes the transaction bodies.
     async fn progress(
         &self,
         blocks: &[BlockPayload],
@@ -235,7 +244,7 @@ impl Executor {
     ) -> Result<Option<Progress>, ExecutionError> {
         let Some(first) = blocks.first() else { return Ok(None) };
         inputs.check(blocks).map_err(ExecutionError::Abandoned)?;
-        // Before the lock: a draft that was never claimed may still be running.
+        // Check the cache before taking the lock, which a draft that was never claimed may still hold.
         if let Some(whole) = self.fork(blocks).filter(|progress| progress.blocks().len() == blocks.len()) {
             return Ok(Some(whole));
         }
@@ -257,7 +266,7 @@ impl Executor {
         Ok(Some(progress))
     }
 
-    /// The longest fork that `blocks` begin with.
+    /// Returns the cached fork that covers the longest prefix of `blocks`.
     fn fork(&self, blocks: &[BlockPayload]) -> Option<Progress> {
         self.forks.lock().iter().filter(|fork| blocks.starts_with(fork.blocks())).max_by_key(|fork| fork.blocks().len()).cloned()
     }
@@ -270,7 +279,8 @@ impl Executor {
         Ok(Source::Bodies(self.mempool.bodies(&hashes).await?))
     }
 
-    /// Returns the pool's best `limit` transactions without those of `earlier`, of which the pool may not have heard yet.
+    /// Returns the pool's best `limit` transactions, minus those in the `earlier` blocks. The pool may not have processed these
+    /// blocks yet.
     fn waiting(&self, earlier: &[BlockPayload], fee_per_l2_gas: u128, limit: usize) -> Vec<Candidate> {
         let taken: BTreeSet<_> = earlier.iter().flat_map(|block| &block.tx_hashes).collect();
         self.mempool
@@ -283,12 +293,12 @@ impl Executor {
 
     fn fill(&self, earlier: &Progress, budget: &Budget, fee_per_l2_gas: u128) -> Result<Made, Unavailable> {
         let (started, pool) = (Instant::now(), self.mempool.pool());
-        // What the parent holds must not be tried again, and fail.
+        // Update the pool first. Otherwise transactions that are already in the parent block would be tried again and fail.
         let best = match pool.follow() {
             Ok(()) => self.waiting(earlier.blocks(), fee_per_l2_gas, usize::MAX),
-            // A pool that fails must not cost the slot.
+            // If an empty block is allowed, a pool error must not make us miss the slot.
             Err(error) if budget.least == 0 => {
-                tracing::warn!(slot = %earlier.slot, %error, "the block stays empty");
+                tracing::warn!(slot = %earlier.slot, %error, "cannot update the pool, building an empty block");
                 Vec::new()
             }
             Err(error) => return Err(error.into()),
@@ -309,7 +319,8 @@ impl Executor {
         self.seal(earlier.slot, block, &filled.included, started)
     }
 
-    /// Executes given transactions. One that fails makes the block bad and stays in the pool, or else a proposer could empty it.
+    /// Executes the given transactions as the next block. A failing transaction invalidates the block but stays in the pool,
+    /// because otherwise a hostile proposer could empty the pool.
     fn execute(&self, earlier: &Progress, bodies: &[Tx], author: Author) -> Result<Made, ExecutionError> {
         let (started, mut block) = (Instant::now(), earlier.next_block(self.mempool.pool().runtime()));
         let mut deadline = None;
@@ -337,7 +348,7 @@ impl Executor {
         if !bodies.is_empty()
             && let Err(error) = self.mempool.pool().protect(slot, bodies)
         {
-            tracing::warn!(%slot, %error, "the bodies of the block are not all kept");
+            tracing::warn!(%slot, %error, "cannot protect the block's transactions from eviction from the pool");
         }
     }
 
@@ -356,7 +367,8 @@ impl Executor {
         Ok(made)
     }
 
-    /// Keeps the newest block on disk, unless it follows from its header, and the fork in memory.
+    /// Stores the newest block's effects on disk and caches the fork in memory. An empty block is not stored, because its header
+    /// is enough to rebuild it.
     fn keep(&self, progress: Progress, author: Author) -> Result<Progress, ExecutionError> {
         if let Some(block) = progress.proposed.last().filter(|block| !block.effects.is_empty()) {
             self.archiver.keep_executed_block(block, author.durability())?;
@@ -380,7 +392,8 @@ impl Executor {
         )
     }
 
-    /// The publisher takes the blobs from the disk. Those of an empty checkpoint follow from its header.
+    /// Stores a closed checkpoint's blob data on disk, where the publisher reads it. An empty checkpoint is not stored, because
+    /// its blobs can be derived from its header.
     fn keep_closed(&self, blocks: Vec<BlockPayload>, proposal: Proposal, author: Author) -> Result<Executed, ExecutionError> {
         let claims = Claims { blocks, checkpoint: Some(proposal.checkpoint.clone()) };
         let header = &proposal.checkpoint.header;

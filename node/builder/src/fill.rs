@@ -1,8 +1,8 @@
-//! Fills a block by count, by gas and by measured time.
+//! Fills a block with transactions, within limits on count, gas and measured time.
 //!
-//! Transactions are tried in the order of their priority fees. That order alone would let a few expensive ones keep all others out: data
-//! gas is free, time is not priced at all, and a transaction that fails pays nothing. So the last quarter of a block, the *reserve*, goes
-//! first to transactions that cost about as much as a transfer. [`Round`] lists the steps.
+//! Transactions are tried in order of priority fee. That order alone would let a few expensive transactions keep all others out,
+//! because data gas is free, time is not priced, and a failed transaction pays nothing. The last quarter of a block, called the
+//! *reserve*, is therefore offered first to transactions that cost about as much as a transfer. [`Round`] lists the steps.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,57 +17,66 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::budget::Budget;
 use crate::suspects::Suspects;
 
-/// The estimated time of a Poseidon2 permutation, with the reads around it, on a slow core.
+/// The estimated time of one Poseidon2 permutation on a slow core, including the reads that it needs.
 const HASH: Duration = Duration::from_micros(30);
-/// The reserve's part of a block's time, gas and number of transactions.
+/// The percentage of a block's time, gas and transaction count that is reserved for small transactions.
 const RESERVE_PERCENT: u8 = 25;
-/// The part of a block's time that may be wasted before [`Round::ByPriority`] takes no more public calls.
+/// The percentage of a block's time that may be wasted on transactions that end up not included. Beyond it, [`Round::ByPriority`]
+/// skips transactions with public calls.
 const WASTED_BY_PRIORITY_PERCENT: u8 = 25;
-/// The same for [`Round::Oldest`]. It includes the waste of the first round.
+/// The percentage of a block's time that may be wasted before [`Round::Oldest`] skips transactions with public calls. Time wasted
+/// in the first round counts too.
 const WASTED_IN_ALL_PERCENT: u8 = 75;
-/// The part of a block's time after which a transaction that is taken back counts as overlong. It then opens a later block, where it has
-/// no limit, so that it pays or fails and cannot waste one block after the other.
+/// The percentage of a block's time after which a rolled-back transaction is marked as overlong.
+///
+/// An overlong transaction is only tried as the first of a later block, where it has no time limit. It then either pays or fails,
+/// and cannot waste time in block after block.
 const OVERLONG_PERCENT: u8 = 25;
-/// The part of a block's time that a transaction with public calls gets in the reserve. A payer that wastes three quarters as much is
-/// remembered.
+/// The percentage of a block's time that one transaction with public calls may use in the block's reserve for small transactions.
+/// A payer that wastes three quarters of that time is marked as wasteful.
 const QUICK_PERCENT: u8 = 2;
-/// The blob fields that such a transaction may take, its public effects included.
+/// The maximum number of blob fields, public effects included, for a transaction with public calls in the block's reserve for
+/// small transactions.
 const QUICK_FIELDS: usize = 192;
 
-/// Reads the body of a transaction, if it is still there.
+/// A callback that returns a transaction's body, or `None` if it has left the pool.
 type Bodies<'a> = &'a dyn Fn(TxHash) -> Option<Tx>;
 
-/// One walk over the transactions that are still waiting.
+/// One pass over the transactions that are not yet in the block. The passes run in the order listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Round {
-    /// Up to the reserve, all but the public calls of payers that have failed unpaid.
+    /// This pass fills the block up to the reserve in order of priority fee. It skips transactions with public calls whose payer
+    /// recently had a transaction fail without paying.
     ByPriority,
-    /// In the reserve, small transactions without public calls. They cannot fail, and their cost is known.
+    /// This pass fills the reserve with small transactions that have no public calls. They cannot fail, and their cost is known
+    /// in advance.
     Plain,
-    /// In the reserve, small transactions with public calls, each for a short time, unless their payer has wasted time. Those that were
-    /// taken back before come last, and take turns.
+    /// This pass fills the reserve with small transactions that have public calls, giving each a short time limit. It skips
+    /// payers that recently wasted time. Transactions that were rolled back before come last, the least recently tried first.
     Quick,
-    /// The same for the payers that have wasted time. Many users can share a payer, and one of them must not shut out the others.
+    /// This pass works like `Quick`, but for payers that recently wasted time. Many users can share a payer, and one user must
+    /// not lock out the rest.
     QuickOfSuspects,
-    /// In whatever is left, all of them, the oldest first. So no stream of newer transactions that fail holds one back for ever.
+    /// This pass offers the remaining capacity to all transactions, oldest first. A stream of newer, failing transactions
+    /// therefore cannot starve an old transaction.
     Oldest,
 }
 
-/// The end of one attempt.
+/// The outcome of trying to add one transaction to the block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Attempt {
     /// The transaction is in the block, or cannot enter it.
     Decided,
-    /// The transaction lacked time or room, and a later round may try it again.
+    /// The transaction ran out of time or block capacity. A later round may try it again.
     StillWaits,
 }
 
-/// The time that one attempt has taken.
+/// The time spent trying to add one transaction to the block.
 #[derive(Clone, Copy, Debug)]
 struct Took {
-    /// By the clock, which is what the block has lost.
+    /// The wall-clock time, which counts against the block's time budget.
     elapsed: Duration,
-    /// On the processor. Payers are judged by this, because a busy host is not their fault.
+    /// The thread's CPU time. Payers are rated by CPU time, because a busy host is not their fault.
     processor: Duration,
 }
 
@@ -75,9 +84,9 @@ struct Took {
 #[derive(Debug, Default)]
 pub(crate) struct Filled {
     pub(crate) included: Vec<Tx>,
-    /// They fit no block, for these reasons.
+    /// The transactions that can never be included in a block, each with the reason.
     pub(crate) failed: Vec<(TxHash, String)>,
-    /// One was left out for want of room or time.
+    /// True if a transaction was left out for lack of capacity or time.
     is_full: bool,
 }
 
@@ -88,15 +97,15 @@ pub(crate) struct Filler<'a> {
     suspects: &'a mut Suspects,
     started: Instant,
     filled: Filled,
-    /// Whether any transaction was offered. One always is, however little time there is.
+    /// True once a transaction has been offered to the block. At least one is always tried, even if no time is left.
     has_offered: bool,
-    /// Time spent outside the reserve on transactions that have not entered the block.
+    /// The time spent, outside the reserve's rounds, on transactions that were not included.
     wasted: Duration,
-    /// Processor time spent in all rounds on each payer's public calls that have not entered the block.
+    /// The CPU time per payer, over all rounds, spent on transactions with public calls that were not included.
     wasted_by_payer: BTreeMap<Fr, Duration>,
 }
 
-/// The most that the block may have taken at the end of a round.
+/// The cumulative limits that the block must not exceed by the end of a round.
 #[derive(Clone, Copy, Debug)]
 struct Allowance {
     time: Duration,
@@ -105,7 +114,7 @@ struct Allowance {
 }
 
 impl Filled {
-    /// Whether the block is worth making.
+    /// Checks whether the block is worth building. It must have the minimum number of transactions, or be full and not empty.
     pub(crate) const fn is_enough(&self, budget: &Budget) -> bool {
         self.included.len() >= budget.least || self.is_full && !self.included.is_empty()
     }
@@ -126,7 +135,7 @@ impl<'a> Filler<'a> {
         }
     }
 
-    /// Offers the `waiting` transactions, which come the best first, to the block.
+    /// Fills the block from the `waiting` transactions, which must be sorted by priority, highest first.
     pub(crate) fn fill(mut self, mut waiting: Vec<Candidate>, bodies: Bodies<'_>) -> Result<Filled, ReadError> {
         let (time, room, most) =
             (self.budget.time, self.budget.share.min(self.block.room()), self.budget.most.min(MAX_TRANSACTIONS));
@@ -139,14 +148,15 @@ impl<'a> Filler<'a> {
         waiting.sort_by_cached_key(|candidate| !self.suspects.overlong.contains(candidate.hash));
         waiting = self.walk(Round::ByPriority, waiting, before_reserve, bodies)?;
 
-        // The first transaction may have overrun the whole block, and the reserve comes on top of it then.
+        // The first transaction may have exceeded the whole budget. In that case the reserve is added on top of what it used.
         let mut with_reserve = Allowance {
             time: time.max(self.spent() + percent_of(time, RESERVE_PERCENT)),
             room: room.max(self.block.taken().plus(room.percent(RESERVE_PERCENT))),
             transactions: most,
         };
         waiting = self.walk(Round::Plain, waiting, with_reserve, bodies)?;
-        // Public calls get no more than the reserve's time, so that they cannot waste what is left for the oldest.
+        // Cap transactions with public calls at the reserve's time, so that they cannot waste the time left for the oldest
+        // transactions.
         with_reserve.time = with_reserve.time.min(self.spent() + percent_of(time, RESERVE_PERCENT));
         for round in [Round::Quick, Round::QuickOfSuspects] {
             waiting.sort_by_cached_key(|candidate| self.suspects.taken_back.noted_in(candidate.hash));
@@ -158,7 +168,7 @@ impl<'a> Filler<'a> {
         Ok(Filled { is_full: !waiting.is_empty(), ..self.filled })
     }
 
-    /// Tries the transactions that belong to a round, and returns those that still wait afterwards.
+    /// Tries the transactions that are eligible for `round`, and returns all transactions that are still waiting afterwards.
     fn walk(
         &mut self,
         round: Round,
@@ -227,20 +237,22 @@ impl<'a> Filler<'a> {
         Ok(Attempt::Decided)
     }
 
-    /// Returns the room that the block must keep to with the next transaction, and the time that this transaction has.
+    /// Returns the capacity that the block must not exceed with the next transaction, and that transaction's time limit.
     fn limits(&self, round: Round, allowance: Allowance) -> (Room, Option<Duration>) {
         let time_left = allowance.time.saturating_sub(self.spent());
         match round {
             Round::Quick | Round::QuickOfSuspects => {
                 (allowance.room.min(self.block.taken().plus(Room::of_fields(QUICK_FIELDS))), Some(self.quick_time()))
             }
-            // Only the checkpoint's gas bounds the first: one that is larger or slower than a whole block would else wait for ever.
+            // The first transaction is limited only by the checkpoint's gas. Otherwise a transaction that is larger or slower
+            // than a block's budget would never be included.
             Round::ByPriority | Round::Oldest if self.filled.included.is_empty() => (Room::UNLIMITED, None),
             Round::ByPriority | Round::Plain | Round::Oldest => (allowance.room, Some(time_left)),
         }
     }
 
-    /// Remembers what an attempt has cost. `left` is the reason why the transaction has not entered the block.
+    /// Records the time wasted on a transaction that was not included, and marks it or its payer as suspect if needed. `left` is
+    /// the reason it was left out, or `None` if it was included.
     fn note_attempt(&mut self, &Candidate { hash, payer, cost, .. }: &Candidate, round: Round, left: Option<&Left>, took: Took) {
         self.has_offered = true;
         let Some(left) = left else { return };

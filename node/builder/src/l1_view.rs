@@ -8,27 +8,29 @@ use ollin_protocol::units::Slot;
 use crate::error::Unavailable;
 use crate::proposal::L1Inputs;
 
-/// L1 and what the archiver has read of it.
+/// This replica's view of L1: a client for live calls, and the archiver for the history synced so far.
 #[derive(Clone, Debug)]
 pub struct L1View {
-    /// The client of L1.
+    /// The client for calls to L1.
     pub l1: L1,
-    /// The reader of the archive.
+    /// The handle for reading the archiver's synced chain.
     pub archiver: ArchiverHandle,
 }
 
 impl L1View {
-    /// The archiver has read the last L1 block in which the slot before could still land.
+    /// Checks whether the archiver has synced far enough to build `slot`. It must have read the last L1 block that could contain
+    /// the previous slot's checkpoint, and must report no fault.
     pub fn is_synced(&self, slot: Slot) -> bool {
         let (view, schedule) = (self.archiver.view().borrow().clone(), self.l1.schedule());
         let read_until = view.synced_at.as_ref().map(|head| head.timestamp.saturating_add(schedule.ethereum_slot_duration));
         view.fault.is_none() && read_until.is_some_and(|read| read >= schedule.slot_start(slot))
     }
 
-    /// Reads what L1 dictates, all at the archiver's tip.
+    /// Reads the values that L1 prescribes for `proposer`'s checkpoint in `slot`. All reads use the L1 block that the archiver
+    /// has synced to.
     ///
     /// # Errors
-    /// [`Unavailable`].
+    /// [`Unavailable`] if the archiver is behind, a read fails, or the contract would not accept the proposal.
     pub async fn inputs(&self, slot: Slot, proposer: Address) -> Result<L1Inputs, Unavailable> {
         let (view, schedule) = (self.archiver.view().borrow().clone(), self.l1.schedule());
         let Some(synced) = view.synced_at else {
@@ -39,7 +41,7 @@ impl L1View {
         let checkpoint = view.tip.checkpoint.saturating_add(1);
         let tip_archive = view.tip.chain.archive().root;
         let invalidation = view.invalidation();
-        // `canProposeAtTime` does not look at the hatch, and `propose` does.
+        // Check the escape hatch separately. `canProposeAtTime` ignores it, but `propose` does not.
         let (proposable, is_hatch_open) = tokio::join!(
             self.l1.can_propose(synced.hash, next_l1_block, tip_archive, proposer, invalidation),
             self.l1.escape_hatch_open(synced.hash, schedule.epoch_of(slot)),
@@ -57,12 +59,14 @@ impl L1View {
         self.inputs_on(&view, slot, fee_per_l2_gas)
     }
 
-    /// Returns the inputs of another proposer's checkpoint on top of the archiver's tip. It asks L1 nothing.
+    /// Returns the inputs for another proposer's checkpoint on top of the archiver's tip, without any request to L1.
     ///
-    /// The fee is the one that the proposer names. Official validators do not check it either, and L1 refuses a wrong one.
+    /// The fee is taken from the proposal and not checked. Official validators do not check it either, and L1 rejects a wrong
+    /// fee.
     ///
     /// # Errors
-    /// [`Unavailable`].
+    /// [`Unavailable`] if the archiver is behind or cannot be read, or if L1 already has a checkpoint for this slot or a later
+    /// one.
     pub fn inputs_of_stranger(&self, slot: Slot, fee_per_l2_gas: u128) -> Result<L1Inputs, Unavailable> {
         let view = self.archiver.view().borrow().clone();
         check_follows(view.tip.slot, slot)?;
@@ -90,7 +94,8 @@ impl L1View {
     }
 }
 
-/// Checks that a checkpoint of `slot` may follow the tip. A proposer could otherwise have us attest a second one on top of its first.
+/// Checks that `slot` is later than the slot of the tip checkpoint. Otherwise a proposer could make us attest a second checkpoint
+/// on top of its first in the same slot.
 fn check_follows(tip_slot: Option<Slot>, slot: Slot) -> Result<(), Unavailable> {
     if tip_slot >= Some(slot) {
         return Err(Unavailable::NotProposable(format!("L1 has a checkpoint of slot {slot} or a later one")));

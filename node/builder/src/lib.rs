@@ -1,12 +1,17 @@
-//! Builds, repeats and closes checkpoints. It has no keys and no peers.
+//! Builds, re-executes and closes checkpoints. This crate holds no keys and does not talk to peers.
 //!
-//! A block is executed in one way, whoever made it. A proposer fills it from the pool with [`Executor::build`]. A follower that rehearses
-//! it, a successor that finishes its slot and an attester that checks it all call [`Executor::repeat`].
+//! Every block is executed by the same code, whoever made it. A proposer fills a new block with [`Executor::build`]. A follower
+//! that rehearses a draft, a successor that finishes a slot and an attester that checks a proposal all call [`Executor::repeat`].
 //!
-//! - [`L1View`] reads what L1 dictates for a slot into [`L1Inputs`].
-//! - [`pace`] tells which sub-slot it is, and [`BlockPolicy`] how much its block may take. Both are pure.
-//! - [`claims`] holds the blocks and the checkpoint of a slot.
-//! - [`proposal`] makes the payloads of executed blocks, and compares them with claimed ones.
+//! A request to build a block passes through these parts:
+//!
+//! 1. [`L1View`] reads the values that L1 prescribes for the slot into [`L1Inputs`].
+//! 2. [`pace`] computes the current sub-slot, and [`BlockPolicy`] computes the [`Budget`] of its block. Both are pure.
+//! 3. [`Executor::build`] fills the block from the pool and stores its effects on disk. In the last sub-slot it also closes the
+//!    checkpoint.
+//! 4. [`proposal`] turns the executed block into a payload. For a re-executed block, it compares the result with the claimed
+//!    payload.
+//! 5. The caller gets the slot's payloads so far as [`claims::Claims`], and claims the new ones in the signing log.
 
 mod budget;
 pub mod claims;

@@ -1,4 +1,4 @@
-//! Which sub-slot it is: a plain function of the official timetable.
+//! Computes the current sub-slot, as a pure function of the official timetable and the elapsed time.
 //!
 //! Source: npm @aztec/sequencer-client 4.1.2, `src/sequencer/{timetable,checkpoint_proposal_job}.ts`.
 
@@ -6,21 +6,22 @@ use std::time::Duration;
 
 use ollin_protocol::schedule::Timetable;
 
-/// The time in which one block is made.
+/// The part of a slot in which one block is built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SubSlot {
-    /// From 0.
+    /// The sub-slot's position in the slot, starting at 0.
     pub number: u64,
-    /// How many the slot has.
+    /// The total number of sub-slots in the slot.
     pub count: u64,
-    /// For executing and hashing the block. Another replica needs as long again before it is claimed.
+    /// The time allowed for executing and hashing the block. A follower needs the same time again to re-execute the block before
+    /// it is claimed.
     pub time: Duration,
 }
 
-/// What the timetable allows now.
+/// The timetable's decision on whether a block may be started now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
-    /// A block may be begun.
+    /// A block may be started in this sub-slot.
     Build(SubSlot),
     /// The next sub-slot has not begun.
     Wait,
@@ -29,19 +30,21 @@ pub enum Pace {
 }
 
 impl SubSlot {
-    /// The last one, at its latest moment. A slot without sub-slots has no other.
+    /// Returns the slot's last sub-slot, with the time budget of a block started at the last possible moment. A slot that is not
+    /// divided into sub-slots always uses this value.
     pub fn latest(timetable: &Timetable) -> Self {
         let count = timetable.maximum_blocks;
         Self { number: count.saturating_sub(1), count, time: least(timetable) / 2 }
     }
 
-    /// Its block is claimed with the checkpoint.
+    /// Checks whether this is the slot's last sub-slot, whose block is claimed together with the checkpoint.
     pub const fn is_last(self) -> bool {
         self.number.saturating_add(1) >= self.count
     }
 }
 
-/// What is allowed `elapsed` after the build start, when the sub-slots before `first_free` are spent.
+/// Decides whether a block may be started now. `elapsed` is the time since the slot's build start, and `first_free` is the first
+/// sub-slot that is not used yet.
 pub fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) -> Pace {
     let Some(length) = timetable.block_duration else {
         return if first_free == 0 { Pace::Build(SubSlot::latest(timetable)) } else { Pace::Over };
@@ -51,19 +54,23 @@ pub fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) -> Pace {
     match (first_free..count).filter_map(left).find(|(_, left)| *left >= least(timetable)) {
         None => Pace::Over,
         Some((1.., left)) if left > length => Pace::Wait,
-        // A third: the last transaction may overrun it, and a follower is to repeat the block within half a sub-slot.
+        // Allow only a third of the time. The last transaction may overrun it, and a follower should re-execute the block within
+        // half a sub-slot.
         Some((number, left)) => Pace::Build(SubSlot { number, count, time: left.min(length) / 3 }),
     }
 }
 
-/// The latest moment to begin a checkpoint. An idle slot waits for its last sub-slot, and a failover then must not cost it: so it may
-/// still begin in the time that the timetable leaves behind that one.
+/// Returns the latest time, counted from the slot's build start, at which a checkpoint may be started.
+///
+/// With sub-slots this can be later than the official deadline. A slot without transactions waits for its last sub-slot, and a
+/// failover at that point must not lose the slot. The spare time after the last sub-slot is therefore allowed too.
 pub fn start_deadline(timetable: &Timetable) -> Duration {
     let latest = timetable.block_duration.map(|_| timetable.assemble_deadline.saturating_sub(least(timetable)));
     timetable.initialize_deadline.max(latest.unwrap_or_default())
 }
 
-/// What must be left of a sub-slot for a block to be begun. The official minimum, unless that would leave a short one no moment at all.
+/// Returns the time that must remain in a sub-slot for a block to be started. This is the official minimum, capped at half a
+/// sub-slot so that short sub-slots stay usable.
 fn least(timetable: &Timetable) -> Duration {
     timetable.block_duration.map_or(timetable.minimum_execution, |length| timetable.minimum_execution.min(length / 2))
 }

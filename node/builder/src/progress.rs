@@ -1,4 +1,4 @@
-//! A checkpoint as far as it is executed here: its payloads, and the fork that its next block stands on.
+//! Tracks a partly executed checkpoint: the payloads of its blocks so far, and the world-state fork for its next block.
 
 use std::sync::Arc;
 
@@ -17,20 +17,20 @@ use crate::proposal::{AbandonReason, Assembly, L1Inputs, Recipients};
 /// A block's content, and the trees after it.
 pub(crate) type Made = (BlockContent, Sealed);
 
-/// The first blocks of a checkpoint, none at first.
+/// A checkpoint under construction, with the blocks that this replica has executed so far.
 #[derive(Clone, Debug)]
 pub(crate) struct Progress {
     pub(crate) slot: Slot,
     pub(crate) assembly: Assembly,
     pub(crate) proposed: Proposed,
-    /// Of the next block.
+    /// The world-state fork on which the next block is executed.
     fork: Fork,
     conditions: Conditions,
     room: Room,
 }
 
 impl Progress {
-    /// Begins the checkpoint of `slot` on the state that `inputs` name.
+    /// Starts the checkpoint of `slot` on top of the parent state given in `inputs`.
     pub(crate) fn begin(
         slot: Slot,
         recipients: Recipients,
@@ -38,7 +38,7 @@ impl Progress {
         state: &WorldState,
     ) -> Result<Self, ExecutionError> {
         let parent = state.at(inputs.block.saturating_sub(1)).map_err(SealError::from)?;
-        // A reorg may have replaced it since the inputs were read.
+        // A reorg may have replaced the parent block since the inputs were read.
         if parent.state().archive != inputs.parent.archive() {
             return Err(Unavailable::NotSynced.into());
         }
@@ -53,14 +53,15 @@ impl Progress {
         self.assembly.blocks()
     }
 
-    /// The next block, with what the earlier ones have published and have left of the checkpoint.
+    /// Starts the checkpoint's next block. The block sees the contracts published by earlier blocks, and is limited to the
+    /// checkpoint's remaining capacity.
     pub(crate) fn next_block(&self, runtime: Arc<Runtime>) -> Block {
         let mut block = Block::new(self.fork.clone(), self.conditions, runtime).knowing(Arc::clone(self.proposed.published()));
         block.confine(self.room);
         block
     }
 
-    /// The next block from the effects that an earlier execution has left.
+    /// Rebuilds the next block from the effects stored by an earlier execution, without running its transactions.
     pub(crate) fn restore(&self, content: BlockContent) -> Result<Made, ExecutionError> {
         let mut fork = self.fork.clone();
         match content.effects.iter().try_for_each(|effect| fork.apply(effect)) {
@@ -72,13 +73,13 @@ impl Progress {
         Ok((BlockContent { state: sealed.state().partial, ..content }, sealed))
     }
 
-    /// With a block that was built here.
+    /// Appends a block that this replica has just built.
     pub(crate) fn with_built(mut self, made: Made, sub_slot: SubSlot) -> Result<Self, ExecutionError> {
         let built = self.assembly.add(&made.0, sub_slot).map_err(ExecutionError::not_built)?;
         self.with(built, made)
     }
 
-    /// With a claimed block, if its execution here has given every byte of it.
+    /// Appends a claimed block, after checking that its re-execution `made` reproduces it byte for byte.
     pub(crate) fn with_repeated(mut self, made: Made, claimed: &BlockPayload) -> Result<Self, ExecutionError> {
         let built = self.assembly.repeat(claimed, &made.0).map_err(ExecutionError::Abandoned)?;
         self.with(built, made)

@@ -1,4 +1,4 @@
-//! The payloads of a slot: made of executed blocks and L1's inputs, and compared with claimed ones.
+//! Assembles block and checkpoint payloads from executed blocks and L1's inputs, and compares them with claimed payloads.
 
 use alloy_primitives::{Address, B256};
 use ollin_execution::{Conditions, MAX_TRANSACTIONS};
@@ -14,60 +14,62 @@ use ollin_protocol::units::{BlockIndex, BlockNumber, CheckpointNumber, L1BlockNu
 
 use crate::pace::SubSlot;
 
-/// What L1 dictates for the checkpoint of a slot, as read at one L1 block.
+/// The values that L1 prescribes for a slot's checkpoint, all read at the same L1 block.
 #[derive(Clone, Debug)]
 pub struct L1Inputs {
-    /// The L1 block at which everything here was read.
+    /// The number of the L1 block at which these inputs were read.
     pub l1_block: L1BlockNumber,
-    /// Its hash.
+    /// The hash of the L1 block at which these inputs were read.
     pub l1_block_hash: B256,
-    /// L1 chain id.
+    /// The chain id of L1.
     pub chain_id: u64,
     /// The rollup's version.
     pub rollup_version: u64,
-    /// The state after the tip on L1.
+    /// The L2 chain state after the latest checkpoint on L1.
     pub parent: ChainState,
-    /// Number of the checkpoint to build: the tip's, plus one.
+    /// The number of the checkpoint to build, which is the tip's number plus one.
     pub checkpoint: CheckpointNumber,
-    /// Number of its first block.
+    /// The number of the checkpoint's first block.
     pub block: BlockNumber,
-    /// The slot's start, seconds.
+    /// The slot's start time, in Unix seconds.
     pub timestamp: u64,
-    /// The mana min fee at that time, in fee asset per mana.
+    /// The rollup's minimum fee for the slot, in fee asset per mana (Aztec's unit of L2 gas).
     pub fee_per_l2_gas: u128,
-    /// The most mana of a checkpoint.
+    /// The maximum mana (L2 gas) that a checkpoint may use.
     pub mana_limit: u128,
-    /// L1-to-L2 messages of this checkpoint, in order, unpadded.
+    /// The L1-to-L2 messages of this checkpoint, in order and without padding.
     pub messages: Vec<Fr>,
-    /// Out hashes of the earlier checkpoints of the epoch.
+    /// The out hashes (roots of the L2-to-L1 messages) of the epoch's earlier checkpoints.
     pub previous_out_hashes: Vec<Fr>,
-    /// What drops the checkpoints that stand in the way: somebody's, with attestations that do not hold.
+    /// The L1 call that removes pending checkpoints with invalid attestations, if any must be removed before ours can be
+    /// proposed.
     pub invalidation: Option<Invalidation>,
 }
 
-/// Whom a checkpoint pays: the proposer's choice.
+/// The addresses that receive a checkpoint's rewards and fees. The proposer chooses them.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Recipients {
-    /// Of rewards, on L1.
+    /// The L1 address that receives the rewards.
     pub coinbase: Address,
-    /// Of fees, on L2.
+    /// The L2 address that receives the fees.
     pub fee_recipient: Fr,
 }
 
-/// An executed checkpoint with its blob commitments in the form of L1's `propose` argument.
+/// An executed checkpoint, with its blob commitments encoded for the rollup's `propose` call.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Proposal {
-    /// The checkpoint, with its last block in it.
+    /// The checkpoint's payload, which includes its last block.
     pub checkpoint: CheckpointPayload,
-    /// One byte with the number of blobs, then 48 bytes of commitment each.
+    /// The encoded blob commitments: one byte for the number of blobs, then 48 bytes per commitment.
     pub blob_input: Vec<u8>,
-    /// What the blobs hold.
+    /// The field elements that the blobs contain.
     pub blob_fields: Vec<Fr>,
-    /// What goes before it in its transaction. Whether it is still needed then does not matter.
+    /// The call that removes invalid checkpoints, placed before `propose` in the same L1 transaction. It does no harm if it is no
+    /// longer needed by then.
     pub invalidation: Option<Invalidation>,
 }
 
-/// A checkpoint's payloads, block by block.
+/// A builder that collects a checkpoint's payloads block by block.
 #[derive(Clone, Debug)]
 pub(crate) struct Assembly {
     builder: CheckpointBuilder,
@@ -78,17 +80,17 @@ pub(crate) struct Assembly {
 }
 
 impl L1Inputs {
-    /// What the transactions of the checkpoint's first block are judged by.
+    /// Returns the values against which the transactions of the checkpoint's first block are validated.
     pub(crate) const fn conditions(&self) -> Conditions {
         let gas_fees = GasFees { fee_per_da_gas: 0, fee_per_l2_gas: self.fee_per_l2_gas };
         Conditions { block: self.block, timestamp: self.timestamp, gas_fees, mana_limit: self.mana_limit }
     }
 
-    /// Whether claimed blocks still stand on what L1 says, as far as that shows before they are executed. In the order in which L1 would
-    /// refuse.
+    /// Checks that claimed blocks still match these L1 inputs, as far as possible without executing them. The checks run in the
+    /// same order as on L1.
     ///
     /// # Errors
-    /// [`AbandonReason`].
+    /// [`AbandonReason`] for the first check that fails.
     pub fn check(&self, blocks: &[BlockPayload]) -> Result<(), AbandonReason> {
         let Some(first) = blocks.first() else { return Ok(()) };
         let transactions = blocks.iter().map(|block| block.tx_hashes.len()).max().unwrap_or_default();
@@ -105,74 +107,52 @@ impl L1Inputs {
 }
 
 impl Recipients {
-    /// Those of a claimed block. They are the proposer's choice and not L1's, so that a successor keeps them whatever its keystore says.
+    /// Returns the recipients recorded in a claimed block. A successor must keep them even if its own keystore names other
+    /// addresses.
     pub(crate) const fn of(block: &BlockPayload) -> Self {
         let globals = &block.header.global_variables;
         Self { coinbase: globals.coinbase, fee_recipient: globals.fee_recipient }
     }
 }
 
-/// Why a claimed proposal is not sent (rule R16: a grant permits, it does not oblige).
+/// The reason why a claimed proposal is not sent. A grant permits signing but does not require it (rule R16).
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum AbandonReason {
-    /// L1's tip is not the parent it was built on.
+    /// The tip on L1 is no longer the parent that the proposal was built on.
     #[error("the parent changed on L1: built on archive {claimed}, the tip's is {found}")]
-    ParentChanged {
-        /// Archive root in the claimed block.
-        claimed: Fr,
-        /// Archive root of the tip.
-        found: Fr,
-    },
-    /// Another number of checkpoint is due.
-    #[error("checkpoint {claimed} was claimed and L1 is due for {due}")]
-    NumberChanged {
-        /// The claimed one.
-        claimed: CheckpointNumber,
-        /// The one L1 would take.
-        due: CheckpointNumber,
-    },
-    /// L1 asks for another fee than the claimed one.
+    ParentChanged { claimed: Fr, found: Fr },
+    /// L1 expects a different checkpoint number.
+    #[error("checkpoint {claimed} was claimed but L1 expects checkpoint {due}")]
+    NumberChanged { claimed: CheckpointNumber, due: CheckpointNumber },
+    /// L1 requires a different fee than the claimed block uses.
     #[error("the mana min fee changed on L1: claimed {claimed}, now {found}")]
-    FeeChanged {
-        /// In the claimed header.
-        claimed: u128,
-        /// On L1 for the slot.
-        found: u128,
-    },
-    /// The inbox gives other messages.
+    FeeChanged { claimed: u128, found: u128 },
+    /// The L1 inbox has different messages than the claimed block was built with.
     #[error("the inbox changed on L1: claimed in-hash {claimed}, now {found}")]
-    InboxChanged {
-        /// In the claimed header.
-        claimed: Fr,
-        /// Of the messages on L1.
-        found: Fr,
-    },
-    /// Re-execution gave another header, with equal inputs: never send it.
+    InboxChanged { claimed: Fr, found: Fr },
+    /// Re-execution produced a different header from the same inputs. The proposal must never be sent.
     #[error("re-execution gives header {found}, the claimed one is {claimed}")]
     HeaderDiffers {
-        /// Hash of the claimed header, of a block or of the checkpoint.
+        /// The hash of the claimed block header or checkpoint header.
         claimed: Fr,
-        /// Hash of the one computed here.
+        /// The hash of the header that this replica computed.
         found: Fr,
     },
-    /// A claimed block is a later version's.
+    /// A claimed block has more transactions than this version supports, so a newer version must have built it.
     #[error("a claimed block has {transactions} transactions: more than this version executes")]
-    TooLarge {
-        /// Its transactions.
-        transactions: usize,
-    },
-    /// The state cannot be extended.
+    TooLarge { transactions: usize },
+    /// The claimed blocks cannot be executed on top of the current state.
     #[error("the checkpoint cannot be executed: {0}")]
     Execution(String),
 }
 
-/// Why no proposal was built.
+/// An error from assembling a new proposal.
 #[derive(Debug, thiserror::Error)]
 pub enum BuildError {
-    /// The state cannot be extended.
+    /// The block or checkpoint cannot be appended to the chain state.
     #[error(transparent)]
     Chain(#[from] ChainError),
-    /// The blobs cannot be made.
+    /// The checkpoint's blobs cannot be encoded.
     #[error(transparent)]
     Blob(#[from] blob::BlobError),
 }
@@ -208,19 +188,19 @@ impl Assembly {
         Ok(Self { builder, checkpoint: inputs.checkpoint, start, in_hash: in_hash(&inputs.messages)?, blocks: Vec::new() })
     }
 
-    /// So far.
+    /// Returns the payloads of the blocks added so far.
     pub(crate) fn blocks(&self) -> &[BlockPayload] {
         &self.blocks
     }
 
-    /// Adds a block that was built here.
+    /// Adds a block that this replica has just built.
     pub(crate) fn add(&mut self, content: &BlockContent, sub_slot: SubSlot) -> Result<BuiltBlock, ChainError> {
         let built = self.builder.add(content)?;
         self.blocks.push(BlockPayload { is_last: sub_slot.is_last(), ..self.payload(&built, content) });
         Ok(built)
     }
 
-    /// Adds a claimed block as it was executed here; `Ok` means that every signed byte is as claimed.
+    /// Adds a claimed block, given the `content` from re-executing it. Returns `Ok` only if every signed byte matches the claim.
     pub(crate) fn repeat(&mut self, claimed: &BlockPayload, content: &BlockContent) -> Result<BuiltBlock, AbandonReason> {
         let built = self.builder.add(content).map_err(AbandonReason::execution)?;
         let found = BlockPayload { is_last: claimed.is_last, start: claimed.start, ..self.payload(&built, content) };
@@ -244,7 +224,7 @@ impl Assembly {
         Ok(Proposal { checkpoint, blob_input, blob_fields: built.blob_fields, invalidation: inputs.invalidation.clone() })
     }
 
-    /// Closes a claimed checkpoint again; `Ok` means that every signed byte is as claimed.
+    /// Closes the checkpoint and compares it with the `claimed` checkpoint. Returns `Ok` only if every signed byte matches.
     pub(crate) fn close_as(self, claimed: CheckpointPayload, inputs: &L1Inputs) -> Result<Proposal, AbandonReason> {
         let closed = self.close(inputs).map_err(AbandonReason::execution)?;
         let CheckpointPayload { header, archive, .. } = closed.checkpoint;
@@ -273,7 +253,8 @@ impl AbandonReason {
     }
 }
 
-/// Every comparison of a claim with what this replica comes to (rule R16).
+/// Returns the error from `otherwise` unless `holds` is true. All comparisons of a claim with this replica's own result (rule
+/// R16) use this function, so that one planted fault can disable them.
 fn require(holds: bool, otherwise: impl FnOnce() -> AbandonReason) -> Result<(), AbandonReason> {
     if holds || planted(Fault::ResumeWithoutReexecution) { Ok(()) } else { Err(otherwise()) }
 }

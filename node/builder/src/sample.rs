@@ -1,4 +1,4 @@
-//! Made-up checkpoints for tests.
+//! Provides sample checkpoints for tests.
 
 #![allow(clippy::unwrap_used, reason = "only tests run this, on fixed values")]
 
@@ -17,7 +17,7 @@ use crate::proposal::{AbandonReason, Assembly, L1Inputs, Proposal, Recipients};
 
 const SLOT: Slot = Slot::new(9);
 
-/// Returns what L1 dictates for the first checkpoint of an empty chain.
+/// Returns the L1 inputs for the first checkpoint of an empty chain.
 pub fn inputs() -> L1Inputs {
     L1Inputs {
         l1_block: L1BlockNumber::new(100),
@@ -41,14 +41,14 @@ pub fn claimed() -> CheckpointPayload {
     drafted(1).checkpoint
 }
 
-/// The empty checkpoint of slot 9.
+/// Returns an empty checkpoint for slot 9. Every byte of its coinbase address is `coinbase`.
 pub fn drafted(coinbase: u8) -> Proposal {
     let mut assembly = begin(coinbase);
     assembly.add(&content(0), sub_slot(0, 1)).unwrap();
     assembly.close(&inputs()).unwrap()
 }
 
-/// A checkpoint of slot 9 with blocks of one transaction each, whose last sub-slot stayed empty.
+/// Returns a closed checkpoint for slot 9 with `blocks` blocks of one transaction each. The slot's last sub-slot has no block.
 pub fn several(coinbase: u8, blocks: u32) -> Claims {
     let mut assembly = begin(coinbase);
     for number in 0..blocks {
@@ -57,7 +57,8 @@ pub fn several(coinbase: u8, blocks: u32) -> Claims {
     Claims { blocks: assembly.blocks().to_vec(), checkpoint: Some(assembly.close(&inputs()).unwrap().checkpoint) }
 }
 
-/// The steps of a successor, whose execution gives what [`drafted`] and [`several`] were made of.
+/// Rebuilds a sample from [`drafted`] or [`several`] with the same checks as a successor. Sample block contents stand in for real
+/// execution.
 pub fn reexecute(claims: Claims, inputs: &L1Inputs) -> Result<Proposal, AbandonReason> {
     inputs.check(&claims.blocks)?;
     let mut assembly = Assembly::begin(SLOT, Recipients::of(&claims.blocks[0]), inputs).map_err(AbandonReason::execution)?;
@@ -76,7 +77,7 @@ const fn sub_slot(number: u64, count: u64) -> SubSlot {
     SubSlot { number, count, time: Duration::ZERO }
 }
 
-/// The block of the chain's transaction `number`, from 1 on; 0 gives the empty one.
+/// Returns the content of a block that holds the chain's `number`th transaction, counted from 1. For 0 it returns an empty block.
 pub(crate) fn content(number: u32) -> BlockContent {
     let (mut state, hash) = (*ChainState::genesis().partial(), Fr::from_u64(1_000 + u64::from(number)));
     state.note_hash.next_available_leaf_index += 64 * number;

@@ -1,4 +1,5 @@
-//! This replica's memory of who has lately wasted the time of its blocks. It is not replicated: a new leader learns it again.
+//! Tracks the payers and transactions that recently wasted block-building time. This state is not replicated, so a new leader
+//! starts without it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,25 +7,25 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::Slot;
 
-/// Number of slots for which a payer or a transaction is remembered.
+/// The number of slots for which a payer or a transaction stays marked.
 const REMEMBERED_SLOTS: u64 = 32;
-/// Most payers, and most transactions, that are remembered. The oldest is forgotten first.
+/// The maximum number of entries in each set of payers or transactions. The oldest entry is evicted first.
 const MAX_REMEMBERED: usize = 16_384;
 
-/// The payers and the transactions that are not tried in the order of their fees.
+/// The payers and transactions that recently wasted block-building time, and so are not tried in plain fee order.
 #[derive(Debug, Default)]
 pub(crate) struct Suspects {
     /// Payers whose transactions have wasted time and then failed without paying.
     pub(crate) failed_payers: Recent<Fr>,
-    /// Payers whose transactions have wasted time, by failing or by being taken back.
+    /// Payers whose transactions have wasted time by failing or by being rolled back.
     pub(crate) wasteful_payers: Recent<Fr>,
-    /// Transactions whose public calls were taken back, for want of time or room.
+    /// Transactions whose public calls were rolled back for lack of time or block capacity.
     pub(crate) taken_back: Recent<TxHash>,
-    /// Transactions that were taken back after they had run for a large part of a block.
+    /// Transactions that were rolled back after running for a large part of a block's time.
     pub(crate) overlong: Recent<TxHash>,
 }
 
-/// A set whose members are forgotten after some slots.
+/// A set whose entries expire after a number of slots.
 #[derive(Debug, Default)]
 pub(crate) struct Recent<K> {
     now: Slot,
@@ -33,7 +34,7 @@ pub(crate) struct Recent<K> {
 }
 
 impl Suspects {
-    /// Forgets what is too old in `slot`. What is noted from now on belongs to that slot.
+    /// Sets the current slot and drops expired entries. Entries added from now on are stamped with `slot`.
     pub(crate) fn begin_slot(&mut self, slot: Slot) {
         self.failed_payers.advance(slot, REMEMBERED_SLOTS);
         self.wasteful_payers.advance(slot, REMEMBERED_SLOTS);
@@ -54,7 +55,7 @@ impl<K: Copy + Ord> Recent<K> {
         self.noted.contains_key(&member)
     }
 
-    /// Returns the last slot in which it was noted.
+    /// Returns the slot in which `member` was last added, if it is still in the set.
     pub(crate) fn noted_in(&self, member: K) -> Option<Slot> {
         self.noted.get(&member).copied()
     }

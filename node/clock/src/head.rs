@@ -1,4 +1,5 @@
-//! The newest block of L1 that a replica has seen. One that builds has it from its archiver; one that only signs asks for it.
+//! Provides the latest L1 block that this replica has seen. A replica that builds blocks gets it from its archiver, and a replica
+//! that only signs polls L1.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,10 +9,11 @@ use ollin_l1::{L1Block, L1Head, Outline};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Pause between looks while a block is due. Replicas compare their clocks by when they first see it.
+/// The interval between polls of L1 while a new block is due. Replicas compare their clocks by the time at which each first sees
+/// the block.
 const POLL: Duration = Duration::from_millis(500);
 
-/// Reads the newest block. Cheap to clone.
+/// A handle for reading the latest L1 block. It is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct HeadFeed(pub(crate) Source);
 
@@ -22,7 +24,7 @@ pub(crate) enum Source {
 }
 
 impl HeadFeed {
-    /// `None` until L1 has answered.
+    /// Returns the latest L1 block, or `None` before the first response from L1.
     pub fn latest(&self) -> Option<L1Block> {
         match &self.0 {
             Source::Archiver(view) => {
@@ -32,7 +34,8 @@ impl HeadFeed {
         }
     }
 
-    /// Waits for the next look at L1; for ever if its task has ended, which ends the process.
+    /// Waits for the next update from L1. If the task that feeds it has ended, the process is about to exit and this never
+    /// returns.
     pub async fn changed(&mut self) {
         let changed = match &mut self.0 {
             Source::Archiver(view) => view.changed().await,
@@ -50,7 +53,7 @@ impl From<ArchiverHandle> for HeadFeed {
     }
 }
 
-/// Feeds a [`HeadFeed`] where no archiver runs.
+/// A task that polls L1 to update a [`HeadFeed`], for replicas that run no archiver.
 #[derive(Debug)]
 pub struct HeadPoll {
     l1: Outline,
@@ -58,18 +61,19 @@ pub struct HeadPoll {
 }
 
 impl HeadPoll {
-    /// A poll that has seen nothing yet, and its feed.
+    /// Creates the polling task and the feed that it updates.
     pub fn new(l1: Outline) -> (Self, HeadFeed) {
         let (head, feed) = watch::channel(None);
         (Self { l1, head }, HeadFeed(Source::Poll(feed)))
     }
 
-    /// Asks until `shutdown`.
+    /// Polls L1 until `shutdown` is cancelled.
     pub async fn run(self, shutdown: CancellationToken) {
         while shutdown.run_until_cancelled(self.look()).await.is_some() {}
     }
 
-    /// Asks once, and rests until the next block is due: providers bill every request.
+    /// Fetches the L1 head once, then sleeps until the next block is due. Polling more often would cost money, because providers
+    /// bill per request.
     async fn look(&self) {
         let l1_slot = Duration::from_secs(self.l1.schedule().ethereum_slot_duration);
         let rest = match self.l1.head().await {
@@ -78,7 +82,7 @@ impl HeadPoll {
                 l1_slot.saturating_sub(crate::now().saturating_sub(Duration::from_secs(head.timestamp)))
             }
             Err(error) => {
-                tracing::debug!(%error, "the head of L1 is not read");
+                tracing::debug!(%error, "cannot read the L1 head");
                 Duration::ZERO
             }
         };

@@ -1,4 +1,4 @@
-//! The task that tells the log up to which slot claims are admitted (safety rule R7).
+//! Keeps the signing log's horizon up to date. The horizon is the latest slot for which claims are admitted (safety rule R7).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,27 +11,31 @@ use tokio_util::sync::CancellationToken;
 use crate::head::HeadFeed;
 use crate::present::Present;
 
-/// Pause between two looks at the clock.
+/// The interval between updates of the horizon.
 const TICK: Duration = Duration::from_millis(50);
 
-/// Keeps the present, and the log's horizon by it. All clones share one present.
+/// A task that tracks the current time, verified against L1, and sets the signing log's horizon from it. Clones share the same
+/// clock state.
 #[derive(Clone)]
 pub struct Horizon {
     log: SigningLog,
     head: HeadFeed,
     schedule: Schedule,
-    /// Held while the clocks are read and the log is told, so that an older look never overwrites a newer one.
+    /// The clock verified against L1. The lock is held while the time is read and the horizon is set, so that an older reading
+    /// never overwrites a newer one.
     present: Arc<Mutex<Present>>,
 }
 
 impl Horizon {
-    /// The horizon of `log`, by this host's clocks and the head of L1.
+    /// Creates the task that sets the horizon of `log` from this host's clocks and the L1 head.
     pub fn new(log: SigningLog, head: impl Into<HeadFeed>, schedule: Schedule) -> Self {
         Self { log, head: head.into(), schedule, present: Arc::new(Mutex::new(Present::new(schedule))) }
     }
 
-    /// Keeps the horizon moving until `shutdown`, however long a slot's work takes, and also where this replica does not act: a new leader
-    /// may have to close the slots that have begun.
+    /// Updates the horizon periodically until `shutdown` is cancelled.
+    ///
+    /// This is a task of its own, so slow work on a slot cannot delay it. It also runs on followers, because a newly elected
+    /// leader may need the horizon to close the slots that have begun.
     pub async fn run(self, shutdown: CancellationToken) {
         let mut was_known = false;
         while !shutdown.is_cancelled() {
@@ -46,7 +50,9 @@ impl Horizon {
         }
     }
 
-    /// The one look at the clock that admits claims: up to the slot of the next L1 block. Returns the present, from 1970, if it is known.
+    /// Reads the clock and sets the log's horizon to the slot of the next L1 block. No other code admits claims based on a clock.
+    ///
+    /// Returns the verified time since the Unix epoch. If the time cannot be verified, it clears the horizon and returns `None`.
     pub fn advance(&self) -> Option<Duration> {
         let mut looks = self.present.lock();
         let present = looks.look(crate::now(), Instant::now(), self.head.latest().map(|head| head.timestamp));
@@ -73,7 +79,7 @@ mod tests {
     use super::*;
     use crate::head::Source;
 
-    /// As the log tells it to a claim that is far too early.
+    /// Returns the log's horizon, taken from the refusal of a claim for a slot far in the future.
     async fn horizon_of(log: &SigningLog) -> Option<u64> {
         let (slot, kind) = (Slot::new(u64::MAX), DutyKind::Attestation);
         let payload = DutyPayload::Opaque(OpaquePayload { slot, kind, hash: Default::default(), form: HashForm::Digest });

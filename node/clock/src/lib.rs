@@ -1,7 +1,12 @@
-//! Which slot it is. Every room asks here, so that all mean the same slot.
+//! Converts wall-clock time and L1 time into slots. All crates use these functions, so that they agree on the current slot.
 //!
-//! Two tasks move the log's lines with time, on a replica that builds and on one that only signs: the [`Horizon`] of safety rule R7, and
-//! [`Retention`] behind it.
+//! The crate also has two background tasks that advance the signing log's limits as time passes. They run both on replicas that
+//! build blocks and on replicas that only sign. A new L1 block has these effects:
+//!
+//! 1. [`HeadFeed`] delivers the new L1 head.
+//! 2. [`Horizon`] compares the head's timestamp with the wall clock. If they agree, it updates the horizon, the latest slot for
+//!    which the log admits claims (rule R7).
+//! 3. [`Retention`] raises the watermark, below which the log drops its records, once old slots are final on L1.
 
 mod head;
 mod horizon;
@@ -18,45 +23,50 @@ pub use head::{HeadFeed, HeadPoll};
 pub use horizon::Horizon;
 pub use retention::Retention;
 
-/// This host's wall clock, from 1970.
+/// Returns this host's wall-clock time since the Unix epoch.
 pub fn now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Returns the time that is left until a moment of the wall clock, counted from 1970.
+/// Returns the time left until `moment`, which is a wall-clock time since the Unix epoch.
 pub fn time_until(moment: Duration) -> Duration {
     moment.saturating_sub(now())
 }
 
-/// The slot that is running; `None` before genesis.
+/// Returns the current slot by the wall clock, or `None` before genesis.
 pub fn current_slot(schedule: &Schedule) -> Option<Slot> {
     schedule.slot_at(now().as_secs())
 }
 
-/// The slot whose building time it is: the one of the next L1 block.
+/// Returns the slot that a proposer should be building now, which is the slot of the next L1 block.
 pub fn slot_to_build(schedule: &Schedule) -> Option<Slot> {
     schedule.slot_of_next_block(now().as_secs())
 }
 
-/// The slot in which a transaction can land: that of the block after `head`, unless L1 has left blocks out since.
+/// Returns the slot in which an L1 transaction sent now can be mined. This is the slot of the L1 block after the timestamp
+/// `head`, or the current slot if L1 has skipped blocks since.
 pub fn slot_to_publish(schedule: &Schedule, head: u64) -> Option<Slot> {
     schedule.slot_of_next_block(head).max(current_slot(schedule))
 }
 
-/// How long ago a slot's building time began.
+/// Returns the time since building for `slot` was due to start.
 pub fn since_build_start(schedule: &Schedule, slot: Slot) -> Duration {
     now().saturating_sub(Duration::from_secs(schedule.build_start(slot)))
 }
 
-/// The horizon when a new head is seen, by the clock and that head, both in seconds; `None` if they are more than a slot apart, and before
-/// genesis.
+/// Returns the horizon, the latest slot for which claims may be admitted. `clock` is the wall clock and `head` is the timestamp
+/// of a new L1 head, both in Unix seconds.
+///
+/// Returns `None` before genesis, or if the two times are more than a slot apart.
 pub fn latest_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
     schedule.slot_of_next_block(present::agreed(schedule, Duration::from_secs(clock), head)?.as_secs())
 }
 
-/// The last slot that may have begun anywhere: nothing is bound at or below it by whoever comes new, to a cluster or as one. A slot more than
-/// the latest one here, as another replica's clock may have been ahead by so much, and it may have signed by that. Before genesis it is the
-/// first one; `None` if clock and head are more than a slot apart.
+/// Returns the last slot that may already have begun on any replica. A newcomer to a cluster, or a new cluster, must not bind a
+/// duty at or below it.
+///
+/// The result is one slot after `latest_slot`, because another replica may have signed with a clock that was up to a slot ahead.
+/// Before genesis it is the first slot. Returns `None` if `clock` and `head` are more than a slot apart.
 pub fn begun_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
     let margin = if planted(Fault::FloorWithoutMargin) { 0 } else { schedule.slot_duration };
     let latest = present::agreed(schedule, Duration::from_secs(clock), head)?.as_secs().saturating_add(margin);
@@ -82,9 +92,10 @@ mod tests {
 
     #[test]
     fn whatever_clock_a_claim_was_admitted_by_a_later_floor_is_not_below_it() {
-        // From before genesis on.
+        // The range starts before genesis, which is at 1000.
         for head in 900..1300 {
-            // The clock of before was as wrong as it may be, either way; the one of now is right.
+            // The clock that admitted the claim is off by up to a slot in either direction. The clock that sets the floor is
+            // correct.
             for (wrong, now) in (head - 72..=head + 72).flat_map(|wrong| [(wrong, head), (wrong, head + 11)]) {
                 let (admitted, floor) = (latest_slot(&SCHEDULE, wrong, head), begun_slot(&SCHEDULE, now, head));
                 assert!(admitted <= floor, "admitted by {wrong}, floor at {now}, head {head}: {admitted:?} {floor:?}");

@@ -1,19 +1,21 @@
-//! The present of safety rule R7: the time on which the wall clock and L1 last agreed, carried on by the monotonic clock. Pure.
+//! Computes the verified current time that safety rule R7 relies on. It takes the last time at which the wall clock and L1
+//! agreed, and advances it with the monotonic clock. This module does no IO.
 //!
-//! Official nodes have an L1 of their own, so the silence of ours must not stop their signing.
+//! The time stays valid while L1 does not respond. Official nodes use their own L1 endpoints, so an outage of ours must not stop
+//! their signing.
 
 use std::time::{Duration, Instant};
 
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 
-/// What the looks so far have shown.
+/// A clock that reports the time only while the wall clock, the monotonic clock and L1 are consistent.
 #[derive(Debug)]
 pub(crate) struct Present {
     schedule: Schedule,
-    /// The timestamp of the head at the last look.
+    /// The timestamp of the L1 head at the previous reading.
     head: Option<u64>,
-    /// The present at the last look, and when that was.
+    /// The verified time at the previous reading, with the monotonic instant of that reading.
     known: Option<(Duration, Instant)>,
 }
 
@@ -22,9 +24,11 @@ impl Present {
         Self { schedule, head: None, known: None }
     }
 
-    /// The present, from 1970. Once it is lost, it stays so until a new head agrees with the wall clock.
+    /// Returns the verified time since the Unix epoch, given the wall clock, the monotonic clock and the L1 head's timestamp.
+    /// Once the clocks disagree, it returns `None` until a new head agrees with the wall clock.
     pub(crate) fn look(&mut self, wall: Duration, now: Instant, head: Option<u64>) -> Option<Duration> {
-        // An old head confirms nothing: a wall clock that falls back during a silence would agree with it.
+        // Only a new head can confirm the time. If L1 stalls and the wall clock is set back, the clock would wrongly agree with
+        // the old head.
         let new_head = head.filter(|_| head != self.head);
         self.head = head;
         let present = new_head.and_then(|head| agreed(&self.schedule, wall, head)).or_else(|| self.carried_on(wall, now));
@@ -37,13 +41,15 @@ impl Present {
         let (slot, passed) = (self.schedule.slot_duration, now.saturating_duration_since(at));
         let present = known.saturating_add(passed);
         let is_head_ahead = self.head.is_some_and(|head| head > present.as_secs().saturating_add(slot));
-        // Looks come many times a second. After a gap of a slot the machine was paused, or both its clocks have jumped.
+        // This is called many times a second. A gap of more than a slot means that the machine was paused or that both of its
+        // clocks jumped.
         let has_jumped = wall.abs_diff(present).max(passed).as_secs() > slot;
         (!is_head_ahead && !has_jumped).then_some(present)
     }
 }
 
-/// The later of the wall clock and L1's head; `None` if they are more than a slot apart, for then one of them is wrong.
+/// Returns the later of the wall clock and the L1 head's timestamp. Returns `None` if they are more than a slot apart, because
+/// one of them must then be wrong.
 pub(crate) fn agreed(schedule: &Schedule, wall: Duration, head: u64) -> Option<Duration> {
     let agree = wall.as_secs().abs_diff(head) <= schedule.slot_duration || planted(Fault::ClockAgainstL1);
     agree.then(|| wall.max(Duration::from_secs(head)))
@@ -53,7 +59,8 @@ pub(crate) fn agreed(schedule: &Schedule, wall: Duration, head: u64) -> Option<D
 mod tests {
     use super::*;
 
-    /// Takes seconds since the start, the wall clock and the head, after ten slots in which the head has stood at 1000.
+    /// Sets up a clock whose L1 head has stayed at timestamp 1000 for ten slots. The returned closure reads it, given the seconds
+    /// since the start, the wall clock and the head's timestamp.
     fn after_silence() -> impl FnMut(u64, u64, u64) -> Option<u64> {
         let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
         let (mut present, start) = (Present::new(schedule), Instant::now());

@@ -1,6 +1,7 @@
-//! The task that keeps the log's state small: the leader lets go of payloads and records whose slots are final on L1.
+//! Keeps the signing log's state small. The leader drops the payloads and records of slots that are final on L1.
 //!
-//! The guard clamps both lines by what it bound itself: an L1 that lies about finality takes nothing of the present (safety rule R19).
+//! The guard caps both cutoffs by the slots that it has bound itself. An L1 endpoint that reports false finality therefore cannot
+//! remove current records (safety rule R19).
 
 use std::time::{Duration, Instant};
 
@@ -9,28 +10,29 @@ use ollin_l1::Outline;
 use ollin_protocol::units::Slot;
 use tokio_util::sync::CancellationToken;
 
-/// The shortest pause between two looks, and how long one command may take.
+/// The minimum interval between checks of L1's finality. It is also the timeout for each command sent to the log.
 const EVERY: Duration = Duration::from_secs(2);
-/// The watermark is raised every so many slots: one small entry of the log for that many slots of records.
+/// The number of slots by which finality must advance before the watermark is raised again. One small log entry then removes that
+/// many slots of records.
 const WATERMARK_STEP: u64 = 32;
 
-/// Drops payloads and raises the watermark while this replica acts.
+/// A task that drops old payloads and raises the watermark while this replica is the active leader.
 pub struct Retention {
     log: SigningLog,
     l1: Outline,
-    /// The slot up to which this process last asked to drop payloads.
+    /// The last slot up to which this process requested that payloads be dropped.
     dropped: Option<Slot>,
-    /// The slot up to which this process last asked to raise the watermark.
+    /// The last slot to which this process requested that the watermark be raised.
     raised: Option<Slot>,
 }
 
 impl Retention {
-    /// One that has asked for nothing yet.
+    /// Creates the retention task for `log`.
     pub const fn new(log: SigningLog, l1: Outline) -> Self {
         Self { log, l1, dropped: None, raised: None }
     }
 
-    /// Runs until `shutdown`.
+    /// Runs the task until `shutdown` is cancelled.
     pub async fn run(mut self, shutdown: CancellationToken) {
         while shutdown.run_until_cancelled(self.look()).await.is_some() {}
     }
@@ -43,13 +45,13 @@ impl Retention {
             && let Some(slot) = self.final_slot().await
             && let Err(error) = self.let_go(slot).await
         {
-            tracing::debug!(%error, "payloads and records are kept for now");
+            tracing::debug!(%error, "cannot drop old payloads and records, will retry");
         }
     }
 
     async fn final_slot(&self) -> Option<Slot> {
         let block =
-            self.l1.finalized().await.inspect_err(|error| tracing::debug!(%error, "L1 does not tell what is final")).ok()?;
+            self.l1.finalized().await.inspect_err(|error| tracing::debug!(%error, "cannot read the finalized L1 block")).ok()?;
         self.l1.schedule().slot_at(block.timestamp)?.previous()
     }
 
@@ -66,7 +68,8 @@ impl Retention {
         Ok(())
     }
 
-    /// The last slot whose payloads neither an unsettled attempt needs, nor an official node, which is served for a slot after its end.
+    /// Returns the last slot whose payloads can be dropped. Payloads are kept while an unsettled L1 attempt needs them. With
+    /// official nodes they are kept one slot longer, because a node's requests are served for one slot after the slot ends.
     fn unneeded(&self, final_slot: Slot) -> Slot {
         let served = final_slot.saturating_sub(self.log.drop_in().family().map_or(0, |_| 1));
         let states = self.log.publishers().into_iter().map(|publisher| self.log.publisher_state(publisher));

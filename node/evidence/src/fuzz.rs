@@ -1,4 +1,5 @@
-//! Hostile transactions on L1: whatever they hold, only what was signed is held against a key.
+//! Fuzzes the decoding of L1 transactions. Whatever a hostile transaction contains, only data that a key really signed may count
+//! as evidence against that key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +34,7 @@ fn no_change_to_a_published_checkpoint_makes_other_evidence_of_it() {
 #[test]
 fn no_change_to_a_counted_vote_makes_other_evidence_of_it() {
     let votes = votes();
-    // Two of them are of one slot.
+    // Compare by digest instead of by duty, because two of the sample votes share a slot.
     let signed: BTreeSet<B256> = votes.iter().map(|(_, vote)| vote.digest).collect();
     let transactions = || votes.iter().flat_map(|(_, vote)| [vote.alone(), vote.bundled()].map(|real| (vote, real)));
     let seeds = transactions().map(|(_, transaction)| transaction.input.to_vec());

@@ -1,4 +1,5 @@
-//! Blocks whose logs or traces no endpoint showed. They are asked for again, in turn: the one that has them may only have been down.
+//! Tracks the L1 block ranges for which no endpoint returned logs or traces. They are retried in rotation, because the endpoint
+//! that has them may only have been down.
 
 use std::collections::VecDeque;
 
@@ -7,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{BATCH, CHECK_EVERY};
 
-/// Batches that are remembered: years of L1.
+/// The maximum number of block ranges that are remembered. This covers years of L1 blocks.
 const KEPT: usize = 8_192;
 
 #[derive(Debug, Default)]
@@ -26,14 +27,14 @@ impl Gaps {
             *last = to.max(*last);
             return;
         }
-        tracing::warn!(%from, %to, "foreign signatures in these L1 blocks are not seen until an endpoint answers that has their logs and traces");
+        tracing::warn!(%from, %to, "cannot scan these L1 blocks for foreign signatures until an endpoint with their logs and traces is reachable");
         if self.ranges.len() == KEPT {
             self.ranges.pop_front();
         }
         self.ranges.push_back((from, to));
     }
 
-    /// The range to try now. The try counts as failed unless [`Self::close`] follows.
+    /// Returns the range to retry now, if a retry is due. The retry counts as failed unless [`Self::close`] is called afterwards.
     pub(super) fn due(&mut self, now: Instant) -> Option<(L1BlockNumber, L1BlockNumber)> {
         if self.failed.is_some_and(|failed| now < failed + CHECK_EVERY) {
             return None;
@@ -44,7 +45,7 @@ impl Gaps {
         Some(range)
     }
 
-    /// The range that was due has been read.
+    /// Removes the range last returned by `due`, after it has been scanned completely.
     pub(super) fn close(&mut self) {
         self.ranges.pop_back();
         self.failed = None;

@@ -1,9 +1,19 @@
-//! Reads L1 for signatures of our attesters that are not ours (safety rule R10): somebody else holds a key.
+//! Detects that someone else holds one of our attester keys, by scanning L1 for signatures that this cluster did not make (safety
+//! rule R10).
 //!
-//! Every checkpoint that was ever proposed counts, whatever became of it: pruned, invalid, or gone with a reorg, its signatures were
-//! made; and so does every vote that was counted. So the scan reads logs and calldata by itself and does not follow the archiver's
-//! verdict. It begins behind the floor, where the cluster's memory begins, and goes on with every L1 block. Each replica scans, through
-//! its own endpoints; what is foreign goes to the leader, and the guard decides.
+//! Every checkpoint that was ever proposed counts, even if it was later pruned, found invalid or lost in a reorg, because its
+//! signatures were still made. Every counted vote counts too. The scan therefore reads logs and calldata itself instead of
+//! relying on the archiver.
+//!
+//! Each replica runs an [`EvidenceScan`] through its own L1 endpoints:
+//!
+//! 1. The scan starts just after the floor, where the cluster's records begin, and then follows each new L1 block.
+//! 2. It fetches the calldata of each proposed checkpoint (`signature`) and each counted vote (`vote`), and recovers the signers.
+//! 3. It looks up each signature by one of our attesters in the signing log.
+//! 4. It reports a signature that the log does not account for to the leader. The guard decides whether to freeze the attester.
+//! 5. Blocks for which no endpoint had logs or traces are retried later (`gaps`).
+//!
+//! The [`listen`] module makes a similar check once, before attesters are bound to the cluster (safety rule R9).
 
 #[cfg(test)]
 mod fuzz;
@@ -27,31 +37,35 @@ use tokio_util::sync::CancellationToken;
 use gaps::Gaps;
 use vote::Ballot;
 
-/// Pause between two looks.
+/// The interval between scans for new L1 blocks.
 const EVERY: Duration = Duration::from_secs(1);
-/// L1 blocks in one request for logs.
+/// The maximum number of L1 blocks in one request for logs.
 const BATCH: u64 = 1_000;
-/// How many of the last blocks are read again with each new one: an endpoint may know a block before its logs.
+/// The number of recent blocks that are read again with each new block. An endpoint may serve a block before it serves the
+/// block's logs.
 const OVERLAP: u64 = 8;
-/// How often an endpoint must show that it has logs while the scan is at the head: that costs all logs of one block.
+/// The interval between checks that an endpoint really serves logs, while the scan is at the L1 head. A check is costly because
+/// it downloads all logs of one block.
 const CHECK_EVERY: Duration = Duration::from_secs(60);
-/// How far is read again when the last block that was read is not on L1 any more.
+/// The number of blocks that are read again after a reorg has removed the last scanned block.
 const REWIND: u64 = 64;
-/// Transactions that are remembered as read: those of the blocks that may be read again.
+/// The maximum number of processed L1 events that are remembered, so that they are skipped when recent blocks are read again.
 const READ: usize = 1_024;
-/// Signatures that wait to be reported. With half of it no further transaction is read: one holds those of a committee.
+/// The maximum number of signatures queued for reporting. Scanning pauses when the queue is half full, because one transaction
+/// can add a whole committee's signatures.
 const WAITING: usize = 1_024;
 
-/// The pause before a trace is asked for again is the time that the attempt took, times this, times the number of missing traces. So
-/// repeated attempts take a small part of the scan's time.
+/// The factor for the backoff before a failed trace request is retried. The backoff is the request's duration, times this factor,
+/// times the number of missing traces. Retries therefore take only a small part of the scan's time.
 const TRACE_PAUSE_FACTOR: u32 = 10;
 
-/// A log that was read: its block, its transaction, and which of that transaction's logs it is.
+/// The identity of a processed L1 event: its block number, its transaction hash, and which event of that transaction it is.
 type Read = (L1BlockNumber, B256, Logged);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Logged {
-    /// One transaction can propose several times, with an invalidation in between.
+    /// A checkpoint was proposed. The hashes identify it, because one transaction can propose several times with invalidations in
+    /// between.
     Checkpoint {
         payload_digest: B256,
         attestations_hash: B256,
@@ -62,38 +76,38 @@ enum Logged {
     },
 }
 
-/// How far a range of blocks was read.
+/// The outcome of scanning a range of L1 blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reading {
     Whole,
-    /// No endpoint that answered has all its logs and the traces that they need.
+    /// No reachable endpoint had all of the range's logs and the transaction traces needed to decode them.
     Partial,
-    /// Too many signatures wait to be reported.
+    /// The scan paused because too many signatures are queued for reporting.
     Interrupted,
 }
 
-/// Scans for one replica.
+/// A task that scans L1 for signatures by our attesters that this cluster did not make. Each replica runs one.
 pub struct EvidenceScan {
     log: SigningLog,
     l1: L1,
     head: HeadFeed,
-    /// The last block that was read.
+    /// The last L1 block that was scanned.
     read_to: Option<L1Block>,
     read: BTreeSet<Read>,
-    /// Checkpoints whose trace could not be had, with the time of the next attempt.
+    /// The checkpoints whose transaction trace could not be fetched, each with the time of its next retry.
     untraced: BTreeMap<Read, Instant>,
-    /// Foreign as far as this replica knows, and not taken in by the log yet.
+    /// The signatures that this replica's log does not account for and that have not been recorded as evidence yet.
     waiting: BTreeMap<(Address, Slot, B256), SeenSignature>,
-    /// Attesters that were frozen when the present look began.
+    /// The attesters that were frozen when the current scan began, each with the slot of its latest evidence.
     frozen: BTreeMap<Address, Slot>,
-    /// When an endpoint last showed that it has logs.
+    /// The last time that an endpoint passed the check that it really serves logs.
     checked: Option<Instant>,
     gaps: Gaps,
     said: Option<String>,
 }
 
 impl EvidenceScan {
-    /// A scan that has read nothing yet.
+    /// Creates a scan that starts at the log's floor.
     pub fn new(log: SigningLog, l1: L1, head: HeadFeed) -> Self {
         Self {
             log,
@@ -110,7 +124,7 @@ impl EvidenceScan {
         }
     }
 
-    /// Scans until `shutdown`.
+    /// Scans L1 until `shutdown` is cancelled.
     pub async fn run(mut self, shutdown: CancellationToken) {
         let mut tick = tokio::time::interval(EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -123,7 +137,7 @@ impl EvidenceScan {
                 if let Err(error) = self.read_on().await {
                     let error = error.to_string();
                     if self.said.as_ref() != Some(&error) {
-                        tracing::warn!(error, "L1 is not read for foreign signatures: trying again");
+                        tracing::warn!(error, "cannot scan L1 for foreign signatures, retrying");
                     }
                     self.said = Some(error);
                 } else {
@@ -138,7 +152,7 @@ impl EvidenceScan {
         }
     }
 
-    /// Reads the blocks from the last read one to L1's head.
+    /// Scans from the last scanned block up to the L1 head, then retries an incomplete older range if a retry is due.
     async fn read_on(&mut self) -> Result<(), L1Error> {
         let Some(head) = self.head.latest() else { return Ok(()) };
         if self.read_to.as_ref().is_some_and(|read_to| read_to.hash == head.hash) {
@@ -153,7 +167,8 @@ impl EvidenceScan {
         let mut from = self.next_block(&head, view.floor).await?;
         while from <= head.number {
             let to = from.saturating_add(BATCH - 1).min(head.number);
-            // Before its logs: if the block is replaced in between, they are read again.
+            // Fetch the block before its logs. If a reorg replaces it in between, the next scan sees a different hash and reads
+            // the logs again.
             let Some(block) = self.l1.block_at(to).await? else { return Ok(()) };
             let is_recent = head.number <= from.saturating_add(2 * OVERLAP);
             let is_checked = is_recent && self.checked.is_some_and(|checked| checked.elapsed() < CHECK_EVERY);
@@ -162,14 +177,15 @@ impl EvidenceScan {
                 Reading::Interrupted => return Ok(()),
                 Reading::Whole if is_checked => {}
                 Reading::Whole => self.checked = Some(Instant::now()),
-                // The scan goes on: a copy that signs now matters more than one that did.
+                // Record the gap and continue. Catching a second key holder that signs now matters more than one that signed in
+                // the past.
                 Reading::Partial => self.gaps.note(from, to, Instant::now()),
             }
             self.read_to = Some(block);
             from = to.saturating_add(1);
         }
         if let Some((from, to)) = self.gaps.due(Instant::now()) {
-            // What was found at the head does not wait for an old range.
+            // Report findings from the new blocks first, so that retrying an old range does not delay them.
             self.report().await;
             if self.read_blocks(from, to, Scrutiny::Check, &ours).await? == Reading::Whole {
                 self.gaps.close();
@@ -203,7 +219,8 @@ impl EvidenceScan {
         Ok(if is_partial || votes.is_partial { Reading::Partial } else { Reading::Whole })
     }
 
-    /// The first block to read: behind the last read one, some way before it if that is gone, or where the memory begins.
+    /// Returns the first block to scan. This is shortly before the last scanned block, or further back if a reorg removed that
+    /// block. The very first scan starts just after `floor`.
     async fn next_block(&self, head: &L1Block, floor: Option<Slot>) -> Result<L1BlockNumber, L1Error> {
         let Some(read_to) = &self.read_to else {
             return self.first_block(head, floor.unwrap_or_default()).await;
@@ -213,7 +230,7 @@ impl EvidenceScan {
         Ok(read_to.number.saturating_sub(if is_there { OVERLAP } else { REWIND }))
     }
 
-    /// The first block that can carry a checkpoint of a slot above `floor`.
+    /// Returns the first L1 block that can contain a checkpoint of a slot above `floor`.
     async fn first_block(&self, head: &L1Block, floor: Slot) -> Result<L1BlockNumber, L1Error> {
         let first = self.l1.first_block_from(self.l1.schedule().slot_end(floor), head.number).await?;
         tracing::info!(from = %first, to = %head.number, %floor, "reading L1 for signatures of our attesters that are not ours");
@@ -268,7 +285,7 @@ impl EvidenceScan {
         let ballot = Ballot { chain_id: self.l1.constants().chain_id, rollup: self.l1.contracts().rollup, contract, slot };
         let signatures = ballot.of_attesters(&found, Sighting::L1 { block: l1_block, transaction }, ours);
         if signatures.is_empty() {
-            tracing::warn!(%voter, %slot, %transaction, "a vote of ours on L1 shows no signature: who holds the key?");
+            tracing::warn!(%voter, %slot, %transaction, "L1 counted a vote by our attester, but no signature for it was found in the transaction: check who else holds the key");
         }
         for signature in signatures {
             self.take(signature);
@@ -277,12 +294,13 @@ impl EvidenceScan {
         Ok(())
     }
 
-    /// What comes next is read after the report has made room: nothing is passed over.
+    /// Checks whether scanning must pause until the queued signatures are reported. It resumes afterwards, so no signature is
+    /// skipped.
     fn is_full(&self) -> bool {
         self.waiting.len() >= WAITING / 2
     }
 
-    /// The slots of the last proofs against frozen attesters.
+    /// Returns the frozen attesters, each with the slot of the latest evidence against it.
     fn frozen(&self) -> BTreeMap<Address, Slot> {
         self.log.attesters().into_iter().filter_map(|(attester, state)| Some((attester, state.frozen?.duty.slot))).collect()
     }
@@ -297,7 +315,8 @@ impl EvidenceScan {
         }
     }
 
-    /// Reports what is still foreign. The latest proof is enough for an attester: whoever answers it must know that the copy signs on.
+    /// Reports the queued signatures that the log still does not account for. Only the latest signature per attester is sent,
+    /// because it shows the operator that the other key holder is still signing.
     async fn report(&mut self) {
         let (log, frozen) = (&self.log, self.frozen());
         self.waiting.retain(|(attester, slot, _), signature| {
@@ -311,9 +330,11 @@ impl EvidenceScan {
             }
             match log.report_signature(*signature).await {
                 Ok(()) => tracing::error!(%duty, %root, %seen, "a key of ours has signed elsewhere: its attester is frozen"),
-                // This replica is behind; the next look sees the same.
-                Err(CommandError::Refused(rejection)) => tracing::debug!(%duty, %rejection, "no evidence"),
-                Err(error) => tracing::warn!(%duty, %root, %error, "a foreign signature is not reported yet"),
+                // The leader refused the report because this replica's log is behind. The next scan checks the signature again.
+                Err(CommandError::Refused(rejection)) => {
+                    tracing::debug!(%duty, %rejection, "the log rejected the signature as evidence")
+                }
+                Err(error) => tracing::warn!(%duty, %root, %error, "cannot report a foreign signature, will retry"),
             }
         }
     }

@@ -1,7 +1,8 @@
-//! Before attesters are bound: are their keys at work elsewhere (safety rule R9)?
+//! Checks that attester keys are not in use elsewhere before they are bound to this cluster (safety rule R9).
 //!
-//! Heard is what came to L1: attestations in checkpoints that were proposed in the latest slots. A replica with p2p also knows
-//! the attestations that gossip has brought since its start. Silence proves nothing, for a key may not have been in any of those committees; a sound is proof.
+//! The check looks for attestations in the checkpoints proposed on L1 in recent slots. A replica with p2p also checks the
+//! attestations that it has received by gossip since it started. Finding an attestation proves that the key is in use. Finding
+//! none proves nothing, because the key may not have been on any of those committees.
 
 use std::collections::BTreeMap;
 
@@ -13,43 +14,45 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_rpc::CommandRefused;
 
-/// The chain of every development L1. Its keys are everybody's, and clusters on it come and go.
+/// The chain id of every development L1. Its keys are public and its clusters are short-lived, so the check is off there by
+/// default.
 pub const DEVELOPMENT_CHAIN: u64 = 31_337;
-/// Slots that are listened to at least: four epochs of mainnet.
+/// The minimum number of past slots that are checked, which is four mainnet epochs.
 const LISTEN_SLOTS: u64 = 128;
-/// The refusal where a key is heard on L1, and the word that accepts it.
+/// The refusal code for a key that is in use elsewhere. Passing it to `--accept` overrides the refusal.
 const AT_WORK: &str = "at_work";
-/// The refusal where nobody knows who has signed so far, and the word that accepts it.
+/// The refusal code for a key whose signing history is unknown. Passing it to `--accept` overrides the refusal.
 pub const UNHEARD: &str = "unheard";
 
-/// What is known of whoever signed with the keys before.
+/// The known signing history of keys from before they are bound to this cluster.
 #[derive(Clone, Debug)]
 pub enum Before {
-    /// Nothing.
+    /// Nothing is known about earlier signing.
     Unknown,
-    /// An import has taken these duties over.
+    /// The previous signer's duties were imported, with these signing roots.
     Imported(BTreeMap<Duty, SigningRoot>),
-    /// A file promises that nothing is signed above this slot.
+    /// A file from the previous signer guarantees that it signs nothing above this slot.
     StopLine(Slot),
 }
 
-/// Attesters that are about to be bound.
+/// A check that the attesters about to be bound are not signing anywhere else.
 #[derive(Clone, Debug)]
 pub struct Hearing<'a> {
-    /// Who, for which chain, and by which way.
+    /// The attesters to bind, with their chain and whether each is native or drop-in.
     pub binding: &'a Binding,
-    /// Who signed before.
+    /// The known signing history of the keys.
     pub before: Before,
-    /// The operator's `--accept`.
+    /// The refusal codes that the operator overrides with `--accept`.
     pub accept: &'a [String],
-    /// The operator's `--listen`.
+    /// The number of past slots to check, from the operator's `--listen`.
     pub slots: Option<u64>,
-    /// The slot and the root of the latest attestation that gossip has brought of each key.
+    /// The slot and signing root of the latest attestation received by gossip from each key.
     pub gossiped: BTreeMap<Address, (Slot, SigningRoot)>,
 }
 
 impl Before {
-    /// Tells whether an attestation cannot be one of whoever handed the key over.
+    /// Checks whether an attestation is unexplained by the known history, so that it cannot come from the signer that handed the
+    /// key over.
     fn is_foreign(&self, attester: Address, slot: Slot, root: &SigningRoot) -> bool {
         match self {
             Self::Unknown => true,
@@ -60,11 +63,14 @@ impl Before {
 }
 
 impl Hearing<'_> {
-    /// Refuses drop-in attesters of whose past nothing is known, and keys that have signed in the slots before `begun` what no signer that
-    /// handed them over can have signed. `l1` is `None` where checkpoints cannot be read.
+    /// Runs the check, and returns `Ok` if the attesters may be bound.
+    ///
+    /// It refuses a drop-in attester whose signing history is unknown. It also refuses a key with an attestation, in the slots
+    /// before `begun`, that the known history does not explain. `l1` is `None` if this replica cannot read checkpoints.
     ///
     /// # Errors
-    /// [`CommandRefused`]: `unheard`, `at_work`, `accept` for another word than these, or `l1`.
+    /// [`CommandRefused`] with the code `unheard` (unknown history), `at_work` (key in use), `accept` (invalid `--accept` value)
+    /// or `l1` (L1 cannot be read).
     pub async fn hold(&self, l1: Option<&L1>, begun: Slot) -> Result<(), CommandRefused> {
         self.require_word()?;
         let slots = listened_slots(self.binding.chain_id, self.slots);
@@ -76,12 +82,14 @@ impl Hearing<'_> {
             return Ok(());
         };
         let heard = keys_at_work(l1, &self.binding.attesters.keys().copied().collect(), begun.saturating_sub(slots)).await;
-        let heard =
-            heard.map_err(|error| CommandRefused::new("l1", format!("L1 cannot be read for the keys at work: {error}")))?;
+        let heard = heard.map_err(|error| {
+            CommandRefused::new("l1", format!("L1 cannot be read to check whether the keys are in use elsewhere: {error}"))
+        })?;
         judge(heard, &self.before, slots)
     }
 
-    /// Refuses a key that was heard attesting since `from`. L1 shows only two thirds of a slot's attestations, and gossip all.
+    /// Refuses a key with an unexplained attestation in gossip since slot `from`. Gossip carries all of a slot's attestations,
+    /// while L1 shows only two thirds.
     fn judge_gossip(&self, from: Slot) -> Result<(), CommandRefused> {
         let mut heard =
             self.gossiped.iter().filter(|(attester, (slot, _))| *slot >= from && self.binding.attesters.contains_key(*attester));
@@ -91,19 +99,17 @@ impl Hearing<'_> {
         };
         let message = format!(
             "the key of attester {attester} is at work elsewhere: its attestation in slot {slot} was heard by gossip. Two signers of one key \
-             cost its stake. Stop that one for good, and take over its duties (`ollin duties import`). If you know that it is stopped, \
-             give the command again with `--accept {AT_WORK}`"
+             cost its stake. Stop the other signer permanently, and take over its duties (`ollin duties import`). If you know that it is \
+             stopped, give the command again with `--accept {AT_WORK}`"
         );
         Err(CommandRefused::new(AT_WORK, message))
     }
 
-    /// The keys of official nodes are usually at work, and silence on L1 does not show the contrary.
+    /// Validates the `--accept` values, and refuses drop-in attesters with an unknown history unless the operator accepts that.
+    /// Keys of official nodes are usually in use, and finding no attestation on L1 does not prove otherwise.
     fn require_word(&self) -> Result<(), CommandRefused> {
         if let Some(unknown) = self.accept.iter().find(|word| ![AT_WORK, UNHEARD].contains(&word.as_str())) {
-            return Err(CommandRefused::new(
-                "accept",
-                format!("nothing is accepted as {unknown}; only {AT_WORK} and {UNHEARD} can be"),
-            ));
+            return Err(CommandRefused::new("accept", format!("unknown `--accept` value {unknown}: use {AT_WORK} or {UNHEARD}")));
         }
         let is_told =
             !matches!(self.before, Before::Unknown) || self.accepts(UNHEARD) || self.binding.chain_id == DEVELOPMENT_CHAIN;
@@ -128,8 +134,8 @@ fn judge(heard: Shown<AtWork>, before: &Before, slots: u64) -> Result<(), Comman
         None if heard.is_partial => Err(CommandRefused::new(
             "l1",
             format!(
-                "no L1 endpoint that answers has the logs of the last {slots} slots and the traces that they need, so the keys may be at work \
-                 unheard: add one that keeps receipts to ETHEREUM_HOSTS, or one that gives traces to ETHEREUM_DEBUG_HOSTS. If you know \
+                "no L1 endpoint that answers has the logs of the last {slots} slots and the traces that they need, so the keys may be in use \
+                 elsewhere: add an endpoint that keeps receipts to ETHEREUM_HOSTS, or one that gives traces to ETHEREUM_DEBUG_HOSTS. If you know \
                  that nothing else signs with them, give the command again with `--accept {AT_WORK}`"
             ),
         )),
@@ -138,14 +144,15 @@ fn judge(heard: Shown<AtWork>, before: &Before, slots: u64) -> Result<(), Comman
     }
 }
 
-/// Whether an attestation is of the cluster that handed its attester over: the very one that the import binds, or one before the last duty that
-/// it has for the attester, for not every duty of that time was kept.
+/// Checks whether an attestation came from the signer whose duties were imported. If the import has the duty, the roots must
+/// match. Otherwise the slot must be no later than the attester's last imported duty, because the import may lack older duties.
 fn is_handed_over(imported: &BTreeMap<Duty, SigningRoot>, duty: Duty, root: &SigningRoot) -> bool {
     let last = || imported.keys().filter(|known| known.attester == duty.attester).map(|known| known.slot).max();
     imported.get(&duty).map_or_else(|| Some(duty.slot) <= last(), |imported| imported == root)
 }
 
-/// How far back is listened. On the development chain only if it is asked for; elsewhere never less than the standard.
+/// Returns the number of past slots to check. This is at least `LISTEN_SLOTS`, except on the development chain, where the default
+/// is none.
 fn listened_slots(chain_id: u64, asked: Option<u64>) -> u64 {
     let least = if chain_id == DEVELOPMENT_CHAIN || planted(Fault::CreationUnlistened) { 0 } else { LISTEN_SLOTS };
     asked.unwrap_or_default().max(least)
@@ -155,9 +162,9 @@ fn says(one: &AtWork, slots: u64) -> String {
     let AtWork { attester, slot, l1_block, transaction, .. } = one;
     format!(
         "the key of attester {attester} is at work elsewhere: it attested in slot {slot} (L1 block {l1_block}, transaction \
-         {transaction}). Two signers of one key cost its stake. Stop that one for good, take over its duties (`ollin duties import`) or \
-         wait until {slots} slots have passed without it. If you know that it is stopped, give the command again with \
-         `--accept {AT_WORK}`"
+         {transaction}). Two signers of one key cost its stake. Stop the other signer permanently, then take over its duties \
+         (`ollin duties import`) or wait until {slots} slots have passed without it. If you know that it is stopped, give the \
+         command again with `--accept {AT_WORK}`"
     )
 }
 

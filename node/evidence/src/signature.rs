@@ -1,4 +1,4 @@
-//! Which of our attesters have signed a checkpoint on L1, and what.
+//! Finds the signatures that our attesters made in a checkpoint proposed on L1, with the duty and signing root of each.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +10,11 @@ use ollin_protocol::propose::RawProposeCall;
 use ollin_protocol::signature::{RawSignature, Signature, eip191, recover};
 use ollin_protocol::units::SigningRoot;
 
-/// Every signature in `call` that is of one of `ours`: attestations, and the proposer's over all of them.
+/// Returns every signature in `call` that was made by an attester in `ours`. These are attestations and the proposer's signature
+/// over the bundle of attestations.
 ///
-/// The proposer signs the packed attestations and the signers, and neither slot nor payload: anybody may put an old bundle of ours into
-/// a new call. So that signature counts for the call's slot only if the attestations in it are of the call's payload, which bears the
-/// slot.
+/// The proposer's signature covers neither the slot nor the payload, so anyone can copy an old bundle of ours into a new call. It
+/// therefore counts for the call's slot only if the bundled attestations are for the call's payload, which does contain the slot.
 pub(super) fn of_attesters(call: &RawProposeCall, seen: Sighting, ours: &BTreeSet<Address>) -> Vec<SeenSignature> {
     let (slot, root) = (call.slot, call.attestation_root());
     let mut found = Vec::new();
@@ -34,7 +34,7 @@ pub(super) fn of_attesters(call: &RawProposeCall, seen: Sighting, ours: &BTreeSe
         if is_of_this_payload || planted(Fault::OldBundleAsEvidence) {
             found.extend(SeenSignature::verified(Evidence { duty, root, seen }, signature));
         } else {
-            tracing::warn!(%duty, %root, %seen, "a bundle with our signature and attestations of another payload: not evidence");
+            tracing::warn!(%duty, %root, %seen, "ignoring a bundle with our signature, because its attestations are for another payload");
         }
     }
     found
@@ -66,7 +66,7 @@ pub(super) mod tests {
         propose_calldata: Bytes,
     }
 
-    /// Two checkpoints as the contract took them.
+    /// Returns the calldata of two `propose` calls that the rollup contract accepted.
     pub(crate) fn calldata() -> [Bytes; 2] {
         let fixture: Fixture = serde_json::from_str(include_str!("../../archiver/fixtures/proposals.json")).unwrap();
         [0, 1].map(|at: usize| fixture.proposals[at].propose_calldata.clone())
@@ -95,8 +95,9 @@ pub(super) mod tests {
         }
     }
 
-    /// Our published bundle of one slot in a stranger's call for another slot, which is ours too: the contract checks no more than the
-    /// proposer's signature, and we have signed nothing in that slot.
+    /// Replays our published bundle in someone else's call for another slot in which we are also the proposer. The contract
+    /// checks only the proposer's signature and would accept the call. It must not count as evidence, because we signed nothing
+    /// in that slot.
     #[test]
     fn an_old_bundle_in_a_new_call_proves_nothing() {
         let [old, new] = calls();

@@ -1,4 +1,5 @@
-//! Which of our attesters have signed a vote that L1 has counted, and what.
+//! Finds the signatures that our attesters made in governance and slashing votes counted on L1, with the duty and signing root of
+//! each.
 
 use std::collections::BTreeSet;
 
@@ -13,19 +14,22 @@ use ollin_protocol::vote::{GovernanceSignal, SlashingVote, decode_signal_call, d
 
 use super::signature::signer;
 
-/// Where and when a vote was counted. None of it is in the calldata, and the signature covers all of it: what was signed for another slot,
-/// contract or rollup recovers to a stranger, and an old vote in a new call proves nothing.
+/// The chain, contracts and slot in which a vote was counted. The signature covers these values, but the calldata does not
+/// contain them.
+///
+/// A vote signed for another slot, contract or rollup recovers to an unrelated address, so replaying an old vote creates no
+/// evidence.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ballot {
     pub(super) chain_id: u64,
     pub(super) rollup: Address,
     pub(super) contract: Address,
-    /// Of the L1 block's time.
+    /// The slot that contains the L1 block's timestamp.
     pub(super) slot: Slot,
 }
 
 impl Ballot {
-    /// Every vote in `transaction` that one of `ours` has signed.
+    /// Returns every vote in `transaction` that was signed by an attester in `ours`.
     pub(super) fn of_attesters(
         &self,
         transaction: &L1Transaction,
@@ -109,7 +113,7 @@ pub(super) mod tests {
             L1Transaction { to: Some(self.verifying_contract), input: self.calldata.clone() }
         }
 
-        /// Behind another call, as a proposer sends it.
+        /// Returns the vote as the second call of a Multicall3 transaction, the way a proposer sends it.
         pub(crate) fn bundled(&self) -> L1Transaction {
             let call = |target, calldata: &[u8]| BundledCall { target, allow_failure: true, calldata: calldata.to_vec() };
             let calls = [call(Address::ZERO, &[1; 40]), call(self.verifying_contract, &self.calldata)];

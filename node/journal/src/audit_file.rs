@@ -1,8 +1,8 @@
-//! Copies the audit's records from the replicated state to files: `DATA_DIRECTORY/audit/`.
+//! Copies audit records from the replicated state to segment files in `DATA_DIRECTORY/audit/`.
 //!
-//! A copy that falls behind or dies goes on where its last whole line ends. What the state no longer keeps by then is a gap, and
-//! the next segment's header says so. Files that do not fit the log (damaged, or of another history) are set aside and kept: a
-//! replica does not stand still for its audit.
+//! After a delay or a crash, copying resumes after the last complete line. Records that the state has dropped by then leave a
+//! gap, which the next segment's header shows. Files that are damaged or belong to another log history are moved aside and kept,
+//! so that a bad audit file never stops a replica.
 
 #[cfg(test)]
 mod tests;
@@ -17,12 +17,12 @@ use ollin_consensus::audit::file::{self, Header};
 use ollin_consensus::audit::{AuditHead, AuditPage};
 use tokio_util::sync::CancellationToken;
 
-/// A segment that is longer than this is followed by a new one.
+/// The size in bytes at which a new segment file is started.
 const SEGMENT_BYTES: u64 = 8 << 20;
-/// Segments that are kept; the oldest leave.
+/// The maximum number of segment files. The oldest is deleted first.
 const SEGMENTS: usize = 8;
 
-/// The copy of one replica.
+/// The writer of one replica's audit files.
 pub struct AuditFiles {
     directory: PathBuf,
     cluster: String,
@@ -38,7 +38,7 @@ struct Segment {
 }
 
 impl AuditFiles {
-    /// Takes up the last segment where its last whole line ends.
+    /// Opens the audit directory and resumes the last segment after its last complete line.
     ///
     /// # Errors
     /// If the directory cannot be used.
@@ -53,18 +53,18 @@ impl AuditFiles {
         Ok(files)
     }
 
-    /// Keeps what is there under another name, and begins anew.
+    /// Renames the audit directory to keep its files, and starts over with an empty directory.
     fn set_aside(&mut self, reason: &str) -> anyhow::Result<()> {
         let aside = |number: u32| self.directory.with_extension(format!("aside-{number}"));
-        let aside = (1..).map(aside).find(|path| !path.exists()).context("a name for the old audit")?;
-        tracing::error!(reason, kept = %aside.display(), "the audit on disk does not fit the log: set aside, a new one is begun");
+        let aside = (1..).map(aside).find(|path| !path.exists()).context("finding an unused name for the old audit directory")?;
+        tracing::error!(reason, kept = %aside.display(), "the audit files do not match the log: moving them aside and starting new ones");
         fs::rename(&self.directory, &aside).with_context(|| format!("setting {} aside", self.directory.display()))?;
         fs::create_dir_all(&self.directory).with_context(|| format!("making {}", self.directory.display()))?;
         self.open = None;
         Ok(())
     }
 
-    /// Copies until `shutdown`.
+    /// Copies new audit records to disk until `shutdown` is cancelled.
     ///
     /// # Errors
     /// If the disk refuses.
@@ -72,7 +72,8 @@ impl AuditFiles {
         let mut applied = log.applied();
         loop {
             applied.mark_unchanged();
-            // The page from the log's own point of view is dear, and there for what does not fit.
+            // Prefer the cheap `audit_since`. The expensive `audit_page` is needed only when the files do not line up with the
+            // log.
             let since = self.open.as_ref().and_then(|segment| log.audit_since(&segment.head));
             self.copy(&since.unwrap_or_else(|| log.audit_page(self.next())), &log.audit_head())?;
             tokio::select! {
@@ -82,7 +83,7 @@ impl AuditFiles {
         }
     }
 
-    /// Number of the next record to copy.
+    /// Returns the number of the next record to copy.
     fn next(&self) -> u64 {
         self.open.as_ref().map_or(0, |segment| segment.head.count)
     }
@@ -91,14 +92,14 @@ impl AuditFiles {
         if let Some(segment) = &self.open
             && head.count < segment.head.count
         {
-            // The state is behind the files: it is catching up after a restart.
+            // The replicated state has fewer records than the files, because it is still catching up after a restart.
             return Ok(());
         }
         if let Some(segment) = &self.open
             && page.base.count == segment.head.count
             && page.base != segment.head
         {
-            self.set_aside("its last hash is not the log's")?;
+            self.set_aside("the last hash on disk differs from the log's")?;
         }
         let mut head = page.base;
         for record in &page.records {
@@ -135,13 +136,14 @@ impl AuditFiles {
         self.open = Some(Segment { file, bytes: u64::try_from(line.len()).unwrap_or(u64::MAX), head: base });
         let mut all = segments(&self.directory)?;
         while all.len() > SEGMENTS {
-            fs::remove_file(all.remove(0)).context("an old segment of the audit")?;
+            fs::remove_file(all.remove(0)).context("removing an old audit segment")?;
         }
         Ok(())
     }
 }
 
-/// The last segment that says what it is of. One that was just begun when the machine died may not: it holds nothing.
+/// Returns the last segment that has a complete header line. A crash right after creating a segment can leave it without a
+/// header. Such a segment holds no records and is deleted.
 fn last_segment(directory: &Path) -> anyhow::Result<Option<PathBuf>> {
     let mut all = segments(directory)?;
     while let Some(path) = all.pop() {
@@ -159,17 +161,17 @@ fn resume(path: &Path, cluster: &str) -> anyhow::Result<Segment> {
     let damaged = || format!("the audit's segment {} is damaged", path.display());
     let header = Header::parse(text.lines().next().unwrap_or_default()).with_context(damaged)?;
     if header.cluster != cluster {
-        bail!("the audit in {} is of cluster {}, this is {cluster}", path.display(), header.cluster);
+        bail!("the audit in {} belongs to cluster {}, but this is cluster {cluster}", path.display(), header.cluster);
     }
     let (head, whole) = file::end(&text).with_context(damaged)?;
     let bytes = u64::try_from(whole).unwrap_or(u64::MAX);
     let file = OpenOptions::new().append(true).open(path)?;
-    // A line that was being written when the process died is written again.
+    // Cut off a partial last line left by a crash. Its record will be written again.
     file.set_len(bytes)?;
     Ok(Segment { file, bytes, head })
 }
 
-/// The segments, oldest first.
+/// Returns the paths of the segment files in `directory`, oldest first.
 ///
 /// # Errors
 /// If the directory cannot be read.

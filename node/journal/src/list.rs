@@ -1,4 +1,5 @@
-//! `ollin duties list`: what is bound, from a running replica or from a stopped one's directory.
+//! Builds the output of `ollin duties list`, which shows the bound duties of a running replica or of a stopped replica's data
+//! directory.
 
 use alloy_primitives::Address;
 use ollin_consensus::Binding;
@@ -7,33 +8,33 @@ use ollin_guard::{AttesterState, Duty, DutyKind, Usage};
 use ollin_protocol::units::{BlockIndex, ReplicaId, SigningRoot, Slot};
 use ollin_rpc::view::{AttesterStanding, AuditPosition, DutyList, DutyWord, ListedDuty};
 
-/// What a replica holds.
+/// A copy of one replica's signing state, from which the list of duties is built.
 pub struct Held {
     /// The cluster's id.
     pub cluster_id: String,
-    /// Whose state it is.
+    /// The replica that this state was read from.
     pub replica: ReplicaId,
-    /// How far the cluster is set up.
+    /// The name of the cluster's setup phase.
     pub phase: String,
-    /// What it signs for.
+    /// The chain, rollup and attesters that the cluster signs for.
     pub binding: Option<Binding>,
-    /// Nothing new is bound at or below it.
+    /// The floor. No new duty is bound at or below this slot.
     pub floor: Option<Slot>,
-    /// Records at or below it are gone.
+    /// The watermark. Records at or below this slot have been dropped.
     pub watermark: Option<Slot>,
-    /// Nothing is granted at or below it.
+    /// The last closed slot. Nothing is granted at or below it.
     pub closed: Option<Slot>,
-    /// The end of the audit.
+    /// The record count and last hash of the audit trail.
     pub audit: AuditHead,
-    /// Every attester ever bound.
+    /// Every attester that was ever bound to the cluster, with its state.
     pub attesters: Vec<(Address, AttesterState)>,
-    /// In the guard's order: by slot.
+    /// The bound duties with their signing roots, ordered by slot.
     pub duties: Vec<(Duty, SigningRoot)>,
 }
 
 impl Held {
-    /// The newest duties, of one attester or in one slot if one is named, at most so many. A root is shown where `shows_root` says so of
-    /// its slot.
+    /// Lists up to `limit` duties, newest first, optionally filtered by `attester` and `slot`. A duty's signing root is included
+    /// only if `shows_root` returns true for its slot.
     pub fn list(
         self,
         (attester, slot, limit): (Option<Address>, Option<Slot>, usize),
@@ -73,7 +74,7 @@ impl Held {
     }
 }
 
-/// Kind and index in the words of the status page.
+/// Converts a duty kind into the name and block index that the status output uses.
 pub fn words(kind: DutyKind) -> (DutyWord, Option<BlockIndex>) {
     match kind {
         DutyKind::BlockProposal { index } => (DutyWord::BlockProposal, Some(index)),

@@ -1,11 +1,13 @@
-//! Every duty of ours that was missed, with its reason, as this replica saw it.
+//! Records every duty that our attesters missed, with the reason as seen from this replica. This module never decides what may be
+//! signed.
 //!
-//! A slot is judged once L1 is read past its end: whose turn it was comes from L1, what was signed from the log, what landed from the
-//! archiver, and what stood in the way from this process: who led in the slot, how L1 answered, what sequencer and publisher said.
-//! A replica that did not lead says who did. Nothing here decides what may be signed.
+//! A slot is evaluated once L1 has been read past its end. L1 provides the proposer and committee, the signing log shows what was
+//! signed, and the archiver shows what reached L1. The reason comes from this process's own observations: who led during the
+//! slot, whether L1 responded, and what the sequencer and publisher reported. A replica that was not the leader records which
+//! replica was.
 //!
-//! After an absence every slot of it is judged all the same, an epoch at a time: two calls of L1, and one record for each reason.
-//! The duties of drop-in attesters are judged without an archiver, and only as far back as the log remembers them.
+//! After downtime, the skipped slots are evaluated an epoch at a time, with two L1 calls and one record per reason. Duties of
+//! drop-in attesters are evaluated without an archiver, and only as far back as the log has records.
 
 mod book;
 mod judge;
@@ -39,46 +41,48 @@ use book::{Book, folded};
 use judge::{SlotFacts, judge};
 use seen::{Look, Seen};
 
-/// How often this replica looks.
+/// The interval at which the recorder samples the replica's state and checks for slots to evaluate.
 const EVERY: Duration = Duration::from_millis(250);
-/// Reports that may wait.
+/// The capacity of each channel that carries reports to the recorder.
 const REPORTS: usize = 64;
-/// Slots further back than this are judged by the epoch: the log may have forgotten them, and its lines have moved on since.
+/// The number of recent slots that are evaluated one by one. Older slots are evaluated an epoch at a time, because the log may
+/// have dropped their records and its floor may have moved since.
 const JUDGED_ALONE: u64 = 32;
-/// L1 slots after a slot's end before it is judged: its last block and the publisher's own verdict.
+/// The number of L1 slots to wait after a slot ends before evaluating it. This leaves time for the slot's last L1 block and the
+/// publisher's final report.
 const SETTLING_L1_SLOTS: u64 = 2;
-/// A head that is older than so many L1 slots counts as no answer.
+/// The maximum age of the L1 head, in L1 slots. With an older head, L1 counts as not responding.
 const STALE_L1_SLOTS: u64 = 4;
 
-/// What is recorded so far.
+/// A watch channel with the missed duties recorded so far.
 pub type MissedFeed = watch::Receiver<Arc<MissedDuties>>;
 
-/// The record of a replica that has no duties.
+/// Returns an empty feed, for a replica that has no duties.
 pub fn nothing(replica: ReplicaId) -> MissedFeed {
     watch::channel(Arc::new(MissedDuties { replica, since: None, until: None, missed: Vec::new() })).1
 }
 
-/// Where the sequencer, the validator and the publisher tell what stood in their way.
+/// The channels on which the sequencer, the validator and the publisher report problems to the recorder of missed duties.
 pub struct Reports {
-    /// For the sequencer.
+    /// The channel for the sequencer's reports about our own slots.
     pub sequencer: mpsc::Sender<SlotReport>,
-    /// For the validator.
+    /// The channel for the validator's reports about slots that it did not attest.
     pub validator: mpsc::Sender<Unattested>,
-    /// For the publisher.
+    /// The channel for the publisher's reports about sending checkpoints to L1.
     pub publisher: mpsc::Sender<PublishReport>,
 }
 
-/// What is read.
+/// The data sources that the recorder of missed duties reads.
 pub struct Sources {
-    /// What was bound.
+    /// The signing log, which shows the bound duties.
     pub log: SigningLog,
-    /// Whose turn a slot was, what has landed, and which keys are here.
+    /// The handles for reading each slot's proposer and committee, the checkpoints on L1, and this replica's keys.
     pub chain: Chain,
-    /// How fit the leader was.
+    /// The leadership status, which includes this replica's fitness to lead.
     pub leadership: watch::Receiver<LeadershipSection>,
 }
 
-/// The recorder of one replica.
+/// A task that detects and records missed duties on one replica.
 pub struct Recorder {
     sources: Sources,
     book: Book,
@@ -87,19 +91,20 @@ pub struct Recorder {
     validator: mpsc::Receiver<Unattested>,
     publisher: mpsc::Receiver<PublishReport>,
     feed: watch::Sender<Arc<MissedDuties>>,
-    /// Slots of ours that have landed, as long as a reorg may take them back.
+    /// Our recent slots whose checkpoint is on L1, each with the record to write if a reorg removes the checkpoint.
     landed: BTreeMap<Slot, MissedDuty>,
-    /// The tip that `landed` was last compared with.
+    /// The hash of the tip checkpoint when `landed` was last checked for reorgs.
     compared: Option<ollin_protocol::field::Fr>,
-    /// The next slot to judge; none before the cluster is open.
+    /// The next slot to evaluate, or `None` until the cluster is open.
     next: Option<Slot>,
 }
 
 impl Recorder {
-    /// Opens the record in `data_directory`.
+    /// Opens the file of missed duties in `data_directory`. Returns the recorder, the channels for reporting to it, and the feed
+    /// of its results.
     ///
     /// # Errors
-    /// If it cannot be read or written.
+    /// If the file cannot be read or written.
     pub fn open(sources: Sources, data_directory: &Path) -> anyhow::Result<(Self, Reports, MissedFeed)> {
         let book = Book::open(data_directory)?;
         let next = book.until().and_then(Slot::next);
@@ -122,10 +127,10 @@ impl Recorder {
         Ok((recorder, Reports { sequencer: to_sequencer, validator: to_validator, publisher: to_publisher }, view))
     }
 
-    /// Records until `shutdown`.
+    /// Records missed duties until `shutdown` is cancelled.
     ///
     /// # Errors
-    /// If the record cannot be written.
+    /// If the file cannot be written.
     pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let mut tick = tokio::time::interval(EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -140,7 +145,7 @@ impl Recorder {
                     self.look(archiver.as_deref());
                     self.taken_back()?;
                     if let Err(error) = self.judge_next(archiver.as_deref()).await? {
-                        tracing::debug!(%error, "a slot is judged later");
+                        tracing::debug!(%error, "cannot check a slot for missed duties yet, will retry");
                     }
                 }
             }
@@ -151,7 +156,7 @@ impl Recorder {
         let (schedule, now) = (self.sources.chain.outline.schedule(), ollin_clock::now().as_secs());
         let view = self.sources.log.view();
         let stale = |timestamp: u64| now > timestamp.saturating_add(STALE_L1_SLOTS * schedule.ethereum_slot_duration);
-        // A leader that no quorum answers leads nobody.
+        // Count this replica as the leader only while a quorum responds to it.
         let acts = self.sources.log.role().borrow().active_term().is_some();
         let look = Look {
             leader: view.leader.filter(|leader| *leader != view.replica || acts),
@@ -161,11 +166,11 @@ impl Recorder {
             l1_answers: archiver.is_none_or(|archiver| archiver.fault.is_none())
                 && self.sources.chain.head.latest().is_some_and(|head| !stale(head.timestamp)),
         };
-        // A slot is worked from one L1 slot before it.
+        // Work on a slot starts one L1 slot early, so an observation can apply to two slots.
         let slots = [current_slot(&schedule), slot_to_build(&schedule)];
         let slots: BTreeSet<Slot> = slots.into_iter().flatten().collect();
         if self.next.is_none() && look.open {
-            // Slots that had begun before the cluster was open were never its own.
+            // Skip the slots that began before the cluster was open. The cluster was not responsible for them.
             self.next = slots.last().and_then(|slot| slot.next());
         }
         for slot in slots {
@@ -173,14 +178,15 @@ impl Recorder {
         }
     }
 
-    /// What makes this replica unable to lead, if something does.
+    /// Returns the reasons why this replica is unable to lead, or `None` if it is not rated as unable.
     fn unfit(&self) -> Option<String> {
         let section = self.sources.leadership.borrow();
         let own = section.replicas.iter().find(|replica| replica.id == self.sources.log.replica())?;
         (own.class == Some(FitnessWord::Unable)).then(|| own.reasons.join("; "))
     }
 
-    /// Judges the next slot, or, far back, the rest of its epoch, if it is over and L1 read past its end.
+    /// Evaluates the next slot, once it is over and L1 has been read past its end. A slot far in the past is evaluated together
+    /// with the rest of its epoch.
     async fn judge_next(&mut self, archiver: Option<&ArchiverView>) -> anyhow::Result<Result<(), L1Error>> {
         let (Some(next), schedule) = (self.next, self.sources.chain.outline.schedule()) else { return Ok(Ok(())) };
         let Some(current) = current_slot(&schedule) else { return Ok(Ok(())) };
@@ -204,13 +210,14 @@ impl Recorder {
         Ok(Ok(()))
     }
 
-    /// What official nodes have asked for is known from the log alone, so a replica that is cut off or catching up must not judge it.
+    /// Checks whether this replica is up to date enough to evaluate the duties of official nodes. Their requests are known only
+    /// from the log, so a replica that is cut off or catching up must wait.
     fn knows_official_duties(&self) -> bool {
         let view = self.sources.log.view();
         view.family.is_none() || (self.sources.log.drop_in().led().is_some() && view.applied >= view.committed)
     }
 
-    /// One slot from `alone_from` on, or a stretch of those before it.
+    /// Returns the duties missed in `slots`, which is either a single slot at or after `alone_from` or a range of older slots.
     async fn judge_all(&mut self, slots: RangeInclusive<Slot>, alone_from: Slot) -> Result<Vec<MissedDuty>, L1Error> {
         let (first, view, chain) = (*slots.start(), self.sources.log.view(), self.sources.chain.clone());
         let mut official = Vec::new();
@@ -231,7 +238,7 @@ impl Recorder {
         let Sources { log, chain: Chain { outline, head, .. }, .. } = &self.sources;
         let (proposer, committee) = match outline.turn(slot).await {
             Err(error) if error.is_contracts_refusal() => {
-                tracing::warn!(%slot, %error, "L1 does not tell whose duties the slot had");
+                tracing::warn!(%slot, %error, "cannot read the slot's proposer and committee from L1");
                 (None, Vec::new())
             }
             turn => turn?,
@@ -240,13 +247,14 @@ impl Recorder {
         let mut missed = official::unsigned(&facts, |duty| log.drop_in().record(duty));
         missed.extend(official::unasked(&facts, DutyKind::CheckpointProposal, facts.proposer.as_slice()));
         let unattested = official::unasked(&facts, DutyKind::Attestation, &facts.committee);
-        // Without a checkpoint there may have been nothing to attest to. L1 is asked only where that matters.
+        // A slot without a checkpoint may have had nothing to attest. Query L1 for the checkpoint only if an attestation is
+        // missing.
         if let Some(head) = head.latest().filter(|_| !unattested.is_empty()) {
             match outline.has_grown_in(slot, &head).await {
                 Ok(true) => missed.extend(unattested),
                 Ok(false) => {}
                 Err(error @ L1Error::Unreachable(_)) => return Err(error),
-                Err(error) => tracing::warn!(%slot, %error, "L1 does not tell whether the slot had a checkpoint to attest to"),
+                Err(error) => tracing::warn!(%slot, %error, "cannot read from L1 whether the slot had a checkpoint to attest to"),
             }
         }
         Ok(missed)
@@ -262,12 +270,12 @@ impl Recorder {
         Ok(judge(&facts))
     }
 
-    /// Judges slots of one epoch that are long over.
+    /// Returns the duties missed in a range of old slots within one epoch.
     async fn judge_stretch(&self, l1: &L1, slots: RangeInclusive<Slot>) -> Result<Vec<MissedDuty>, L1Error> {
         let epoch = match l1.past_epoch(l1.schedule().epoch_of(*slots.start())).await {
-            // It will say the same the next time.
+            // A retry would revert in the same way, so skip these slots.
             Err(error) if error.revert().is_some() => {
-                tracing::warn!(from = %slots.start(), to = %slots.end(), %error, "L1 does not tell whose duties these slots were");
+                tracing::warn!(from = %slots.start(), to = %slots.end(), %error, "cannot read the proposers and committee of these slots from L1");
                 return Ok(Vec::new());
             }
             epoch => epoch?,
@@ -275,7 +283,8 @@ impl Recorder {
         let slots = (slots.start().get()..=slots.end().get()).map(Slot::new);
         Ok(folded(slots.flat_map(|slot| {
             let facts = self.facts(slot, epoch.proposer(slot), epoch.committee.clone());
-            // Floor and closed slots are those of now: what stood in the way then is what was seen then.
+            // Ignore the current floor and closed slot, which may have moved since. Only observations from that time can explain
+            // the miss.
             judge(&SlotFacts { floor: None, closed: None, ..facts })
         })))
     }
@@ -302,7 +311,7 @@ impl Recorder {
         }
     }
 
-    /// Slots of ours that had landed and that L1 holds no more.
+    /// Records a missed duty for each of our checkpoints that a reorg has removed from L1.
     fn taken_back(&mut self) -> anyhow::Result<()> {
         let Some(archiver) = &self.sources.chain.archiver else { return Ok(()) };
         let tip = Some(archiver.view().borrow().tips.checkpointed.checkpoint_hash);
@@ -340,13 +349,14 @@ impl Recorder {
     }
 }
 
-/// The last of the slots that are judged with `next`: itself, or the end of its epoch as far as that lies before `alone_from`.
+/// Returns the last slot to evaluate together with `next`. For a recent slot this is `next` itself. For an old slot it is the end
+/// of its epoch, or the slot before `alone_from` if that is earlier.
 fn stretch_end(schedule: &Schedule, next: Slot, alone_from: Slot) -> Slot {
     let epoch_end = schedule.epoch_start(schedule.epoch_of(next).saturating_add(1)).saturating_sub(1);
     next.max(epoch_end.min(alone_from.saturating_sub(1)))
 }
 
-/// Who signed the slot's checkpoint, if there is one.
+/// Returns the signers of the slot's checkpoint, or `None` if the slot has no checkpoint.
 fn signers(in_slot: InSlot) -> Option<Vec<Address>> {
     match in_slot {
         InSlot::Checkpoint(checkpoint) => Some(checkpoint.signers),

@@ -1,44 +1,44 @@
-//! What an operator asks about leadership, on its way to the replica that can do it.
+//! Defines an operator's leadership requests and their responses. A request is forwarded to the replica that can carry it out.
 
 use ollin_link::{Audience, Service};
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-/// An [`Ask`], answered by an [`Answer`].
+/// The service between replicas that carries an [`Ask`] and returns an [`Answer`].
 pub(crate) const ASKS: Service = Service { number: 3, version: 1, audience: Audience::FullMembers, queue: 16 };
 
-/// What is asked.
+/// An operator's request to change which replica leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ask {
-    /// The leader hands over; `None`: to the best voter there is.
+    /// The leader should hand leadership over to another voter.
     Transfer {
-        /// To whom.
+        /// The replica that should take over, or `None` for the best available voter.
         to: Option<ReplicaId>,
     },
-    /// The replica that is asked does not want to lead any more, or does again.
+    /// The receiving replica should give up leadership and avoid it from now on, or end such a drain.
     Drain {
-        /// Whether a drain is taken back.
+        /// True to cancel an earlier drain.
         undo: bool,
     },
 }
 
-/// What came of it.
+/// The response to an operator's leadership request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// It is done.
+    /// The request was carried out.
     Done {
-        /// Who leads now, if anybody is known to.
+        /// The current leader, if one is known.
         leader: Option<ReplicaId>,
-        /// The replica was drained and leads all the same, for no other one could.
+        /// True if the replica was drained but still leads, because no other replica could take over.
         still_leads: bool,
-        /// For a person: what was done, and what is left to be known.
+        /// A description for the operator of what was done, with any caveats.
         message: String,
     },
-    /// Nothing was done.
+    /// The request was refused or could not be completed.
     Refused {
-        /// For programs.
+        /// A machine-readable error code.
         code: String,
-        /// For a person.
+        /// An explanation for the operator.
         message: String,
     },
 }

@@ -1,5 +1,5 @@
-//! What a replica reads of L1 and signs with. A witness that is given no L1 settings has none of it (safety rule R11): it votes, stores
-//! the log and serves snapshots, and needs nothing else.
+//! Groups a replica's access to L1 with its signing keys. A witness that is started without L1 settings has neither (safety rule
+//! R11). It only votes, stores the log and serves snapshots.
 
 use std::sync::Arc;
 
@@ -9,23 +9,23 @@ use ollin_keystore::Keystore;
 use ollin_l1::{L1, Outline};
 use tokio::sync::watch;
 
-/// L1, what was read of it, and the keys that are bound to it.
+/// A replica's handles to L1, to the data synced from L1, and to its signing keys.
 #[derive(Clone)]
 pub struct Chain {
-    /// The endpoints, the rollup and its slots.
+    /// The basic L1 client, which provides the endpoints, the rollup and its slot schedule.
     pub outline: Outline,
-    /// The newest block that was seen.
+    /// The latest L1 block that this replica has seen.
     pub head: HeadFeed,
-    /// The present.
+    /// The source of the current time, verified against L1. It also sets the log's horizon.
     pub horizon: Horizon,
-    /// `None` if the rollup is of another release than 4.1.2: its checkpoints cannot be read.
+    /// The full L1 client. It is `None` if the rollup is not release 4.1.2, because its checkpoints then cannot be decoded.
     pub l1: Option<L1>,
-    /// `None` on a replica that only signs.
+    /// The archiver, or `None` on a replica that only signs and builds no blocks.
     pub archiver: Option<ArchiverHandle>,
-    /// The keys. It may hold none.
+    /// The keystore, which may be empty.
     pub keystore: Arc<Keystore>,
-    /// A witness may read L1, and never signs.
+    /// True if this replica is a witness. A witness may read L1 but never signs.
     pub is_witness: bool,
-    /// The number of this replica's peers; `None` where p2p is off.
+    /// The number of this replica's p2p peers, or `None` if p2p is off.
     pub peers: Option<watch::Receiver<usize>>,
 }

@@ -1,7 +1,7 @@
-//! How well each replica could lead: from what it reports of itself to an ordered class. Pure.
+//! Rates how well each replica could lead, by turning its health report into an ordered fitness class. This module does no IO.
 //!
-//! A report holds readings, not judgements; the reader classifies all of them by one rule, against the best of the cluster. So an
-//! L1 that stands still for everybody moves nobody, and a replica whose L1 lags behind the others' is seen by the others too.
+//! A report holds raw measurements. The receiver rates all reports by the same rule, relative to the best replica in the cluster.
+//! An L1 stall that affects every replica therefore causes no hand-over, while all replicas notice if one replica's L1 lags.
 
 mod decide;
 mod steady;
@@ -16,96 +16,102 @@ use serde::{Deserialize, Serialize};
 pub use decide::{Candidate, Decision, History, Rules, Situation, StayReason, decide, stands_back};
 pub use steady::{Patience, Steady};
 
-/// A replica whose L1 head or archiver is so many blocks behind, and so much L1 time, is degraded.
+/// The lag at which a replica's L1 head or archiver makes it degraded, as L1 blocks and milliseconds of L1 time. Both must be
+/// reached.
 const BEHIND_DEGRADED: (u64, u64) = (2, 6_000);
-/// And so many and so much: it could not work a slot.
+/// The lag at which a replica's L1 head or archiver makes it unable to lead, as L1 blocks and milliseconds of L1 time. Both must
+/// be reached.
 const BEHIND_UNABLE: (u64, u64) = (4, 12_000);
-/// Free disk space below which a replica is degraded, and below which it is unable to lead.
+/// The free disk space, in bytes, below which a replica is degraded. Below `FREE_UNABLE` it is unable to lead.
 const FREE_DEGRADED: u64 = 1 << 30;
 const FREE_UNABLE: u64 = 128 << 20;
-/// A clock that differs so much from the best one's is degraded. Official peers allow half a second; L1 is read a little late.
+/// The clock offset from the cluster's reference above which a replica is degraded. Official peers tolerate only half a second,
+/// but our measurement is coarser because L1 blocks are seen slightly late.
 const CLOCK_DEGRADED_MS: u64 = 2_000;
-/// Where a block is seen earlier than that, the clock is behind.
+/// The earliest plausible time at which an L1 block is first seen, relative to its timestamp. A replica that sees blocks earlier
+/// has a clock that is behind.
 const TOO_EARLY_MS: i64 = -500;
-/// And one that differs so much, or by an L1 slot if that is longer, cannot work a slot.
+/// The clock offset above which a replica is unable to lead. If an L1 slot is longer than this, its length is the limit instead.
 const CLOCK_UNABLE_MS: u64 = 6_000;
 
-/// Readings of one replica, as it sends them to the others. Nothing in it is secret.
+/// The health measurements that a replica sends to the other replicas. They contain no secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// Whether it may grant at all: not halted, not recovering, and it has not lost the present.
+    /// True if the replica can issue grants. It must not be halted or recovering, and its clock must be verified against L1.
     pub can_grant: bool,
-    /// Whether it is about to leave.
+    /// The replica's intent to give up leadership, because it is drained or stopping.
     pub leaving: Leaving,
-    /// For whom of the cluster's attesters it could sign.
+    /// The share of the cluster's attesters that the replica can sign for.
     pub signs: Signs,
-    /// L1 endpoints configured.
+    /// The number of configured L1 endpoints.
     pub l1_endpoints: u16,
-    /// Those that answer.
+    /// The number of L1 endpoints that respond.
     pub l1_endpoints_up: u16,
-    /// Height of the newest L1 block that it has seen.
+    /// The number of the latest L1 block that the replica has seen.
     pub l1_head: Option<u64>,
-    /// Its wall clock minus that block's timestamp when it first saw it, in milliseconds.
+    /// The delay between the latest L1 block's timestamp and the time the replica first saw it by its own wall clock, in
+    /// milliseconds.
     pub l1_head_delay_ms: Option<i64>,
-    /// L1 block up to which its archiver has read.
+    /// The last L1 block that the replica's archiver has synced.
     pub archiver_block: Option<u64>,
-    /// Its archiver stands still in front of something that it cannot read.
+    /// True if the replica's archiver is stuck on data that it cannot read.
     pub archiver_fault: bool,
-    /// Free bytes on the disk of its signing log.
+    /// The free bytes on the disk that holds the replica's signing log.
     pub disk_free: Option<u64>,
-    /// A sync of its log has not finished for longer than the watchdog allows.
+    /// True if an fsync of the signing log has been running for longer than the disk watchdog allows.
     pub disk_stalled: bool,
-    /// How long a sync of its log takes, the median of the latest ones, in milliseconds.
+    /// The median duration of the signing log's recent fsyncs, in milliseconds.
     pub sync_ms: Option<u32>,
-    /// How long ago it handed leadership over, in milliseconds, the newest first; at most [`Report::HAND_OVERS`].
+    /// The ages of the replica's recent hand-overs in milliseconds, newest first. There are at most [`Report::HAND_OVERS`].
     pub hand_overs_ms: Vec<u64>,
-    /// The versions of the rules that its program supports. Only the first release reads them here.
+    /// The rules versions that the replica's binary supports. Only Ollin's first release reads them from this report.
     pub rules: Supported,
-    /// The number of its peers, if p2p is on. It travels behind the rest, in version 2 of the reports.
+    /// The number of the replica's p2p peers, if p2p is on. Version 2 of the report message appends it after the serialized
+    /// fields.
     #[serde(skip)]
     pub peers: Option<u16>,
 }
 
 impl Report {
-    /// So many hand-overs are remembered.
+    /// The maximum number of past hand-overs in a report.
     pub const HAND_OVERS: usize = 8;
 }
 
-/// For whom of the cluster's attesters a replica could sign.
+/// The share of the cluster's attesters that a replica can sign for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Signs {
-    /// For all, or only some remote signers are silent.
+    /// The replica has keys for all attesters. Some of its remote signers may be unresponsive.
     #[default]
     All,
-    /// Its keystore lacks some of their keys.
+    /// The replica's keystore lacks the keys of some attesters.
     Some,
-    /// For nobody.
+    /// The replica cannot sign for any attester.
     None,
 }
 
-/// Whether a replica is about to leave.
+/// A replica's intent to give up leadership.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Leaving {
-    /// It stays.
+    /// The replica is willing to lead.
     #[default]
     No,
-    /// An operator wants it not to lead.
+    /// An operator has drained the replica, so it should not lead.
     Draining,
-    /// It is shutting down.
+    /// The replica is shutting down.
     Stopping,
 }
 
-/// How well a replica could lead, the worst first.
+/// A rating of how well a replica could lead. The variants are ordered from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Class {
-    /// It could not work a slot.
+    /// The replica could not perform a slot's duties.
     Unable,
-    /// It could, and an operator wants another one to.
+    /// The replica could lead, but an operator has drained it.
     Draining,
-    /// It works, less well than it should.
+    /// The replica can lead, but has a problem that makes it a worse choice.
     Degraded,
-    /// Nothing speaks against it.
+    /// The replica has no known problem.
     Fit,
 }
 
@@ -120,109 +126,95 @@ impl fmt::Display for Class {
     }
 }
 
-/// What speaks against a replica as leader.
+/// A problem that lowers a replica's fitness to lead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Reason {
-    /// It is halted or recovering, has lost the present, or every attester is frozen.
+    /// The replica cannot issue grants. It is halted or recovering, its clock is not verified against L1, or every attester is
+    /// frozen.
     #[error("it does not grant")]
     NoGrants,
-    /// None of its signers answers, or its keystore is another cluster's.
+    /// None of the replica's signers responds, or its keystore belongs to another cluster.
     #[error("it can sign for no attester")]
     NoSigner,
-    /// An attester was added, and this keystore was forgotten.
+    /// The replica's keystore lacks some keys, typically because it was not updated when an attester was added.
     #[error("its keystore lacks keys of the cluster's attesters")]
     KeysMissing,
-    /// It is shutting down.
+    /// The replica is shutting down.
     #[error("it is stopping")]
     Stopping,
-    /// An operator drained it.
+    /// An operator has drained the replica.
     #[error("an operator drained it")]
     Draining,
-    /// None of its L1 endpoints answers.
+    /// None of the replica's L1 endpoints responds.
     #[error("none of its {endpoints} L1 endpoints answers")]
-    L1Unreachable {
-        /// How many it has.
-        endpoints: u16,
-    },
-    /// Some do not.
+    L1Unreachable { endpoints: u16 },
+    /// Some of the replica's L1 endpoints do not respond.
     #[error("{down} of its {endpoints} L1 endpoints do not answer")]
-    L1EndpointDown {
-        /// How many do not.
-        down: u16,
-        /// How many it has.
-        endpoints: u16,
-    },
-    /// It has seen no L1 block yet.
+    L1EndpointDown { down: u16, endpoints: u16 },
+    /// The replica has not seen any L1 block yet.
     #[error("it has not read L1 yet")]
     L1Unread,
-    /// Its newest L1 block is older than another replica's.
+    /// The replica's latest L1 block is older than another replica's.
     #[error("its L1 head is {blocks} blocks behind another replica's")]
-    L1Behind {
-        /// By how many.
-        blocks: u64,
-    },
-    /// Its archiver stands still.
-    #[error("its archiver stands still")]
+    L1Behind { blocks: u64 },
+    /// The replica's archiver has stopped because of a fault.
+    #[error("its archiver is stuck")]
     ArchiverFault,
-    /// Its archiver has not read what it has seen.
+    /// The replica's archiver lags behind the replica's own L1 head.
     #[error("its archiver is {blocks} blocks behind L1")]
-    ArchiverBehind {
-        /// By how many.
-        blocks: u64,
-    },
-    /// A sync does not end.
-    #[error("a sync of its log does not end")]
+    ArchiverBehind { blocks: u64 },
+    /// An fsync of the replica's signing log is stuck.
+    #[error("a sync of its log is stuck")]
     DiskStalled,
-    /// Syncs are slow for the timers in force.
+    /// The replica's fsyncs are too slow for the configured Raft timers.
     #[error("a sync of its log takes {sync_ms} ms")]
     DiskSlow {
-        /// The median.
+        /// The median duration of recent fsyncs, in milliseconds.
         sync_ms: u32,
     },
-    /// Its disk fills up.
+    /// The replica is running out of disk space.
     #[error("its disk has {free_mib} MiB left")]
-    DiskFull {
-        /// What is left.
-        free_mib: u64,
-    },
-    /// The replica hears the network only through the other replicas.
+    DiskFull { free_mib: u64 },
+    /// The replica has no p2p peers, so it receives gossip only through the other replicas.
     #[error("it has no p2p peer, and another replica has")]
     NoPeers,
-    /// Its clock differs from the others'.
+    /// The replica's clock differs from the other replicas' clocks.
     #[error("its clock is {offset_ms} ms off")]
     Clock {
-        /// By how much; positive: ahead.
+        /// The offset in milliseconds, positive if the clock is ahead.
         offset_ms: i64,
     },
 }
 
-/// What reports are judged against.
+/// The cluster-wide baseline that each replica's health report is compared with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reference {
     /// The newest L1 block that any replica has seen.
     pub l1_head: Option<u64>,
-    /// The delay with which the replica whose clock is in the middle sees new L1 blocks; `None` unless two report one.
+    /// The median of the replicas' delays in seeing a new L1 block, which serves as the reference for clock offsets. It is `None`
+    /// unless at least two replicas report a delay.
     pub l1_head_delay_ms: Option<i64>,
-    /// Length of an L1 slot in milliseconds.
+    /// The length of an L1 slot in milliseconds.
     pub l1_slot_ms: u64,
-    /// A median sync that takes longer is degraded.
+    /// The median fsync time, in milliseconds, above which a replica is degraded.
     pub sync_limit_ms: u32,
-    /// Official nodes build all duties of the cluster: its leader needs the present, and nothing else of L1.
+    /// True if official nodes build all of the cluster's duties. The leader then needs L1 only to verify its clock.
     pub only_signs: bool,
-    /// Whether any replica has a p2p peer.
+    /// True if any replica has a p2p peer.
     pub has_peers: bool,
 }
 
 impl Reference {
-    /// From all reports at hand.
+    /// Computes the baseline from all available reports.
     pub fn of<'a>(reports: impl Iterator<Item = &'a Report> + Clone, l1_slot_ms: u64, sync_limit_ms: u32) -> Self {
         let mut delays: Vec<i64> = reports.clone().filter_map(|report| report.l1_head_delay_ms).collect();
         delays.sort_unstable();
         let middle = match delays[..] {
             [] | [_] => None,
-            // No block is seen before its time: that clock is behind.
+            // A block cannot be seen before its timestamp. The replica with the `early` delay has a clock that is behind, so use
+            // the other replica's delay.
             [early, late] if early < TOO_EARLY_MS && late >= TOO_EARLY_MS => Some(late),
-            // Of two the smaller: a late look is likelier than a clock that is behind.
+            // With an even count, take the lower median. Seeing a block late is more likely than having a clock that is behind.
             _ => delays.get((delays.len() - 1) / 2).copied(),
         };
         Self {
@@ -236,17 +228,17 @@ impl Reference {
     }
 }
 
-/// A class with what speaks against a better one.
+/// A replica's fitness class, with the reasons why it is not higher.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assessment {
-    /// The class.
+    /// The replica's fitness class, which its most severe problem determines.
     pub class: Class,
-    /// Everything that speaks against the replica, the gravest first.
+    /// All of the replica's problems, the most severe first.
     pub reasons: Vec<Reason>,
 }
 
 impl Assessment {
-    /// Judges one report.
+    /// Rates one replica's report against the cluster's baseline.
     pub fn of(report: &Report, reference: &Reference) -> Self {
         let mut found: Vec<(Class, Reason)> = Vec::new();
         found.extend(service(report));

@@ -1,4 +1,4 @@
-//! What another replica may say about leading.
+//! Fuzzes the leadership messages that other replicas can send.
 
 use ollin_fuzz::Fuzz;
 use ollin_protocol::units::ReplicaId;

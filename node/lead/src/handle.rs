@@ -1,4 +1,4 @@
-//! Orders about leadership, on their way to the loop that can carry them out: this replica's, or another one's.
+//! Routes an operator's leadership request to the leadership loop that can carry it out, on this replica or on another.
 
 use std::time::Duration;
 
@@ -11,35 +11,35 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::ask::{ASKS, Answer, Ask, refuse};
 
-/// The way to the loop.
+/// A handle for sending requests to this replica's leadership loop and reading its status.
 #[derive(Clone)]
 pub struct LeadHandle {
     pub(crate) log: SigningLog,
     pub(crate) link: Link,
     pub(crate) orders: mpsc::Sender<Order>,
     pub(crate) view: watch::Receiver<LeadershipSection>,
-    /// How long another replica may take to answer.
+    /// The timeout for another replica's response.
     pub(crate) wait: Duration,
 }
 
-/// What the loop is told.
+/// A message from a handle to the leadership loop.
 pub(crate) enum Order {
     Ask {
         ask: Ask,
         reply: oneshot::Sender<Answer>,
     },
-    /// The process ends: hand over, then answer.
+    /// The process is shutting down. The loop hands leadership over and then replies.
     Stop(oneshot::Sender<()>),
 }
 
 impl LeadHandle {
-    /// What the loop sees.
+    /// Returns a watch channel with the loop's latest leadership status.
     pub fn view(&self) -> watch::Receiver<LeadershipSection> {
         self.view.clone()
     }
 
-    /// Has `ask` answered by the replica that it concerns: the leader for a transfer, `replica` (this one, if none is named) for
-    /// a drain.
+    /// Sends `ask` to the replica that must carry it out, and returns the response. A transfer goes to the leader. A drain goes
+    /// to `replica`, which defaults to this replica.
     pub async fn order(&self, replica: Option<ReplicaId>, ask: Ask) -> Answer {
         let own = self.log.replica();
         let target = match ask {
@@ -54,7 +54,8 @@ impl LeadHandle {
         if target == own { self.ask_here(ask).await } else { self.ask_there(target, ask).await }
     }
 
-    /// Answers the asks of other replicas, several at once: one that takes a drain back must not wait for that drain.
+    /// Serves the requests that other replicas forward. They run concurrently, so that undoing a drain does not wait for the
+    /// drain to finish.
     pub(crate) async fn serve(&self, mut questions: mpsc::Receiver<Question>) {
         let serve_one = |Question { bytes, reply, .. }| async move {
             if let Some(ask) = ASKS.decode(&bytes) {
@@ -70,7 +71,7 @@ impl LeadHandle {
             refuse("unknown", format!("replica {to} was asked and has not answered ({reason}): {advice}"))
         };
         match self.link.ask(to, &ASKS.encode(&ask), self.wait).await {
-            Ok(answer) => ASKS.decode(&answer).unwrap_or_else(|| unknown("an answer of another kind")),
+            Ok(answer) => ASKS.decode(&answer).unwrap_or_else(|| unknown("its response cannot be decoded")),
             Err(LinkError::Unknown { reason }) => unknown(&reason),
             Err(LinkError::Unreachable { reason }) => refuse("unreachable", format!("replica {to} does not answer: {reason}")),
             Err(LinkError::NotServing) => {
@@ -80,7 +81,7 @@ impl LeadHandle {
                 let own = self.log.replica();
                 refuse(
                     "witness",
-                    format!("replica {own} is a witness, which gives no orders: ask at a full replica's admin port"),
+                    format!("replica {own} is a witness, which cannot forward commands: ask at a full replica's admin port"),
                 )
             }
         }
@@ -95,11 +96,12 @@ impl LeadHandle {
         answer.await.unwrap_or_else(|_| stopping())
     }
 
-    /// Hands over if this replica leads; returns when it no longer does, or cannot, in bounded time.
+    /// Hands leadership over before shutdown, if this replica leads. Returns once it no longer leads, the hand-over has failed,
+    /// or the timeout has passed.
     pub async fn stop(&self) {
         let (done, stopped) = oneshot::channel();
         if self.orders.send(Order::Stop(done)).await.is_ok() {
-            // An error means that the loop has ended: nothing is left to hand over.
+            // Ignore errors. If the loop has already ended, there is nothing left to hand over.
             let _ = tokio::time::timeout(self.wait, stopped).await;
         }
     }

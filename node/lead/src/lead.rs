@@ -1,9 +1,9 @@
-//! Whether this replica should lead, and giving leadership away: because another one is fitter, because an operator asks, because
-//! the process is told to end.
+//! Runs the loop that hands leadership over when another replica is fitter, when an operator requests it, or when the process
+//! shuts down.
 //!
-//! The rules are [`crate::fitness`]; this loop reads what they need, carries out what they say, and waits for a moment in
-//! the slot at which nothing is half done. Leadership that moves loses nothing at any moment: the successor finds everything in
-//! the log. Waiting saves the few hundred milliseconds of a re-execution.
+//! The decision rules are in [`crate::fitness`]. This loop collects their inputs and carries out their decision. It first waits
+//! for a moment in the slot at which no step is half done. A hand-over is safe at any moment, because the successor finds
+//! everything in the log. Waiting only saves the few hundred milliseconds of a re-execution.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -30,40 +30,41 @@ use crate::reports::{Peer, Reports};
 use crate::safe_point;
 use crate::timers::{Measured, TimerProfile, millis};
 
-/// Pause between looks.
+/// The interval at which the loop re-evaluates who should lead.
 const TICK: Duration = Duration::from_millis(250);
-/// The same while a hand-over waits for its moment.
+/// The shorter polling interval used while a hand-over waits for a safe moment in the slot.
 const WAITING_TICK: Duration = Duration::from_millis(25);
-/// A replica that turns unable counts as such after the shorter of these; smaller changes, and those for the better, after the
-/// longer.
+/// The debounce delays for fitness changes. A change to unable takes effect after the shorter delay. Smaller changes and
+/// improvements take the longer delay.
 const PATIENCE: Patience = Patience { unable_ms: 3_000, other_ms: 10_000 };
 
-/// A slot where L1 is not read: a witness leads only until it has handed over, which no pause delays.
+/// The slot length assumed by a witness that does not read L1. The exact value matters little, because a witness hands over as
+/// soon as it can, without backoff.
 const WITNESS_SLOT_MS: u64 = 72_000;
 
-/// What the loop is made from.
+/// The dependencies and settings of the leadership loop.
 pub struct LeadParts {
-    /// Whose leadership it is.
+    /// The signing log whose leadership the loop manages.
     pub log: SigningLog,
-    /// Their exchange must be running.
+    /// The replicas' health reports. The caller must keep `Reports::exchange` running.
     pub reports: Reports,
-    /// None on a witness that reads nothing of L1, and while L1 has not answered since the start.
+    /// The handles to L1. This is `None` on a witness that does not read L1, and before L1 has first responded.
     pub chain: Option<Chain>,
-    /// Whether this replica holds no keys.
+    /// True if this replica is a witness, which holds no keys.
     pub is_witness: bool,
-    /// Whose disk is watched.
+    /// The data directory, whose disk is monitored for free space.
     pub data_directory: PathBuf,
-    /// Where the timers come from.
+    /// The configured profile on which Raft's timers are based.
     pub profile: TimerProfile,
-    /// Those in force.
+    /// The Raft timers in effect.
     pub timers: Timers,
-    /// How long a hand-over waits for its moment.
+    /// The maximum time that a hand-over waits for a safe moment in the slot.
     pub patience: Duration,
 }
 
-/// A hand-over that waits for its moment.
+/// A hand-over that has been decided and is waiting for a safe moment in the slot.
 struct Pending {
-    /// `None`: to the best voter when the moment comes.
+    /// The successor, or `None` to pick the best voter when the hand-over starts.
     to: Option<ReplicaId>,
     cause: Cause,
     because: String,
@@ -72,16 +73,16 @@ struct Pending {
     stops: Vec<oneshot::Sender<()>>,
 }
 
-/// What moves leadership.
+/// The cause of a hand-over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
-    /// A fitter voter: counted against going to and fro.
+    /// Another voter is fitter. Such a hand-over counts towards the backoff that prevents flapping.
     Fitness,
-    /// An operator, or the end of the process.
+    /// An operator requested the hand-over, or the process is shutting down.
     Order,
 }
 
-/// Judges and hands over; see the module.
+/// The loop that rates every replica's fitness and hands leadership over when another replica should lead.
 pub struct Lead {
     parts: LeadParts,
     rules: Rules,
@@ -89,25 +90,27 @@ pub struct Lead {
     steady: BTreeMap<ReplicaId, Steady>,
     leaving: Leaving,
     pending: Option<Pending>,
-    /// Who did not take over when it was asked to, and until when it is not asked again.
+    /// The replicas that failed to take over, each with the time until which it is not chosen again.
     declined: BTreeMap<ReplicaId, Instant>,
     started: Instant,
     orders: mpsc::Receiver<Order>,
-    /// The asks of other replicas, and who passes them on as orders; until the loop runs.
+    /// The queue of requests from other replicas, and the handle that forwards them to this loop. `run` takes both when it
+    /// starts.
     asks: Option<(LeadHandle, mpsc::Receiver<Question>)>,
     view: watch::Sender<LeadershipSection>,
 }
 
-/// Every replica's class now.
+/// The current fitness classes of this replica and all other members.
 struct Classes {
     own: (Class, Assessment),
-    /// Whether this replica could finish what it has begun: the readings permit it, whatever else speaks against it as leader.
+    /// True if this replica is healthy enough to finish the work that it has started. Being drained or stopping does not count
+    /// against this.
     works: bool,
     others: Vec<(Peer, Class, Option<Assessment>)>,
 }
 
 impl Lead {
-    /// Wires the loop; [`Self::run`] starts it.
+    /// Creates the loop and a handle to it. [`Self::run`] starts the loop.
     pub fn new(parts: LeadParts) -> (Self, LeadHandle) {
         let (link, asks) = parts.log.link(ASKS);
         let (send, orders) = mpsc::channel(16);
@@ -133,7 +136,7 @@ impl Lead {
         (leadership, handle)
     }
 
-    /// Runs until `shutdown`.
+    /// Runs the loop until `shutdown` is cancelled.
     pub async fn run(mut self, shutdown: CancellationToken) {
         let Some((handle, asks)) = self.asks.take() else { return };
         tokio::select! {
@@ -178,7 +181,8 @@ impl Lead {
         }
     }
 
-    /// An operator's word counts whatever the pause since the last hand-over; the successor must be able to lead all the same.
+    /// Handles an operator's transfer request. It skips the backoff since the last hand-over, but a named successor must still be
+    /// able to lead.
     fn transfer(&mut self, to: Option<ReplicaId>, reply: oneshot::Sender<Answer>) {
         let classes = self.classes();
         let refused = match to {
@@ -203,7 +207,7 @@ impl Lead {
         self.prepare(to, Cause::Order, "an operator asked".to_owned()).replies.push(reply);
     }
 
-    /// Why `to` cannot be handed leadership.
+    /// Returns a refusal if replica `to` cannot take over leadership, or `None` if it can.
     fn refusal(&self, to: ReplicaId, classes: &Classes) -> Option<Answer> {
         let refuse = |code: &str, message: String| Some(Answer::Refused { code: code.to_owned(), message });
         let Some((peer, _, assessment)) = classes.others.iter().find(|(peer, _, _)| peer.id == to) else {
@@ -259,7 +263,7 @@ impl Lead {
                 let others = classes.others.iter().map(|(peer, class, _)| format!("replica {} is {class}", peer.id));
                 let others = others.collect::<Vec<_>>().join(", ");
                 let message = format!(
-                    "replica {own} is drained and still leads, for no other voter could work a slot ({others}): leadership goes to \
+                    "replica {own} is drained and still leads, because no other voter is able to lead ({others}): leadership goes to \
                      the first that can"
                 );
                 let _ = reply.send(done(Some(own), true, message));
@@ -267,7 +271,7 @@ impl Lead {
         }
     }
 
-    /// Gives up a hand-over that an operator asked for and that still waits for its moment.
+    /// Cancels a hand-over that an operator requested and that is still waiting for a safe moment.
     fn call_off(&mut self) {
         let Some(pending) = self.pending.take_if(|pending| !pending.replies.is_empty() && pending.stops.is_empty()) else {
             return;
@@ -283,7 +287,7 @@ impl Lead {
         let until = Instant::now() + self.parts.patience;
         self.parts.log.leadership().set_starts(false);
         let pending = self.pending.get_or_insert_with(|| {
-            tracing::info!(to = to.map(ReplicaId::get), because, "a hand-over waits for its moment in the slot");
+            tracing::info!(to = to.map(ReplicaId::get), because, "a hand-over waits for a safe moment in the slot");
             Pending { to: None, cause, because: because.clone(), until, replies: Vec::new(), stops: Vec::new() }
         });
         pending.to = to.or(pending.to);
@@ -294,7 +298,8 @@ impl Lead {
         let report = self.readings.report(self.leaving);
         self.parts.reports.set_readings(report);
         let classes = self.classes();
-        // Also one that may not act yet, because slots are to be closed first: it needs L1 for that.
+        // Include a leader that is not active yet because it must close slots first. It needs L1 for that, so it may have to hand
+        // over too.
         let leads = self.parts.log.leadership().leaderless().is_none()
             || matches!(*self.parts.log.role().borrow(), Role::Active { .. } | Role::CatchingUp { .. });
         let decision = leads.then(|| self.decision(&classes));
@@ -308,7 +313,8 @@ impl Lead {
         }
         if !leads {
             let leaderless_ms = self.parts.log.leadership().leaderless().map_or(0, millis);
-            // A witness may be the only one that holds the whole log, and hands over at once.
+            // A witness without L1 always campaigns. It may be the only replica with the whole log, and it hands over right after
+            // winning.
             let back = !(self.parts.is_witness && self.parts.chain.is_none())
                 && stands_back(classes.own.0, &candidates(&classes), leaderless_ms, &self.rules);
             self.parts.log.leadership().set_campaigns(!back);
@@ -334,7 +340,8 @@ impl Lead {
                 }
                 Err(error) => {
                     if matches!(error, HandOverError::Refused(HandOverRefusal::NotTaken { .. })) {
-                        // It cost an election: not again in the same slot. Who works no slots loses none by it.
+                        // The failed transfer cost an election, so do not try this replica again for a slot. A leader without L1
+                        // performs no duties that an election could disturb, so it retries sooner.
                         let pause_ms = if self.parts.chain.is_some() { self.rules.pause_ms } else { self.rules.fresh_ms };
                         self.declined.insert(to, Instant::now() + Duration::from_millis(pause_ms));
                     }
@@ -362,10 +369,11 @@ impl Lead {
         });
         let mut history = History::new(own.chain(theirs).map(|ago| now_ms.saturating_sub(ago)).collect());
         if self.parts.chain.is_none() {
-            // Without L1 it is elected at most, never handed leadership: no pause keeps it from going to and fro.
+            // Skip the backoff on a replica without L1. It can be elected but is never handed leadership, so it cannot cause
+            // flapping.
             history = History::default();
         }
-        // A drain counts at once, before the next report says so.
+        // Apply a drain immediately, without waiting for the next report to show it.
         let own = if self.leaving == Leaving::Draining { classes.own.0.min(Class::Draining) } else { classes.own.0 };
         let mut others = candidates(classes);
         others.retain(|other| self.declined.get(&other.id).is_none_or(|until| Instant::now() >= *until));
@@ -388,13 +396,14 @@ impl Lead {
         let assessment = Assessment::of(&own, &reference);
         let id = self.parts.log.replica();
         let works = Assessment::of(&Report { leaving: Leaving::No, ..own }, &reference).class > Class::Unable;
-        // To hand over, the own trouble must have lasted and be there now; to be handed leadership, the other's absence of trouble.
+        // Take the better of our debounced and current class, so that we hand over only for a lasting problem that still exists.
+        // For other replicas take the worse, so that a successor must be healthy both lately and now.
         let class = self.steady.entry(id).or_default().observe(now_ms, &assessment, PATIENCE).max(assessment.class);
         let mut others = Vec::new();
         for peer in peers {
             let assessment = peer.report.as_ref().map(|(report, _)| Assessment::of(report, &reference));
             let class = match &assessment {
-                // It holds no keys: it may not lead.
+                // A witness holds no keys, so it may not lead.
                 Some(_) if peer.witness => Class::Unable,
                 Some(assessment) => {
                     self.steady.entry(peer.id).or_default().observe(now_ms, assessment, PATIENCE).min(assessment.class)

@@ -1,11 +1,12 @@
-//! Who led when, as this replica saw it. Pure: the caller looks, and says when it looked.
+//! Records which replica led at which time, as observed by this replica. This module does no IO, so the caller supplies each
+//! observation and its time.
 
 use std::collections::BTreeMap;
 
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_rpc::view::{LeaderChange, RECENT_SLOTS};
 
-/// The leaders of the latest slots and the last change.
+/// The leaders of the most recent slots, and the last change of leader.
 #[derive(Debug, Default)]
 pub struct LeaderHistory {
     last_seen: Option<(ReplicaId, u64)>,
@@ -14,7 +15,8 @@ pub struct LeaderHistory {
 }
 
 impl LeaderHistory {
-    /// Takes note of one look at `now_ms`, in L1's `slot`. An election (`leader` is `None`) changes nothing by itself.
+    /// Records that `leader` was leading at `now_ms`, during `slot`. An observation without a leader, as during an election, is
+    /// ignored.
     pub fn note(&mut self, now_ms: u64, slot: Option<Slot>, leader: Option<ReplicaId>, term: u64) {
         let Some(leader) = leader else { return };
         if let Some((before, seen_ms)) = self.last_seen.filter(|(before, _)| *before != leader) {
@@ -27,19 +29,19 @@ impl LeaderHistory {
             if leaders.last() != Some(&leader) {
                 leaders.push(leader);
             }
-            // The current slot and as many as are shown.
+            // Keep the current slot, plus the recent slots that the status output shows.
             while self.by_slot.len() > RECENT_SLOTS.saturating_add(1) {
                 self.by_slot.pop_first();
             }
         }
     }
 
-    /// The last time that another replica came to lead.
+    /// Returns the most recent change from one leader to a different replica.
     pub const fn last_change(&self) -> Option<LeaderChange> {
         self.last_change
     }
 
-    /// Who led during `slot`, in that order.
+    /// Returns the replicas that led during `slot`, in order.
     pub fn of_slot(&self, slot: Slot) -> Vec<ReplicaId> {
         self.by_slot.get(&slot).cloned().unwrap_or_default()
     }

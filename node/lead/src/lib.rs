@@ -1,9 +1,15 @@
-//! Who should lead. Raft decides who does, and `ollin-consensus` has the levers; nothing here is a rule of safety.
+//! Decides which replica should lead, and moves leadership to it. Raft still elects the leader, and `ollin-consensus` performs
+//! the transfer. No safety rule depends on this crate.
 //!
-//! - [`Reports`]: replicas tell each other their readings, and the log gets an ordering of the voters from them.
-//! - [`fitness`]: from readings to classes, and from classes to a decision. Pure.
-//! - [`Lead`]: the loop that reads, decides, takes operators' orders and waits for a safe moment in the slot.
-//! - [`TimerProfile`], [`check_timers`]: whether Raft's timers fit network and disk.
+//! An automatic hand-over takes these steps:
+//!
+//! 1. Each replica measures its own health and sends it to the others. [`Reports`] collects these reports and gives the signing
+//!    log a ranking of the voters.
+//! 2. [`fitness`] turns each report into a fitness class, and the classes into a decision to stay or to hand over. It is pure.
+//! 3. [`Lead`], the main loop, waits for a safe moment in the slot and then starts the transfer.
+//!
+//! An operator's request to transfer or drain reaches the same loop through a [`LeadHandle`]. [`TimerProfile`] and
+//! [`check_timers`] check that Raft's timers suit the network and the disk.
 
 mod ask;
 mod chain;

@@ -1,4 +1,4 @@
-//! What the disk and the ways to the other replicas need, when a replica starts.
+//! Measures disk and network latency at startup, and checks that Raft's timers are long enough for them.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -11,19 +11,20 @@ use ollin_protocol::units::ReplicaId;
 
 use crate::timers::{Measured, Misfit};
 
-/// Tries of each measurement. The best counts, for it shows what disk and network can do; how they do on the whole is the status'
-/// to tell.
+/// The number of samples per measurement. The fastest sample is used, because it shows what the disk or network is capable of.
+/// Typical latency is reported in the status output instead.
 const TRIES: usize = 7;
-/// So often all is measured again before timers are refused: a busy host is no slow network.
+/// The maximum number of measurement rounds before the timers are rejected. Repeating avoids mistaking a briefly busy host for a
+/// slow network.
 const ROUNDS: usize = 10;
-/// Pause between two rounds.
+/// The delay between two measurement rounds.
 const PAUSE: Duration = Duration::from_millis(500);
-/// A record of the log is about this large.
+/// The size of each test write, which is about the size of a log entry.
 const RECORD_BYTES: usize = 4096;
 const WAIT: Duration = Duration::from_secs(1);
 const FILE: &str = "sync-measured";
 
-/// Raft's timers are too short for this network or this disk.
+/// An error reporting that Raft's timers are too short for this network or disk.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "raft's timers do not fit: {}; set OLLIN_TIMER_PROFILE=multi-region, or OLLIN_HEARTBEAT_INTERVAL_MS and \
@@ -32,10 +33,10 @@ const FILE: &str = "sync-measured";
 )]
 pub struct TimersMisfit(Vec<Misfit>);
 
-/// Measures the disk under `directory` and the ways to the other voters.
+/// Checks that `timers` suit the fsync time of the disk under `directory` and the round-trip times to the other voters.
 ///
 /// # Errors
-/// [`TimersMisfit`]: with these timers the replica would only cause elections.
+/// [`TimersMisfit`] if the timers are too short, so that this replica would only cause elections.
 pub async fn check_timers(log: &SigningLog, timers: &Timers, directory: &Path) -> Result<(), TimersMisfit> {
     let (mut measured, mut misfits) = (Measured::default(), Vec::new());
     for _ in 0..ROUNDS {
@@ -54,7 +55,7 @@ pub async fn check_timers(log: &SigningLog, timers: &Timers, directory: &Path) -
     Err(TimersMisfit(misfits))
 }
 
-/// How long a small sync takes on the disk under `directory`; `None` if it cannot be told.
+/// Returns the fastest time for a small fsync on the disk under `directory`, or `None` if it cannot be measured.
 async fn measure_sync(directory: &Path) -> Option<Duration> {
     let path = directory.join(FILE);
     match tokio::task::spawn_blocking(move || syncs(&path)).await {
@@ -82,7 +83,7 @@ fn syncs(path: &Path) -> std::io::Result<Vec<Duration>> {
     Ok(samples)
 }
 
-/// The first greeting makes the connection, and does not count.
+/// Returns the fastest round-trip time to member `to`. The first request opens the connection and is not counted.
 async fn measure_round_trip(log: &SigningLog, to: &MemberView) -> Option<(ReplicaId, Duration)> {
     log.leadership().round_trip(to, WAIT).await?;
     let mut samples = Vec::new();

@@ -1,4 +1,4 @@
-//! What this replica reports of itself.
+//! Collects the measurements for this replica's own health report.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -10,12 +10,12 @@ use crate::chain::Chain;
 use crate::fitness::{Leaving, Report};
 use crate::signers::Faults;
 
-/// How often the disk's free space is read.
+/// The interval between reads of the free disk space.
 const DISK_EVERY: Duration = Duration::from_secs(5);
 
-/// Reads L1's endpoints, the archiver, the clock, the disk and the signers.
+/// A collector of this replica's health data. It covers the L1 endpoints, the archiver, the clock, the disk and the signers.
 pub(super) struct Readings {
-    /// L1 and what was read of it; a witness may read nothing.
+    /// The handles to L1, or `None` if this replica does not read L1, as a witness may not.
     chain: Option<Chain>,
     log: SigningLog,
     directory: PathBuf,
@@ -31,7 +31,7 @@ impl Readings {
         Self { chain, log, directory, head: None, head_delay_ms: None, disk_free: None, disk_read: None }
     }
 
-    /// Waits for the next look at L1.
+    /// Waits for the next update of the L1 head feed.
     pub(super) async fn changed(&mut self) {
         match &mut self.chain {
             Some(chain) => chain.head.changed().await,
@@ -39,7 +39,7 @@ impl Readings {
         }
     }
 
-    /// The report of now.
+    /// Builds a health report from the current measurements.
     pub(super) fn report(&mut self, leaving: Leaving) -> Report {
         if self.disk_read.is_none_or(|read| read.elapsed() >= DISK_EVERY) {
             self.disk_read = Some(Instant::now());
@@ -51,7 +51,7 @@ impl Readings {
         let view = chain.archiver.as_ref().map(|archiver| archiver.view().borrow().clone());
         if let Some(head) = head {
             let number = head.number.get();
-            // The first head may be old; each further one was made a moment ago, and tells of the clock.
+            // Skip the first head, which may be old. Each later head was just produced, so its delay measures our clock's offset.
             if self.head.is_some_and(|known| known < number) {
                 self.head_delay_ms = Some(delay_ms(head.timestamp));
             }
@@ -60,14 +60,14 @@ impl Readings {
         let (endpoints, l1_head) = (chain.outline.endpoints(), head.map(|head| head.number.get()));
         let count = |number: usize| u16::try_from(number).unwrap_or(u16::MAX);
         Report {
-            // That L1 is not read yet is a reason of its own.
+            // A missing L1 head is reported as a separate problem, so it does not count here.
             can_grant: head.is_none() || chain.horizon.advance().is_some(),
             signs: Faults::of(&self.log, chain).signs(),
             l1_endpoints: count(endpoints.len()),
             l1_endpoints_up: count(endpoints.iter().filter(|endpoint| endpoint.healthy).count()),
             l1_head,
             l1_head_delay_ms: self.head_delay_ms,
-            // Without an archiver there is nothing to catch up on.
+            // A replica without an archiver has nothing to sync, so it reports no lag.
             archiver_block: view.as_ref().map_or(l1_head, |view| view.synced_at.map(|head| head.number.get())),
             archiver_fault: view.is_some_and(|view| view.fault.is_some()),
             peers: chain.peers.as_ref().map(|peers| count(*peers.borrow())),

@@ -1,4 +1,5 @@
-//! Replicas tell each other how they are. Time comes from the log's runtime, so that the simulation runs this very code.
+//! Exchanges health reports between replicas. It takes time from the signing log's runtime, so that the deterministic simulation
+//! can run this same code.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,15 +16,17 @@ use tokio::sync::mpsc;
 use crate::fitness::{Assessment, Class, Reference, Report};
 use crate::timers::millis;
 
-/// A [`Report`], answered by one.
+/// The service that exchanges health reports. Both request and response are a [`Report`].
 pub(crate) const REPORTS: Service = Service { number: 2, version: 1, audience: Audience::Members, queue: 32 };
-/// A report and the number of its replica's peers. Only a replica with p2p asks in this version, and it is answered in the same.
+/// Version 2 of the report service, which adds the sender's number of p2p peers. Only a replica with p2p sends this version, and
+/// the response uses the request's version.
 const REPORTS_WITH_PEERS: Service = Service { version: 2, ..REPORTS };
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const WAIT: Duration = Duration::from_secs(1);
 
-/// This replica's report and those of the others. Clones are the same; the lock is held for one look-up or update.
+/// The latest health reports of this replica and the other members. Clones share the same state, whose lock is held only for a
+/// single lookup or update.
 #[derive(Clone)]
 pub struct Reports {
     log: SigningLog,
@@ -35,31 +38,31 @@ struct Known {
     others: BTreeMap<ReplicaId, (Report, Instant)>,
 }
 
-/// Another member, as this replica knows it.
+/// Another member of the cluster, as seen by this replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// Its name.
+    /// The member's replica id.
     pub id: ReplicaId,
-    /// Whether it votes.
+    /// True if the member is a voter.
     pub voter: bool,
-    /// Whether it is a witness: it may not lead.
+    /// True if the member is a witness, which may not lead.
     pub witness: bool,
-    /// What it last reported, and how long ago.
+    /// The member's latest health report and its age.
     pub report: Option<(Report, Duration)>,
-    /// Entries that it lacks; known by a leader only.
+    /// The number of log entries that the member lacks. Only the leader knows this.
     pub lag: Option<u64>,
-    /// The median round trip of a small frame to it.
+    /// The median round-trip time of a small message to the member.
     pub round_trip: Option<Duration>,
 }
 
 impl Reports {
-    /// Until it has readings, this replica reports that it could not lead.
+    /// Creates an empty set of reports. This replica reports itself as unable to lead until `set_readings` is called.
     pub fn new(log: SigningLog) -> Self {
         let readings = Report { rules: log.view().supported, ..Report::default() };
         Self { log, known: Arc::new(Mutex::new(Known { readings, others: BTreeMap::new() })) }
     }
 
-    /// Sends this replica's report to every other member and takes theirs, twice a second, for ever.
+    /// Exchanges reports with every other member twice a second. This never returns.
     pub async fn exchange(self) {
         let (link, questions) = self.log.link(REPORTS);
         let tell_all = async {
@@ -71,7 +74,7 @@ impl Reports {
         join(self.answer(questions), tell_all).await;
     }
 
-    /// Sets what this replica has read of L1, its keys and its disk; the log adds the rest.
+    /// Updates this replica's measurements of L1, its keys and its disk. The signing log supplies the rest of the report.
     pub fn set_readings(&self, readings: Report) {
         {
             let mut known = self.known.lock();
@@ -80,7 +83,7 @@ impl Reports {
         self.order_voters();
     }
 
-    /// This replica's report as the others get it.
+    /// Returns this replica's report, as it is sent to the other members.
     pub fn own(&self) -> Report {
         let Condition { can_grant, disk_stalled, sync, hand_overs } = self.log.leadership().condition();
         let readings = self.known.lock().readings.clone();
@@ -93,12 +96,13 @@ impl Reports {
         }
     }
 
-    /// The other members, with what they reported.
+    /// Returns the other members, each with its latest report.
     pub fn peers(&self) -> Vec<Peer> {
         let members = self.log.leadership().members();
         let known = self.known.lock();
         let peer = |member: &MemberView| {
-            // A replica that is being healed is a member twice, and its old store says nothing any more.
+            // A replica that is being healed is listed twice, under its old and new Raft ids. Its report applies only to the new
+            // id.
             let is_newest = !members.iter().any(|other| other.id == member.id && other.raft_id > member.raft_id);
             let report = known.others.get(&member.id).filter(|_| is_newest);
             let report = report.map(|(report, at)| (report.clone(), runtime::elapsed(*at)));
@@ -112,15 +116,15 @@ impl Reports {
         let own = self.own();
         let question = encode(&own, own.peers.is_some());
         match link.ask(to, &question, WAIT).await {
-            // An answer in version 1 does not tell the peers, which the other replica's own questions do.
+            // A version 1 response has no peer count. Keep the count from that replica's own requests.
             Ok(answer) => self.hear(to, &answer, self.peers_of(to)),
-            Err(error) => tracing::debug!(%to, %error, "report without answer"),
+            Err(error) => tracing::debug!(%to, %error, "no response to our health report"),
         }
     }
 
     async fn answer(&self, mut questions: mpsc::Receiver<Question>) {
         while let Some(Question { from, bytes, reply }) = questions.recv().await {
-            // A member that cannot be reached could not be handed leadership, however well it feels.
+            // Ignore reports from a member that we cannot connect to. It could not be handed leadership, however healthy it is.
             if self.log.leadership().members().iter().any(|member| member.id == from && member.answers()) {
                 self.hear(from, &bytes, None);
             }
@@ -132,18 +136,19 @@ impl Reports {
         self.known.lock().others.get(&replica).and_then(|(report, _)| report.peers)
     }
 
-    /// Takes another replica's report. `untold_peers` stands for the number of its peers where the report's version has none.
+    /// Decodes and stores another replica's report. `untold_peers` is used as the peer count if the report's version has none.
     fn hear(&self, from: ReplicaId, bytes: &[u8], untold_peers: Option<u16>) {
         let read = REPORTS_WITH_PEERS.decode(bytes).or_else(|| Some((REPORTS.decode(bytes)?, untold_peers)));
         let Some(mut report) = read.map(|(report, peers)| Report { peers, ..report }) else {
-            return tracing::debug!(%from, "a report is not understood");
+            return tracing::debug!(%from, "cannot decode a health report");
         };
         report.hand_overs_ms.truncate(Report::HAND_OVERS);
         self.known.lock().others.insert(from, (report, runtime::now()));
         self.order_voters();
     }
 
-    /// By the classes of this moment, and by no setting of this replica: all should come to the same order.
+    /// Gives the signing log a ranking of the voters by their current fitness classes. The ranking uses no local settings, so
+    /// that all replicas should compute the same order.
     fn order_voters(&self) {
         let mut reports = vec![(self.log.replica(), self.own())];
         let known = self.known.lock();

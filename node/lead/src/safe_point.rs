@@ -1,34 +1,37 @@
-//! Moments in a slot at which leadership may go over without anything half done.
+//! Finds the moments in a slot at which leadership can be handed over without interrupting a step.
 
 use ollin_clock::slot_to_build;
 use ollin_consensus::{DutyKind, SigningLog};
 
 use crate::chain::Chain;
 
-/// What is known of the slot that is being worked.
+/// The progress of the slot that is currently being built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct SlotFacts {
-    /// The log binds its checkpoint.
+    /// True if the log has bound the slot's checkpoint.
     claimed: bool,
-    /// The checkpoint waits for the attestations of peers, which every replica hears.
+    /// True if the checkpoint is waiting for attestations from peers. Every replica receives those by gossip.
     collecting: bool,
-    /// The log holds an attempt for it: it is on its way to L1, and the successor finds it by its nonce.
+    /// True if the log has recorded an L1 attempt for the slot. A successor finds the attempt by its nonce.
     attempted: bool,
-    /// L1 holds its checkpoint.
+    /// True if the slot's checkpoint is on L1.
     landed: bool,
 }
 
-/// Between the checkpoint's claim and the recorded attempt a hand-over would make the successor take those steps again. Before, it
-/// holds the claimed blocks and no further one is begun (starts are forbidden meanwhile); after, L1 does the rest. Collecting
-/// may last for most of the slot, and a successor goes on with it at once.
+/// Checks whether a hand-over would interrupt no work in the slot.
+///
+/// The only bad period is between the checkpoint's claim and the recorded L1 attempt, because the successor would have to redo
+/// those steps. Before it, the successor already has the claimed blocks, and a pending hand-over prevents new blocks. After it,
+/// the rest is up to L1. Collecting attestations is exempt, because it can take most of the slot and a successor resumes it
+/// immediately.
 fn safe(facts: SlotFacts) -> bool {
     !facts.claimed || facts.collecting || facts.attempted || facts.landed
 }
 
-/// Whether now is such a moment. The slot is that of the next L1 block, as the sequencer counts: a claimed slot that is not
-/// finished stops being in the way when it is over.
+/// Checks whether now is a good moment for a hand-over. Like the sequencer, it considers the slot of the next L1 block, so an
+/// unfinished slot stops delaying the hand-over once that slot is over.
 pub(super) fn is_safe(log: &SigningLog, chain: Option<&Chain>) -> bool {
-    // A replica that does not build begins nothing.
+    // A replica that builds no blocks has no work to interrupt.
     let Some(Chain { outline, archiver: Some(archiver), peers, .. }) = chain else { return true };
     let Some(slot) = slot_to_build(&outline.schedule()) else {
         return true;

@@ -1,5 +1,5 @@
-//! Attesters of the cluster for whom this replica could not sign: its keystore was forgotten when one was added, or a remote signer is
-//! silent.
+//! Finds the cluster's attesters that this replica cannot sign for. Either its keystore was not updated when an attester was
+//! added, or a remote signer does not respond.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use tokio_util::sync::CancellationToken;
 use crate::chain::Chain;
 use crate::fitness::Signs;
 
-/// Pause between two looks at the remote signers.
+/// The interval between health checks of the remote signers.
 const EVERY: Duration = Duration::from_secs(5);
 
-/// Asks the remote signers until `shutdown`.
+/// Polls the remote signers until `shutdown` is cancelled.
 pub async fn watch(keystore: Arc<Keystore>, shutdown: CancellationToken) {
     let looks = async {
         loop {
@@ -30,26 +30,27 @@ pub async fn watch(keystore: Arc<Keystore>, shutdown: CancellationToken) {
     }
 }
 
-/// What keeps a replica from signing for the cluster's attesters.
+/// The problems that prevent this replica from signing for the cluster's attesters.
 #[derive(Debug, Default)]
 pub struct Faults {
-    /// Native attesters, and how many of them this replica cannot sign for.
+    /// The number of native attesters. `native_faulty` counts how many of them this replica cannot sign for.
     native: usize,
     native_faulty: usize,
     lacks_keys: bool,
-    /// Each with its reason.
+    /// The attesters that this replica cannot sign for, each with the reason.
     pub of: Vec<(Address, String)>,
 }
 
 impl Faults {
-    /// As of now; those that were released are nobody's business any more. A witness has no keys, and needs none.
+    /// Collects the current signing problems, ignoring released attesters. A witness needs no keys, so it never has any such
+    /// problem.
     pub fn of(log: &SigningLog, chain: &Chain) -> Self {
         let mut faults = Self::default();
         if chain.is_witness {
             return faults;
         }
         for (attester, state) in log.attesters().into_iter().filter(|(_, state)| state.released.is_none()) {
-            // The key of a drop-in attester may stay on the official nodes.
+            // A missing key is not a problem for a drop-in attester, whose key may stay on the official nodes.
             let lack = match state.usage {
                 Usage::Native if chain.archiver.is_none() => {
                     Some("it is native, and this replica was started without --sequencer")
@@ -68,8 +69,10 @@ impl Faults {
         faults
     }
 
-    /// For the report to the others. One remote signer of many that is silent moves nobody: it may be silent to all. Nor does the signer of
-    /// a drop-in attester, whose duties are signed where they are asked for.
+    /// Summarizes the signing problems for this replica's health report.
+    ///
+    /// One unresponsive remote signer among several does not lower the result, because it may be down for all replicas. Drop-in
+    /// attesters do not count either, because their duties are signed by whichever replica receives the request.
     pub fn signs(&self) -> Signs {
         match self.native_faulty {
             0 => Signs::All,

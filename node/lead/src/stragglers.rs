@@ -1,4 +1,5 @@
-//! Members that are heard and yet would be missed in the next election: nobody reaches them, or they store nothing. Pure.
+//! Detects members that are running but could not help in the next election, because they cannot be reached or do not store new
+//! entries. This module does no IO.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -6,26 +7,28 @@ use std::time::{Duration, Instant};
 use ollin_consensus::{LogIndex, MemberView, RaftId};
 use ollin_protocol::units::ReplicaId;
 
-/// Longer than a start takes, or an entry on its way to a slow disk.
+/// The time for which a member's problem must last before it is reported. It is longer than a restart or a write to a slow disk
+/// takes.
 const PATIENCE: Duration = Duration::from_secs(8);
 
-/// Since when each member falls short.
+/// A tracker of members that are running but unreachable or not storing entries, with the time at which each problem began.
 #[derive(Debug, Default)]
 pub struct Stragglers {
     since: BTreeMap<RaftId, (Shortfall, Instant)>,
 }
 
-/// How a member that runs falls short.
+/// A problem of a member that is known to be running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortfall {
-    /// It does not answer at its address.
+    /// The member does not respond at its address.
     Unreachable,
-    /// It has not stored this committed entry.
+    /// The member has not stored the committed entry at this index.
     Lacks(LogIndex),
 }
 
 impl Stragglers {
-    /// Takes one look, and tells what has lasted. A member that is not heard at all is simply down.
+    /// Updates the tracker from the current `members`, and returns the problems that have lasted long enough. A member with no
+    /// recent contact at all is considered down and is skipped.
     pub fn look(&mut self, members: &[MemberView], committed: Option<LogIndex>, now: Instant) -> Vec<(ReplicaId, Shortfall)> {
         let (before, mut lasting) = (std::mem::take(&mut self.since), Vec::new());
         for member in members.iter().filter(|member| member.last_heard.is_some_and(|ago| ago < MemberView::SILENT)) {
@@ -70,7 +73,8 @@ mod tests {
         }
     }
 
-    /// Entry 10 is committed at the first look, entry 20 at the second.
+    /// Returns the lasting problems after two polls of one member. Entry 10 is committed at the first poll, and entry 20 at the
+    /// second.
     fn lasting(first: MemberView, second: MemberView) -> Vec<(ReplicaId, Shortfall)> {
         let (mut stragglers, start) = (Stragglers::default(), Instant::now());
         assert_eq!(stragglers.look(&[first], Some(LogIndex::new(10)), start), []);

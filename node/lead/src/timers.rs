@@ -1,4 +1,4 @@
-//! Raft's timers, by profile, and whether they fit the network and the disks.
+//! Defines the profiles for Raft's timers, and checks timers against measured network and disk latency.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,21 +6,22 @@ use std::time::Duration;
 use ollin_consensus::Timers;
 use ollin_protocol::units::ReplicaId;
 
-/// A call must be answered within a heartbeat interval, and round trips vary: an interval holds one and a half of them.
+/// The minimum heartbeat interval, in tenths of the round-trip time. A response must arrive within one interval, and the factor
+/// of 1.5 allows for jitter.
 const HEARTBEATS_TENTHS_PER_TRIP: u32 = 15;
 
-/// A set of timers that fits one kind of cluster.
+/// A preset of Raft timers for one kind of deployment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TimerProfile {
-    /// Replicas up to 20 ms apart: in one region.
+    /// The replicas are in one region, up to 20 ms apart.
     #[default]
     OneRegion,
-    /// Replicas up to 160 ms apart: in several regions of the world.
+    /// The replicas are in several regions, up to 160 ms apart.
     MultiRegion,
 }
 
 impl TimerProfile {
-    /// Its name in configuration.
+    /// Returns the profile's name as used in the configuration.
     pub const fn name(self) -> &'static str {
         match self {
             Self::OneRegion => "one-region",
@@ -28,12 +29,12 @@ impl TimerProfile {
         }
     }
 
-    /// The profile of that name.
+    /// Looks up a profile by its name in the configuration.
     pub fn named(name: &str) -> Option<Self> {
         [Self::OneRegion, Self::MultiRegion].into_iter().find(|profile| profile.name() == name)
     }
 
-    /// Its timers.
+    /// Returns the profile's Raft timers.
     pub const fn timers(self) -> Timers {
         match self {
             Self::OneRegion => Timers::ONE_REGION,
@@ -42,51 +43,40 @@ impl TimerProfile {
     }
 }
 
-/// What the network and the disk need.
+/// The measured latency of the disk and the network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Measured {
-    /// A sync of a small file on the disk of the log.
+    /// The time to fsync a small file on the signing log's disk.
     pub(crate) sync: Option<Duration>,
-    /// The round trip to each other voter that answered.
+    /// The round-trip time to each other voter that responded.
     pub(crate) round_trips: Vec<(ReplicaId, Duration)>,
 }
 
-/// Timers that are too short for what was measured.
+/// An error reporting that a Raft timer is too short for the measured latency.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Misfit {
-    /// A heartbeat would come too late.
+    /// A round trip takes too long for the heartbeat interval.
     #[error(
         "the round trip to replica {replica} takes {took_ms} ms, expected at most {most_ms} ms for heartbeats every {heartbeat_ms} ms"
     )]
-    RoundTrip {
-        /// To whom.
-        replica: ReplicaId,
-        /// What it takes.
-        took_ms: u64,
-        /// What it may take.
-        most_ms: u64,
-        /// The interval.
-        heartbeat_ms: u64,
-    },
-    /// A vote would come too late.
+    RoundTrip { replica: ReplicaId, took_ms: u64, most_ms: u64, heartbeat_ms: u64 },
+    /// An election would take longer than the election timeout.
     #[error(
         "an election takes two round trips and two syncs, {took_ms} ms ({round_trip_ms} ms and {sync_ms} ms each), expected at most \
          the election timeout of {most_ms} ms"
     )]
     Election {
-        /// What it takes.
         took_ms: u64,
-        /// The longest round trip.
+        /// The longest round-trip time to any voter.
         round_trip_ms: u64,
-        /// A sync.
         sync_ms: u64,
-        /// The least election timeout.
+        /// The minimum election timeout.
         most_ms: u64,
     },
 }
 
 impl Measured {
-    /// Takes what is better in a further measurement.
+    /// Merges in another measurement, keeping the faster result for each value.
     pub(crate) fn improve(&mut self, other: Self) {
         self.sync = self.sync.into_iter().chain(other.sync).min();
         for (replica, took) in other.round_trips {
@@ -97,7 +87,7 @@ impl Measured {
         }
     }
 
-    /// Everything that was measured and does not fit; nothing that was not measured.
+    /// Returns every conflict between `timers` and the measurements. A value that could not be measured causes no conflict.
     pub(crate) fn misfits(&self, timers: &Timers) -> Vec<Misfit> {
         let mut misfits = Vec::new();
         let most = timers.heartbeat * 10 / HEARTBEATS_TENTHS_PER_TRIP;
@@ -115,8 +105,8 @@ impl Measured {
         misfits
     }
 
-    /// What keeps a replica from starting: its disk, and the ways to the others where too few of the `others` that vote are near enough for
-    /// a quorum. Members beyond that may be far: they do not hold the others up.
+    /// Returns the timer conflicts that must prevent this replica from starting. Only the disk and the nearest voters in `others`
+    /// that complete a quorum count. The remaining voters may be far away, because they do not delay a quorum.
     pub(crate) fn hindrances(&self, timers: &Timers, others: &BTreeSet<ReplicaId>) -> Vec<Misfit> {
         let mut nearest = self.clone();
         nearest.round_trips.retain(|(replica, _)| others.contains(replica));

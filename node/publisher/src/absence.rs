@@ -1,8 +1,8 @@
-//! What only all endpoints of L1 together can say: that something is not there (rule R21).
+//! Confirms with all L1 endpoints that a transaction is absent from L1 (rule R21).
 //!
-//! One that shows a transaction is enough. That it is not there counts only if every endpoint that answers says so, and more than half of
-//! the configured ones answer: one that lies, lags or serves another chain changes nothing in the log. One that is down for long is no
-//! longer waited for: no duty waits for a dead process.
+//! One endpoint that shows a transaction proves that it is present. Absence counts only if more than half of the configured
+//! endpoints respond and all of those agree. A single endpoint that lies, lags or serves another chain therefore cannot change
+//! the log. An endpoint that stays down for long is eventually ignored, so that it cannot block duties forever.
 
 use std::time::{Duration, Instant};
 
@@ -13,10 +13,10 @@ use ollin_planted::{Fault, planted};
 
 use crate::origin;
 
-/// Endpoints that say nothing for so long, while nobody contradicts the others, do not count.
+/// The time after which unresponsive endpoints are ignored, provided that no responding endpoint contradicts the absence.
 const SILENCE: Duration = Duration::from_secs(600);
 
-/// Endpoints, by what they say of an absence.
+/// An error reporting that the L1 endpoints do not agree that a transaction is absent. It groups the endpoints by their response.
 #[derive(Clone, Debug, Default, PartialEq, Eq, thiserror::Error)]
 #[error("L1 endpoints do not agree that it is gone (gone: {}; not gone: {}; silent: {})", list(.gone), list(.not_gone), list(.silent))]
 pub(crate) struct Disagreement {
@@ -25,16 +25,17 @@ pub(crate) struct Disagreement {
     pub(crate) silent: Vec<String>,
 }
 
-/// What L1's endpoints say of a nonce, and not all the same.
+/// An ongoing disagreement between the L1 endpoints about one nonce.
 #[derive(Debug)]
 pub(crate) struct Dispute {
     pub(crate) disagreement: Disagreement,
-    /// Since when they say just this.
+    /// The time since which the endpoints' responses have been unchanged.
     pub(crate) since: Instant,
 }
 
 impl Dispute {
-    /// Whether it still keeps the nonce open at `now`.
+    /// Checks whether the disagreement still prevents settling the nonce at `now`. It expires only if its sole cause is endpoints
+    /// that have been unresponsive for `SILENCE`.
     pub(crate) fn stands(&self, now: Instant) -> bool {
         let Disagreement { gone, not_gone, .. } = &self.disagreement;
         let is_contradicted = gone.is_empty() || !not_gone.is_empty();
@@ -46,35 +47,36 @@ fn list(endpoints: &[String]) -> String {
     if endpoints.is_empty() { "none".to_owned() } else { endpoints.join(", ") }
 }
 
-/// What was recorded at a nonce that is spent.
+/// A query for which transaction spent a nonce, with the attempts recorded at that nonce.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sought<'a> {
     pub(crate) publisher: Address,
     pub(crate) nonce: u64,
     pub(crate) open: &'a [RecordedAttempt],
-    /// Those that may be signed again, and so are known by their hash.
+    /// The attempts that may still be signed again, each with its transaction hash.
     pub(crate) hashes: &'a [(RecordedAttempt, B256)],
 }
 
-/// Who spent a nonce.
+/// The sender of the transaction that spent a nonce.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Spender {
-    /// We, by this attempt.
+    /// One of our recorded attempts spent the nonce.
     Ours(Box<RecordedAttempt>, Receipt),
-    /// Others, and every nonce up to this one is spent too.
+    /// Another transaction spent the nonce. All nonces up to and including `up_to` are spent.
     Others { up_to: u64 },
 }
 
-/// How one endpoint sees the nonce.
+/// One L1 endpoint's view of a nonce.
 #[derive(Debug)]
 struct Sight {
-    /// Transactions of the publisher that are mined.
+    /// The number of the publisher's mined transactions.
     count: u64,
     ours: Option<(RecordedAttempt, Receipt)>,
 }
 
 impl Sought<'_> {
-    /// We, if any endpoint shows it; others only if all agree that it was none of ours.
+    /// Queries all endpoints for the transaction that spent the nonce. It counts as ours if any endpoint shows one of our
+    /// attempts, and as someone else's only if all endpoints agree.
     pub(crate) async fn on_all(self, l1: &L1) -> Result<Spender, Disagreement> {
         let answers = l1.ask_each(|one| self.on(one)).await;
         let Err(disagreement) = agree(&answers, |sight| sight.count > self.nonce && sight.ours.is_none()) else {
@@ -99,7 +101,8 @@ impl Sought<'_> {
         Ok(Sight { count, ours: self.by_nonce(&l1).await? })
     }
 
-    /// The attempt that spent the nonce, where one may not be signed again: found on L1 by the nonce itself.
+    /// Finds the attempt that spent the nonce by searching L1 for the nonce itself. This is needed only if some attempt can no
+    /// longer be signed again, so that its hash is unknown.
     pub(crate) async fn by_nonce(self, l1: &L1) -> Result<Option<(RecordedAttempt, Receipt)>, L1Error> {
         let Self { publisher, nonce, open, hashes } = self;
         if hashes.len() == open.len() {
@@ -107,9 +110,10 @@ impl Sought<'_> {
         }
         let spent = match l1.spent_nonce(publisher, nonce).await {
             Ok(spent) => spent,
-            // An endpoint that keeps no old state never will: what spent the nonce stays unknown.
+            // A retry would not help, because an endpoint without historical state can never answer. Treat the spending
+            // transaction as unknown.
             Err(error @ L1Error::Rpc { .. }) => {
-                tracing::warn!(%publisher, nonce, %error, "who spent the nonce cannot be read: an archive node could tell");
+                tracing::warn!(%publisher, nonce, %error, "the transaction that spent the nonce cannot be read: an archive node is needed for that");
                 None
             }
             Err(error) => return Err(error),
@@ -121,7 +125,7 @@ impl Sought<'_> {
     }
 }
 
-/// Whether all agree that a mined transaction is gone: no receipt, and its nonce unspent.
+/// Confirms that all endpoints agree that a mined transaction is gone, meaning that it has no receipt and its nonce is unspent.
 pub(crate) async fn confirm_gone(l1: &L1, publisher: Address, nonce: u64, transaction: B256) -> Result<(), Disagreement> {
     let is_gone = |one: L1| async move {
         Ok(one.receipt(transaction).await?.is_none() && one.transaction_count(publisher).await? <= nonce)
@@ -129,7 +133,7 @@ pub(crate) async fn confirm_gone(l1: &L1, publisher: Address, nonce: u64, transa
     agree(&l1.ask_each(is_gone).await, |is_gone| *is_gone)
 }
 
-/// Whether all agree that a nonce is unspent.
+/// Confirms that all endpoints agree that a nonce is unspent.
 pub(crate) async fn confirm_unspent(l1: &L1, publisher: Address, nonce: u64) -> Result<(), Disagreement> {
     let is_unspent = |one: L1| async move { Ok(one.transaction_count(publisher).await? <= nonce) };
     agree(&l1.ask_each(is_unspent).await, |is_unspent| *is_unspent)

@@ -1,58 +1,60 @@
-//! The next action for a slot's bundle: a plain function over the log and L1's head.
+//! Chooses the publisher's next action for a slot's bundle, as a pure function of the log's state and the L1 head.
 
 use ollin_consensus::{AttemptContent, RecordedAttempt};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 
-/// What is known about the publisher's open nonce while a bundle waits for L1.
+/// The inputs for choosing the publisher's next action while a bundle is not yet on L1.
 #[derive(Clone, Debug)]
 pub struct Facts<'a> {
     /// The bundle's slot.
     pub slot: Slot,
-    /// Recorded attempts at the nonce that L1 mines next, oldest first.
+    /// The attempts recorded at the nonce that L1 mines next, oldest first.
     pub open: &'a [RecordedAttempt],
-    /// A nonce with recorded attempts is spent on L1, and which of them did it is not known.
+    /// True if a nonce with recorded attempts is spent on L1, and it is not yet known which attempt was mined.
     pub spent: bool,
-    /// L1 waits for a lower nonce than the log: it mines nothing at this one.
+    /// True if L1 expects a lower nonce than the log's open nonce. Nothing at the open nonce can be mined until that gap is
+    /// filled.
     pub behind_gap: bool,
-    /// L1 time at which this process last sent the newest attempt, `None` if it did not.
+    /// The L1 time at which this process last sent the newest attempt, or `None` if it has not sent it.
     pub sent_at: Option<u64>,
-    /// L1 asks for more than the newest attempt may pay.
+    /// True if L1's current fees exceed what the newest attempt offers.
     pub outpriced: bool,
-    /// L1 time of the head, seconds.
+    /// The timestamp of the L1 head, in Unix seconds.
     pub head_time: u64,
-    /// Start of the slot, seconds.
+    /// The start of the slot, in Unix seconds.
     pub slot_start: u64,
-    /// End of the slot, seconds: the first second that is too late.
+    /// The end of the slot, in Unix seconds. This is the first second that is too late.
     pub slot_end: u64,
-    /// Wall clock, seconds.
+    /// The wall-clock time, in Unix seconds.
     pub now: u64,
-    /// Seconds between L1 blocks.
+    /// The time between L1 blocks, in seconds.
     pub l1_slot_duration: u64,
-    /// Seconds of L1 time without inclusion after which the attempt is bumped.
+    /// The L1 time, in seconds, after which an attempt that was not mined is replaced with higher fees.
     pub stall: u64,
-    /// Most attempts of one slot at one nonce.
+    /// The maximum number of attempts for one slot at one nonce.
     pub max_attempts: usize,
 }
 
-/// What to do.
+/// The publisher's next step for a slot's bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Look up which attempt was mined at the open nonce.
+    /// The publisher looks up which attempt was mined at the open nonce.
     Resolve,
-    /// Open the nonce again that L1 waits for.
+    /// The publisher reopens the lower nonce that L1 still expects.
     CloseGap,
-    /// Record the next attempt with this slot's bundle, at the open nonce or at a new one.
+    /// The publisher records a new attempt with this slot's bundle, at the open nonce or at a new nonce.
     Record,
-    /// Send the newest recorded attempt (again): the same bytes.
+    /// The publisher sends the newest recorded attempt. A resend uses the same bytes.
     Send,
-    /// Look again at the next L1 block.
+    /// The publisher waits for the next L1 block.
     Wait,
-    /// The slot can no longer land: a transaction of a past slot is never started.
+    /// The slot's checkpoint can no longer be mined in time. No transaction is ever started for a past slot.
     SlotOver,
 }
 
-/// Decides the next action. Outcomes on L1 come first, then the slot's window, then the newest attempt.
+/// Decides the next action. It first handles a spent nonce, then checks the slot's time window, and then looks at the newest
+/// attempt.
 pub fn decide(facts: &Facts<'_>) -> Action {
     if facts.spent {
         return Action::Resolve;
@@ -67,7 +69,8 @@ pub fn decide(facts: &Facts<'_>) -> Action {
     let Some(newest) = facts.open.last() else { return facts.unless_behind_gap(Action::Record) };
     let is_stalled = facts.sent_at.is_some_and(|sent_at| facts.head_time >= sent_at.saturating_add(facts.stall));
     if matches!(newest.request.content, AttemptContent::Cancellation) {
-        // It serves every slot: it is sent until it is mined, and nothing takes its place but what L1 has become too dear for.
+        // A cancellation is valid in any slot, so resend it until it is mined. Replace it only if L1's fees have risen above its
+        // own.
         let is_due = facts.sent_at.is_none() || is_stalled;
         let action = if is_stalled && facts.outpriced { Action::Record } else { Action::Send };
         return if is_due { facts.unless_behind_gap(action) } else { Action::Wait };
@@ -81,28 +84,30 @@ pub fn decide(facts: &Facts<'_>) -> Action {
     let of_slot = facts.open.iter().filter(|attempt| attempt.request.slot == facts.slot).count();
     match is_stalled {
         true if of_slot < facts.max_attempts => facts.unless_behind_gap(Action::Record),
-        // The pools may have lost it.
+        // Resend the stalled attempt, because L1's transaction pools may have dropped it.
         true => Action::Send,
         false => Action::Wait,
     }
 }
 
 impl Facts<'_> {
-    /// The time of the next L1 block that can take what is sent now. A block that is not seen yet is built all the same; blocks come a
-    /// moment after their time.
+    /// Returns the timestamp of the next L1 block that could include a transaction sent now. Blocks arrive shortly after their
+    /// timestamp, so a block that is due counts as built even if we have not seen it.
     fn block_to_come(&self) -> u64 {
         let duration = self.l1_slot_duration.max(1);
         let built = self.now.saturating_sub(self.head_time).saturating_sub(1) / duration;
         self.head_time.saturating_add(duration.saturating_mul(built.saturating_add(1)))
     }
 
-    /// Behind a gap each attempt would only double the fees of the next.
+    /// Returns `CloseGap` instead of `action` if there is a nonce gap. Nothing can be mined past a gap, so each new attempt would
+    /// only double the fees again.
     fn unless_behind_gap(&self, action: Action) -> Action {
         if self.behind_gap { Action::CloseGap } else { action }
     }
 }
 
-/// The L1 time from which an attempt waits that is sent `now`: what comes in the last third of an L1 slot is too late for the next block.
+/// Returns the L1 time from which the stall timeout runs for an attempt sent at `now`. A transaction sent in the last third of an
+/// L1 slot is too late for the next block, so its timeout starts one block later.
 pub(crate) fn waits_since(head_time: u64, now: u64, l1_slot_duration: u64) -> u64 {
     let duration = l1_slot_duration.max(1);
     let passed = now.saturating_sub(head_time).saturating_add(duration / 3) / duration;

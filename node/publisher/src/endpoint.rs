@@ -1,4 +1,4 @@
-//! For tests: L1 endpoints as small HTTP servers on loopback, each with its own view of one account.
+//! Provides mock L1 endpoints for tests. Each is a small HTTP server on loopback with its own view of the publisher's account.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -9,13 +9,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 pub(crate) const PUBLISHER: Address = Address::repeat_byte(1);
-/// An account without ether, whatever the view says.
+/// An account for which every mock endpoint reports a zero balance.
 pub(crate) const EMPTY: Address = address!("0x70997970C51812dc3A010C7d01b50e0d17dc79C8");
 pub(crate) const TRANSACTION: B256 = B256::repeat_byte(4);
-/// Every constant of the rollup: a slot of it is eleven days long.
+/// The value that the mock returns for every rollup constant. It makes a slot eleven days long.
 const CONSTANT: u64 = 1_000_000;
 
-/// What an endpoint shows of the publisher.
+/// The state of the publisher's account that a mock endpoint reports.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct View {
     pub(crate) count: u64,
@@ -23,7 +23,7 @@ pub(crate) struct View {
     pub(crate) balance: u64,
 }
 
-/// Starts one; returns its URL.
+/// Starts a mock endpoint and returns its URL.
 pub(crate) async fn endpoint(view: View) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -35,7 +35,7 @@ pub(crate) async fn endpoint(view: View) -> String {
     url
 }
 
-/// L1 as these endpoints show it.
+/// Connects an L1 client to the mock endpoints at `urls`.
 pub(crate) async fn l1(urls: &[&String]) -> L1 {
     let config = L1Config {
         rpc_urls: urls.iter().map(|url| url.parse().unwrap()).collect(),

@@ -1,45 +1,48 @@
-//! Fees of attempts at one nonce: each at least twice every earlier recorded one, so that the newest wins in any pool.
+//! Computes the fees of L1 attempts. Each attempt offers at least twice the fees of every earlier attempt at its nonce, so that
+//! the newest replaces the others in any transaction pool.
 
 use alloy::primitives::U256;
 use ollin_consensus::Fees;
 use ollin_planted::{Fault, planted};
 
-/// What L1 asks for at its head, wei per gas.
+/// The current gas prices at the L1 head, in wei per gas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Market {
-    /// Base fee of the head.
+    /// The base fee of the head block.
     pub base_fee_wei: u128,
-    /// Base fee for blobs.
+    /// The base fee for blob gas.
     pub blob_base_fee_wei: u128,
-    /// Tip that gets a transaction into the next blocks.
+    /// The priority fee needed for inclusion in the next few blocks.
     pub priority_fee_wei: u128,
 }
 
-/// A tip that alone is so many times all that L1 asks for a unit of gas is spent on a cancellation and not on a bundle: it uses a twentieth
-/// of the gas, and the bundle after it pays what L1 asks for.
+/// The ratio of priority fee to market price above which the nonce is spent on a cancellation instead of a bundle. A cancellation
+/// uses a twentieth of the gas, and the bundle can then use the next nonce at market price.
 const DEAR: u128 = 8;
 
 impl Market {
-    /// Whether earlier attempts have doubled the tip beyond all proportion.
+    /// Checks whether repeated doubling has pushed the priority fee in `fees` far above the market price.
     pub fn is_far_below(&self, fees: &Fees) -> bool {
         let asked = self.base_fee_wei.saturating_add(self.priority_fee_wei);
         fees.max_priority_fee_per_gas > asked.saturating_mul(DEAR)
     }
 }
 
-/// The most an operator pays, wei per gas.
+/// The operator's upper limits on L1 fees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FeeCaps {
-    /// `L1_GAS_PRICE_MAX`, 2,000 gwei by default.
+    /// The maximum fee per gas in wei, set by `L1_GAS_PRICE_MAX`. The default is 2,000 gwei.
     pub max_fee_wei: u128,
-    /// `L1_BLOB_FEE_PER_GAS_MAX`, 3,000 gwei by default.
+    /// The maximum fee per blob gas in wei, set by `L1_BLOB_FEE_PER_GAS_MAX`. The default is 3,000 gwei.
     pub max_blob_fee_wei: u128,
-    /// `OLLIN_L1_TX_FEE_CAP`: gas limit times price, in wei. Geth, Reth, Besu and Erigon refuse more than one ether by default.
+    /// The maximum of gas limit times gas price in wei, set by `OLLIN_L1_TX_FEE_CAP`. Geth, Reth, Besu and Erigon reject more
+    /// than one ether by default.
     pub transaction_wei: u128,
 }
 
 impl FeeCaps {
-    /// The caps of a cancellation. It must pay twice what no bundle may pay any more; at a fraction of a bundle's gas it still costs less.
+    /// Returns the caps for a cancellation, with the per-gas limits doubled. A cancellation must pay twice the fees of a bundle
+    /// that may already be at the cap. It still costs less, because it uses a fraction of the gas.
     pub fn of_cancellation(&self) -> Self {
         Self {
             max_fee_wei: self.max_fee_wei.saturating_mul(2),
@@ -50,7 +53,8 @@ impl FeeCaps {
 }
 
 impl FeeCaps {
-    /// The caps that leave an account able to pay: for blobs the price of the next block at most, and for gas what is left then.
+    /// Returns the caps lowered to what an account with `balance` can pay. The blob fee is capped at the highest price possible
+    /// in the next block, and the remaining balance caps the gas price.
     pub fn within(&self, balance: U256, market: &Market, gas: u64, gas_per_blob: u64, blobs: usize) -> Self {
         let max_blob_fee_wei = self.max_blob_fee_wei.min(market.blob_base_fee_wei.saturating_mul(9).div_ceil(8).max(1));
         let of_blobs = U256::from(gas_per_blob) * U256::from(blobs) * U256::from(max_blob_fee_wei);
@@ -65,23 +69,23 @@ impl Default for FeeCaps {
     }
 }
 
-/// The next attempt would cost more than the operator allows.
+/// An error reporting that the next attempt would cost more than the operator's fee cap allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a unit of {what} costs the next attempt {} gwei, {setting} allows {}", gwei(*needed_wei), gwei(*cap_wei))]
 pub struct AboveCap {
-    /// Which of the two caps.
+    /// The resource whose price is too high, either "gas" or "blob gas".
     pub what: &'static str,
-    /// What sets it.
+    /// The name of the setting that defines the cap.
     pub setting: &'static str,
-    /// What rule R20 or the market asks for.
+    /// The price per unit that the market or the fee doubling of rule R20 requires, in wei.
     pub needed_wei: u128,
-    /// The configured cap.
+    /// The configured cap per unit, in wei.
     pub cap_wei: u128,
 }
 
 const GWEI: u128 = 1_000_000_000;
 
-/// As operators set it: without zeros at the end.
+/// Formats `wei` as gwei without trailing zeros, the way operators write it in settings.
 fn gwei(wei: u128) -> String {
     let decimals = format!("{:09}", wei % GWEI);
     let decimals = decimals.trim_end_matches('0');
@@ -89,10 +93,12 @@ fn gwei(wei: u128) -> String {
     format!("{}{point}{decimals}", wei / GWEI)
 }
 
-/// [`next_fees`] for a transaction of so much gas. What no client takes must not be recorded: the attempt after it would have to pay twice as much.
+/// Computes [`next_fees`], and also applies the cap on the total fee of a transaction with `gas_limit`.
+///
+/// An attempt that L1 clients would reject must not be recorded, because the next attempt would have to pay twice as much.
 ///
 /// # Errors
-/// [`AboveCap`].
+/// [`AboveCap`] if the required fees exceed a cap.
 pub fn next_fees_for(gas_limit: u64, market: &Market, earlier: &[Fees], caps: &FeeCaps) -> Result<Fees, AboveCap> {
     next_fees(market, earlier, caps)?;
     let max_fee_wei = caps.max_fee_wei.min(caps.transaction_wei / u128::from(gas_limit.max(1)));
@@ -100,21 +106,23 @@ pub fn next_fees_for(gas_limit: u64, market: &Market, earlier: &[Fees], caps: &F
         .map_err(|above| AboveCap { setting: "OLLIN_L1_TX_FEE_CAP", ..above })
 }
 
-/// Fees of the next attempt at a nonce, given all earlier recorded ones there (none: the first attempt).
+/// Computes the fees of the next attempt at a nonce. `earlier` holds the fees of all attempts already recorded there, and is
+/// empty for the first attempt.
 ///
-/// A first attempt stands two doublings of L1's base fee (about six full blocks), as far as the cap allows; tips are raised by a fifth as
-/// the official node does. Source of the percentages: npm @aztec/ethereum 4.1.2, `src/l1_tx_utils/config.ts`.
+/// A first attempt can still pay after L1's base fee doubles (about six full blocks), as far as the cap allows. The priority fee
+/// is raised by a fifth, as in the official node. Source of the percentages: npm @aztec/ethereum 4.1.2,
+/// `src/l1_tx_utils/config.ts`.
 ///
 /// # Errors
-/// [`AboveCap`]: nothing may be recorded then.
+/// [`AboveCap`] if the required fees exceed a cap. No attempt may be recorded then.
 pub fn next_fees(market: &Market, earlier: &[Fees], caps: &FeeCaps) -> Result<Fees, AboveCap> {
-    // A tip gives way to the cap, as the official node's does.
+    // Lower the priority fee to fit under the cap, as the official node does.
     let tip = (market.priority_fee_wei.saturating_mul(6) / 5).min(caps.max_fee_wei.saturating_sub(market.base_fee_wei));
     let highest = |of: fn(&Fees) -> u128| {
         earlier.iter().map(of).max().unwrap_or(0).saturating_mul(if planted(Fault::FeesNotDoubled) { 1 } else { 2 })
     };
     let max_priority_fee_per_gas = tip.max(1).max(highest(|fees| fees.max_priority_fee_per_gas));
-    // What the market asks for now must be payable; only what is added in case it rises gives way to the cap.
+    // The current market price must always be payable. Only the headroom for a price rise is reduced to fit under the cap.
     let with_room = |now: u128, then: u128, cap: u128| then.min(cap).max(now);
     let at_base_fee_of = |base_fee: u128| base_fee.saturating_add(max_priority_fee_per_gas);
     let (now, then) = (at_base_fee_of(market.base_fee_wei), at_base_fee_of(market.base_fee_wei.saturating_mul(2)));

@@ -1,12 +1,13 @@
-//! Where the nonces of a publisher begin that the log does not know yet (rule R21).
+//! Determines the first nonce of a publisher account that the signing log does not know yet (rule R21).
 //!
-//! From then on they come from the log. A first one that was told too high would leave a gap behind which L1 mines nothing, ever; one that was
-//! told too low is spent by a stranger. So all endpoints that answer must say the same; one that is silent is not waited for.
+//! All later nonces come from the log. A first nonce that is too high would leave a gap that blocks every transaction forever. A
+//! first nonce that is too low has already been spent by another transaction. All endpoints that respond must therefore agree,
+//! and unresponsive endpoints are ignored.
 
 use alloy::primitives::Address;
 use ollin_l1::{EndpointAnswer, L1};
 
-/// Endpoints do not say the same, or say nothing.
+/// An error reporting that the L1 endpoints returned different transaction counts, or that none responded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the L1 endpoints do not agree on how many transactions publisher {publisher} has sent: {}", list(.told))]
 pub(crate) struct NotAgreed {

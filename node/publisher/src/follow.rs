@@ -1,37 +1,40 @@
-//! What became of a nonce that an attempt of ours had spent: a plain function over one look at L1 (rule R22).
+//! Determines whether a nonce spent by one of our attempts is final, not yet final, or unspent again after a reorg (rule R22). It
+//! is a pure function of one observation of L1.
 
 use ollin_consensus::MinedNonce;
 use ollin_protocol::units::L1BlockNumber;
 
-/// One look at L1, for one nonce.
+/// One observation of L1's state for a nonce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Look {
-    /// The block that holds the transaction; `None`: none does.
+    /// The block that contains our transaction, or `None` if no block does.
     pub block: Option<L1BlockNumber>,
-    /// Transactions of the publisher that are mined.
+    /// The number of the publisher's mined transactions.
     pub count: u64,
-    /// The newest final block.
+    /// The latest finalized L1 block.
     pub finalized: L1BlockNumber,
 }
 
-/// How the nonce stands.
+/// The status of a nonce that one of our attempts had spent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It is spent, and not for good yet.
+    /// The nonce is spent, but not in a finalized block yet.
     Spent,
-    /// It is spent for good, also if another transaction than the known one did it after a reorg.
+    /// The nonce is spent for good. After a reorg, a different transaction may have spent it.
     Final,
-    /// It is unspent: L1 took the transaction back.
+    /// The nonce is unspent again, because a reorg removed the transaction.
     Gone,
 }
 
-/// Whether there is more to learn of a nonce than the publisher's `count` tells. Of one that is spent there is not before its block is final:
-/// an L1 that does not finalize would be asked for hundreds of receipts, time and again.
+/// Checks whether a mined nonce's receipt needs to be fetched, given the publisher's transaction `count`.
+///
+/// While the nonce stays spent, this is unnecessary until its block is final. Otherwise an L1 that stops finalizing would be
+/// polled for hundreds of receipts again and again.
 pub fn is_to_be_looked_up(mined: &MinedNonce, count: u64, finalized: L1BlockNumber) -> bool {
     count <= mined.nonce || mined.at.l1_block <= finalized
 }
 
-/// Judges what `look` shows of `mined`.
+/// Returns the status of the `mined` nonce according to the observation `look`.
 pub fn follow(mined: &MinedNonce, look: &Look) -> Standing {
     let is_spent = look.count > mined.nonce;
     match look.block {

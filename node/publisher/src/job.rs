@@ -1,4 +1,4 @@
-//! What this process keeps about one slot's bundle while it publishes it. All of it can be made again from the log.
+//! Holds this process's in-memory state while it publishes one slot's bundle. A new leader can rebuild all of it from the log.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,28 +11,28 @@ use ollin_protocol::units::Slot;
 use crate::material::Material;
 use crate::report::{Obstacle, PublishHindrance, PublishReport};
 
-/// One slot's bundle on its way to L1.
+/// The state of publishing one slot's bundle to L1.
 pub(crate) struct Job {
     pub(crate) slot: Slot,
-    /// The account that sends it.
+    /// The L1 account that sends the transaction.
     pub(crate) publisher: Address,
     pub(crate) material: Material,
     /// The checkpoint's blobs.
     pub(crate) blobs: BlobTransactionSidecarVariant,
-    /// L1 time at which this process last sent an attempt, by nonce and number.
+    /// The L1 time at which this process last sent each attempt, keyed by nonce and attempt number.
     pub(crate) sent_at: BTreeMap<(u64, u32), u64>,
     rest: Option<Rest>,
-    /// Gas of the whole bundle as simulated on top of that L1 block.
+    /// The hash of the L1 block on which the bundle was last simulated, and the gas limit that resulted.
     pub(crate) gas_limit: Option<(B256, u64)>,
-    /// Bundles of this slot that were mined without the checkpoint being taken.
+    /// The number of this slot's transactions that were mined without the rollup accepting the checkpoint.
     pub(crate) reverted: u32,
-    /// Why it has not landed yet.
+    /// The reason why the checkpoint is not on L1 yet.
     obstacle: Obstacle,
 }
 
-/// What was known when nothing was left to be done.
+/// The state of L1 and the log when the job last had nothing to do. The job stays idle for a while unless either changes.
 struct Rest {
-    /// L1's head.
+    /// The hash of the L1 head.
     head: B256,
     state: PublisherState,
     since: Instant,
@@ -53,43 +53,44 @@ impl Job {
         }
     }
 
-    /// Notes that L1 or the log has to move before there is more to do: each look asks an endpoint, and may write to the log.
+    /// Marks the job as idle until L1 or the log changes. Polling without a change is wasteful, because each poll calls an L1
+    /// endpoint and may write to the log.
     pub(crate) fn rest(&mut self, head: B256, state: PublisherState) {
         self.rest = Some(Rest { head, state, since: Instant::now() });
     }
 
-    /// Whether it is too early for another look: neither has moved, and `pause` is not over.
+    /// Checks whether the job is still idle, meaning that neither L1 nor the log has changed and `pause` has not elapsed.
     pub(crate) fn rests(&self, head: B256, state: &PublisherState, pause: Duration) -> bool {
         self.rest.as_ref().is_some_and(|rest| rest.head == head && rest.state == *state && rest.since.elapsed() < pause)
     }
 
-    /// Notes why it has not landed yet, and logs it once.
+    /// Records why the checkpoint is not on L1 yet. A repeated reason is logged only once.
     pub(crate) fn hindered(&mut self, hindrance: PublishHindrance, reason: String) {
         if self.obstacle.note(hindrance, reason.clone()) {
             tracing::warn!(slot = %self.slot, publisher = %self.publisher, reason, "not published yet");
         }
     }
 
-    /// Notes that an attempt was sent at this L1 time; from here on it only has to be mined.
+    /// Records that an attempt was sent at L1 time `at`, and is now only waiting to be mined.
     pub(crate) fn sent(&mut self, nonce: u64, number: u32, at: u64) {
         self.sent_at.insert((nonce, number), at);
         let detail = format!("attempt {number} at nonce {nonce} was sent, and no block of the slot took it");
         self.obstacle.note(PublishHindrance::NotMined, detail);
     }
 
-    /// Notes why what was sent is not raised.
+    /// Records why an attempt that was sent but not mined is not being replaced with higher fees.
     pub(crate) fn not_raised(&mut self, reason: &str) {
         let detail = format!("what was sent was taken by no block of the slot, and is not raised: {reason}");
         self.hindered(PublishHindrance::NotMined, detail);
     }
 
-    /// Lets another account send it. What was sent by the one before is not this one's.
+    /// Switches the job to another publisher account, and forgets the send times of the previous account's attempts.
     pub(crate) fn hand_on(&mut self, publisher: Address) {
         self.publisher = publisher;
         self.sent_at.clear();
     }
 
-    /// The closing report of a missed slot.
+    /// Returns the final report for a slot whose checkpoint did not reach L1.
     pub(crate) fn missed(self) -> PublishReport {
         let (hindrance, detail) = self.obstacle.told();
         PublishReport { slot: self.slot, hindrance, detail }

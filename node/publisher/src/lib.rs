@@ -1,14 +1,22 @@
-//! The L1 side of a slot: takes the bundle that the log holds to the rollup, by recorded attempts only.
+//! Publishes a slot's claimed checkpoint to the rollup contract on L1. A transaction is sent only after its attempt has been
+//! recorded in the signing log.
 //!
-//! Driven by the log alone: whoever leads looks for the bound bundle of the slot of the next L1 block, resumes what was recorded
-//! for it and goes on. Nothing is handed over in memory, so a successor continues with the same transaction.
+//! The log alone drives the publisher, and nothing is handed over in memory. A new leader therefore continues with the same
+//! transaction.
 //!
-//! - [`fees`]: first fees, and those of the next attempt at a nonce (rule R20). Pure.
-//! - [`decide`]: the next action for a slot's bundle. Pure.
-//! - [`follow`]: whether what was mined is final, or gone. Pure.
-//! - [`origin`]: whether a mined transaction is a recorded attempt, where it cannot be signed again to know its hash. Pure.
-//! - `absence`, `first_nonce`: what only all endpoints of L1 together can say (rule R21).
-//! - [`Publisher`]: the loop that reads L1, records, signs, sends.
+//! A checkpoint reaches L1 in these steps:
+//!
+//! 1. On the leader, the [`Publisher`] loop finds the bound bundle for the slot of the next L1 block, along with any attempts
+//!    already recorded.
+//! 2. [`decide`] chooses the next action, such as recording a new attempt, resending or waiting.
+//! 3. [`fees`] computes the fees of a new attempt, at least doubling those of earlier attempts at the same nonce (rule R20).
+//! 4. The publisher records the attempt in the log, signs it and sends it.
+//! 5. Once the nonce is spent, the publisher looks up which attempt was mined. [`origin`] matches the mined transaction to an
+//!    attempt if the attempt can no longer be signed again to get its hash.
+//! 6. [`follow`] tracks the mined transaction until it is final or lost in a reorg.
+//!
+//! [`decide`], [`fees`], [`origin`] and [`follow`] are pure. The `absence` and `first_nonce` modules handle the facts on which
+//! all L1 endpoints must agree (rule R21).
 
 mod absence;
 pub mod decide;

@@ -1,4 +1,5 @@
-//! What turns a recorded attempt into its transaction, but for the blobs: all of it is made again from the log, by whoever leads.
+//! Defines the data, apart from the blobs, that is needed to turn a recorded attempt into an L1 transaction. Any leader can
+//! rebuild it from the log.
 
 use std::sync::Arc;
 
@@ -6,13 +7,13 @@ use ollin_guard::Duty;
 use ollin_protocol::payload::BundlePayload;
 use ollin_protocol::signature::Signature;
 
-/// The bundle of one slot with the proposer's signature over it.
+/// One slot's bundle, with the proposer's signature over it.
 #[derive(Clone)]
 pub(crate) struct Material {
-    /// The bundle's duty.
+    /// The duty under which the bundle was claimed.
     pub(crate) duty: Duty,
     /// The claimed bundle.
     pub(crate) bundle: Arc<BundlePayload>,
-    /// The proposer's signature over attestations and signers.
+    /// The proposer's signature over the bundle's attestations and signers.
     pub(crate) signature: Signature,
 }

@@ -1,14 +1,15 @@
-//! Whether a mined transaction is a recorded attempt, told by what both say of themselves.
+//! Matches a mined transaction to a recorded attempt by comparing their target, gas limit and fees.
 //!
-//! The usual way is by hash: an attempt is signed again, to the same bytes. What was closed, frozen or forgotten since is never
-//! signed again, not even to know its hash; and yet its nonce may be spent, and nothing else is sent until it is known by what.
+//! Normally an attempt is identified by its hash, which we get by signing it again. That is not allowed once its slot is closed,
+//! its attester is frozen or its records are dropped. Its nonce may still be spent, and the publisher sends nothing more until it
+//! knows which transaction spent it.
 
 use alloy::primitives::Address;
 use ollin_consensus::{AttemptContent, RecordedAttempt};
 use ollin_l1::SpentNonce;
 
-/// The recorded attempt that `spent` is, newest first: the same target, gas and fees at the publisher's own nonce. Each attempt at
-/// a nonce pays twice what the one before pays, so at most one fits.
+/// Returns the attempt in `open` with the same target, gas limit and fees as the mined transaction `spent`. At most one attempt
+/// can match, because each attempt at a nonce doubles the fees.
 pub fn of_attempts<'a>(open: &'a [RecordedAttempt], multicall: Address, spent: &SpentNonce) -> Option<&'a RecordedAttempt> {
     open.iter().rev().find(|attempt| {
         let request = &attempt.request;

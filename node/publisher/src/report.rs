@@ -1,46 +1,46 @@
-//! Why a claimed bundle did not land, for whoever records missed duties.
+//! Reports why a claimed bundle did not reach L1, for the recorder of missed duties.
 
 use ollin_protocol::units::Slot;
 
-/// A slot whose bundle was claimed and is not on L1.
+/// A report that a slot's bundle was claimed but is not on L1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishReport {
-    /// The slot.
+    /// The slot that the bundle belongs to.
     pub slot: Slot,
-    /// What kind of obstacle.
+    /// The category of the problem.
     pub hindrance: PublishHindrance,
-    /// The same in words, with its values.
+    /// A description of the problem for the operator, with the values involved.
     pub detail: String,
 }
 
-/// What kept a bundle from landing.
+/// The reason why a claimed bundle did not reach L1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishHindrance {
-    /// It was sent, and no block of the slot took it.
+    /// The transaction was sent, but no L1 block in the slot included it.
     NotMined,
-    /// L1 did not answer.
+    /// L1 did not respond.
     L1Down,
     /// L1's fees were above the configured caps.
     FeesAboveCap,
-    /// It failed in simulation, was mined without effect, or could not be sent.
+    /// The transaction failed in simulation, was mined without effect, or could not be sent.
     Failed,
-    /// No quorum answered, or this replica does not lead any more.
+    /// No quorum responded, or this replica is no longer the leader.
     NoQuorum,
-    /// The log refused.
+    /// The signing log refused the request.
     Refused,
-    /// A key failed.
+    /// A signer failed to sign.
     SignerFailed,
-    /// The slot was over.
+    /// The slot ended before the transaction could be sent.
     Late,
 }
 
-/// What keeps a slot's bundle from landing, as far as it is known.
+/// The latest known reason why a slot's bundle is not on L1 yet.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Obstacle(Option<(PublishHindrance, String)>);
 
 impl Obstacle {
-    /// Notes what stands in the way now; whether that is news. A later obstacle takes the place of an earlier one, save that the slot
-    /// is over: that follows from what came before, which is the one to know.
+    /// Records the current reason, and returns true if it has changed. A new reason replaces the previous reason, except that
+    /// `Late` never does, because the earlier problem is what caused the delay.
     pub(crate) fn note(&mut self, hindrance: PublishHindrance, detail: String) -> bool {
         if hindrance == PublishHindrance::Late && self.0.is_some() {
             return false;
@@ -51,7 +51,7 @@ impl Obstacle {
         news
     }
 
-    /// For the closing report of a missed slot.
+    /// Returns the reason for the final report of a missed slot. The default is that no attempt was mined.
     pub(crate) fn told(self) -> (PublishHindrance, String) {
         self.0.unwrap_or_else(|| (PublishHindrance::NotMined, "no attempt was mined in the slot".to_owned()))
     }

@@ -1,4 +1,5 @@
-//! Blobs as L1's pools take them: with commitments and proofs, in the form that the chain asks for.
+//! Builds the blob sidecar of an L1 transaction: the blobs with their KZG commitments and proofs, in the format that the chain
+//! requires.
 
 use alloy::consensus::BlobTransactionSidecar;
 use alloy::eips::eip4844::{Blob as WireBlob, Bytes48};
@@ -7,37 +8,39 @@ use ollin_protocol::blob::{self, BlobCommitment, BlobError, BlockEnd};
 use ollin_protocol::field::Fr;
 use ollin_protocol::payload::CheckpointPayload;
 
-/// Why no sidecar could be made.
+/// An error from building a blob sidecar.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SidecarError {
-    /// The effects of transactions are not in the log.
+    /// This replica has not executed the claimed blocks yet. The blobs contain the transactions' effects, which the log does not
+    /// store.
     #[error("the claimed block has not been executed here yet")]
     NotExecuted,
-    /// What was executed cannot be read.
+    /// The stored execution results cannot be read.
     #[error(transparent)]
     Store(#[from] ollin_archiver::ArchiverError),
-    /// L1 would refuse them, at our cost.
-    #[error("the blobs have the hash {found}, the claimed header says {claimed}")]
+    /// The blobs do not match the claimed header. L1 would reject them, and we would still pay for the transaction.
+    #[error("the blobs have the hash {found}, but the claimed header has {claimed}")]
     NotClaimed { found: Fr, claimed: Fr },
-    /// The header's values fit no blob.
+    /// The checkpoint's data cannot be encoded as blobs.
     #[error(transparent)]
     Blob(#[from] BlobError),
-    /// KZG failed.
+    /// A KZG commitment or proof could not be computed.
     #[error("no commitment or proof for a blob: {0}")]
     Kzg(String),
 }
 
-/// What is proven of a blob.
+/// The format of a blob's KZG proofs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Proofs {
-    /// The whole: one proof (EIP-4844).
+    /// One proof covers the whole blob (EIP-4844).
     OfBlob,
-    /// Each of its 128 cells (EIP-7594): what Ethereum asks for since Fusaka.
+    /// Each of the blob's 128 cells has its own proof (EIP-7594). Ethereum requires this since the Fusaka upgrade.
     OfCells,
 }
 
 impl Proofs {
-    /// What a chain's pools ask for. The development chain takes the shorter form; `None` for one that must be asked.
+    /// Returns the proof format that a known chain requires, or `None` if the chain must be queried. The development chain
+    /// accepts the shorter format.
     ///
     /// Source: npm @aztec/viem 2.38.2, `utils/blob/getBlobVersion.ts`.
     pub(crate) const fn of_chain(chain_id: u64) -> Option<Self> {
@@ -49,11 +52,13 @@ impl Proofs {
     }
 }
 
-/// The sidecar of a claimed checkpoint, from the fields that its execution has left; those of one empty block follow from its header. Takes
-/// tens of milliseconds a blob, with proofs of cells hundreds.
+/// Builds the sidecar of a claimed checkpoint from the blob fields stored by its execution. A checkpoint with a single empty
+/// block needs no `executed` fields, because they follow from its header.
+///
+/// This takes tens of milliseconds per blob, or hundreds with cell proofs.
 ///
 /// # Errors
-/// [`SidecarError`].
+/// [`SidecarError`] if the fields are missing, cannot be encoded, or do not match the claimed header.
 pub(crate) fn of_checkpoint(
     checkpoint: &CheckpointPayload,
     executed: Option<Vec<Fr>>,
@@ -82,7 +87,7 @@ fn of_blobs(blobs: Vec<WireBlob>, proofs: Proofs) -> Result<BlobTransactionSidec
     sidecar.map_err(|error| SidecarError::Kzg(error.to_string()))
 }
 
-/// One blob of zeros, for a cancellation.
+/// Returns a sidecar with one all-zero blob, for use in a cancellation.
 pub(crate) fn of_zeros(proofs: Proofs) -> BlobTransactionSidecarVariant {
     let point = Bytes48::from(*BlobCommitment::OF_ZEROS.as_bytes());
     let (blobs, commitments) = (vec![WireBlob::ZERO], vec![point]);

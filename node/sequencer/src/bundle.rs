@@ -1,4 +1,5 @@
-//! The bundle for L1: attestations of the committee, packed in its order, with the arguments of `propose`.
+//! Assembles the bundle for L1. It holds the committee's attestations, packed in committee order, and the other arguments of the
+//! rollup's `propose` call.
 
 use std::collections::BTreeMap;
 
@@ -11,48 +12,45 @@ use ollin_protocol::payload::BundlePayload;
 use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::SigningRoot;
 
-/// Most attesters that a message names as not heard.
+/// The maximum number of missing attesters that an error message lists.
 const NAMED_ABSENTEES: usize = 8;
 
-/// Why no bundle is made. A bad bundle once claimed is final, so everything is checked before the claim (rule R16).
+/// An error from assembling a bundle. A claimed bundle cannot be replaced, so everything is checked before the claim (rule R16).
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum BundleError {
-    /// Not enough attestations.
+    /// Too few committee members have attested.
     #[error("{have} of {needed} attestations of a committee of {committee}; not heard: {}", name_some(unheard))]
     Insufficient {
-        /// Valid ones of committee members.
+        /// The number of valid attestations from committee members.
         have: usize,
-        /// floor(2n/3) + 1.
+        /// The required number of attestations, which is floor(2n/3) + 1 for a committee of n.
         needed: usize,
-        /// n.
         committee: usize,
-        /// The members without a valid one.
+        /// The committee members without a valid attestation.
         unheard: Vec<Address>,
     },
-    /// The proposer's own attestation is missing: L1 refuses the checkpoint without it.
+    /// The proposer's own attestation is missing. L1 rejects a checkpoint without it.
     #[error("the proposer {proposer} has no attestation among those collected")]
-    ProposerMissing {
-        /// The slot's proposer.
-        proposer: Address,
-    },
+    ProposerMissing { proposer: Address },
 }
 
 /// The attestations of our own attesters to our checkpoint.
 #[derive(Debug)]
 pub(crate) struct OwnAttestations {
     pub(crate) proposer: Address,
-    /// The root under all of them.
+    /// The signing root that all of these attestations sign.
     pub(crate) root: SigningRoot,
     pub(crate) signatures: BTreeMap<Address, Signature>,
-    /// Why one is missing. Of several reasons it is one that may pass, because that decides whether to ask again.
+    /// The error that caused an attestation to be missing. If there were several, a temporary error is preferred, because it
+    /// means that signing should be retried.
     pub(crate) failure: Option<SignError>,
 }
 
 impl OwnAttestations {
-    /// Takes what there is of a batch. A signer that fails costs its own signature and no other's.
+    /// Collects the successful signatures from a batch. A failing signer loses only its own attestation.
     ///
     /// # Errors
-    /// The failure, if the proposer's own signature is missing.
+    /// The signing error, if the proposer's own signature is missing.
     pub(crate) fn gather(batch: Vec<Result<Signed, SignError>>, root: SigningRoot, proposer: Address) -> Result<Self, SignError> {
         let (mut signatures, mut failure) = (BTreeMap::new(), None);
         for one in batch {
@@ -68,12 +66,13 @@ impl OwnAttestations {
     }
 }
 
-/// Packs exactly the required number of attestations: the proposer's, our others, and then those `heard` in committee order.
+/// Packs exactly the required number of attestations into a bundle. It takes the proposer's first, then those of our other
+/// attesters, then the gossiped attestations in `heard` in committee order.
 ///
 /// A signature that does not recover to its attester is left out.
 ///
 /// # Errors
-/// [`BundleError`]; nothing is packed then.
+/// [`BundleError`] if the proposer's attestation is missing or there are too few attestations.
 ///
 /// Source: npm @aztec/sequencer-client 4.1.2, `src/sequencer/checkpoint_proposal_job.ts`.
 pub(crate) fn assemble(

@@ -1,4 +1,5 @@
-//! From our proposed checkpoint to the claim of its bundle: waits until two thirds of the committee and one more have attested.
+//! Collects attestations for our proposed checkpoint, and claims the bundle once more than two thirds of the committee have
+//! attested.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -15,14 +16,15 @@ use crate::bundle::{self, BundleError, OwnAttestations};
 use crate::outcome::{Pass, Retry};
 use crate::signing::{Signing, unsigned};
 
-/// A checkpoint of ours that is proposed and waits for attestations. It is not replicated: a successor proposes the same again.
+/// Our proposed checkpoint while it waits for attestations. This state is not replicated, so a new leader proposes the same
+/// checkpoint again.
 #[derive(Debug)]
 pub(crate) struct Collecting {
     blocks: Vec<BlockPayload>,
     proposal: Proposal,
     own: OwnAttestations,
     began: Instant,
-    /// The reason that the latest pass made no bundle.
+    /// The reason why the latest poll could not assemble a bundle.
     pub(crate) shortfall: Option<BundleError>,
 }
 
@@ -44,13 +46,13 @@ impl Collecting {
         self.own.proposer
     }
 
-    /// Claims the bundle if enough have attested. A pass that finds too few costs no claim and no call of L1.
+    /// Claims the bundle if there are enough attestations. With too few, it returns without writing to the log or calling L1.
     pub(crate) async fn pass(&mut self, signing: &Signing, view: &L1View, committee: &[Address]) -> Result<(), Pass> {
         let heard = signing.gossip.as_ref().map(|gossip| self.heard(gossip)).unwrap_or_default();
         let bundle =
             bundle::assemble(&self.proposal, committee, &self.own, &heard).map_err(|error| self.lacking(error, signing))?;
         if self.shortfall.is_some() {
-            // L1 may have moved during the wait, and a bundle once claimed is final (rule R16).
+            // Check L1's inputs again. They may have changed during the wait, and a claimed bundle cannot be replaced (rule R16).
             view.inputs(bundle.propose.header.slot, self.proposer()).await?.check(&self.blocks).map_err(Pass::concluded)?;
         }
         signing.claim_bundle(self.proposer(), bundle).await?;
@@ -58,7 +60,7 @@ impl Collecting {
         Ok(())
     }
 
-    /// Returns the attestations on the board that sign exactly our checkpoint.
+    /// Returns the gossiped attestations whose signing root matches our checkpoint.
     fn heard(&self, gossip: &Gossip) -> BTreeMap<Address, Signature> {
         let board = gossip.board();
         let board = board.borrow();
@@ -66,7 +68,8 @@ impl Collecting {
         ours.map(|(post, attestation)| (post.duty.attester, attestation.signature)).collect()
     }
 
-    /// Decides what follows a pass without a bundle. Without p2p no further attestation can come.
+    /// Decides whether to retry or give up after a bundle could not be assembled. Without p2p, no more attestations can arrive
+    /// from peers.
     fn lacking(&mut self, error: BundleError, signing: &Signing) -> Pass {
         let may_hear_more = signing.gossip.is_some() && matches!(error, BundleError::Insufficient { .. });
         match self.own.failure.take_if(|failure| failure.may_pass() || !may_hear_more) {

@@ -1,74 +1,75 @@
-//! Whether to start, finish or leave a slot: a plain function over what is known.
+//! Decides whether to start, finish or leave a slot. The decision is a pure function of the facts about the slot.
 
 use std::time::Duration;
 
 use ollin_protocol::units::Slot;
 
-/// What is known about the slot whose building time it is.
+/// The inputs for deciding what to do about the slot that is due to be built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlotFacts {
-    /// The slot.
+    /// The slot that is due to be built.
     pub slot: Slot,
-    /// Time since the slot's building time began (one L1 slot before the slot itself).
+    /// The time since the slot's build start, which is one L1 slot before the slot itself begins.
     pub elapsed: Duration,
-    /// Latest moment, on the same scale, at which a proposer may start.
+    /// The latest time at which a proposer may start, counted from the slot's build start.
     pub initialize_deadline: Duration,
-    /// The slot's end on the same scale: after it no L1 block can carry the checkpoint.
+    /// The end of the slot, counted from its build start. No later L1 block can include the checkpoint.
     pub slot_end: Duration,
-    /// The proposer of the slot is one of our attesters.
+    /// True if the slot's proposer is one of our attesters.
     pub ours: bool,
-    /// Enough transactions wait for a first block, or it needs none.
+    /// True if enough transactions are pending for a first block, or if an empty block is allowed.
     pub has_enough: bool,
-    /// The log binds a block or checkpoint proposal for the slot.
+    /// True if the log has bound a block or checkpoint proposal for the slot.
     pub claimed: bool,
-    /// The log binds the slot's bundle.
+    /// True if the log has bound the slot's bundle.
     pub bundle_claimed: bool,
-    /// Slot of the newest checkpoint on L1, if there is one.
+    /// The slot of the latest checkpoint on L1, if there is any.
     pub tip_slot: Option<Slot>,
-    /// The archiver has seen the last L1 block in which the slot before could still land.
+    /// True if the archiver has read the last L1 block that could contain the previous slot's checkpoint.
     pub synced: bool,
 }
 
-/// What to do about the slot now.
+/// The sequencer's next step for a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// Nothing is claimed and there is time: build and claim.
+    /// The sequencer starts building, because nothing is claimed yet and there is still time.
     Start,
-    /// The log holds a claim for the slot: go on from it, whoever made it.
+    /// The sequencer continues from the claims in the log, whichever leader made them.
     Finish,
-    /// Look again soon.
+    /// The sequencer checks again shortly.
     Wait(WaitReason),
-    /// Leave the slot for good.
+    /// The sequencer does no more work on this slot.
     Leave(LeaveReason),
 }
 
-/// Why to look again.
+/// The reason why the sequencer waits before working on a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WaitReason {
-    /// L1 is not read up to the start of the slot.
+    /// The archiver has not synced L1 up to the start of the slot.
     NotSynced,
-    /// Too few transactions wait, and more may come.
+    /// Too few transactions are pending, and more may arrive.
     Transactions,
 }
 
-/// Why a slot is left.
+/// The reason why the sequencer does no more work on a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LeaveReason {
-    /// Another proposer's slot.
+    /// The slot belongs to another proposer.
     NotOurs,
-    /// The bundle is claimed: the rest is the publisher's.
+    /// The bundle is claimed, so the publisher takes over.
     BundleClaimed,
-    /// L1 holds a checkpoint of this slot or a later one.
+    /// L1 already has a checkpoint for this slot or a later slot.
     Landed,
-    /// Nothing was claimed before the initialise deadline.
+    /// Nothing was claimed before the deadline for starting the slot.
     TooLateToStart,
     /// The slot is over.
     SlotOver,
-    /// Too few transactions came, and empty checkpoints are switched off.
+    /// Too few transactions arrived, and empty checkpoints are disabled.
     NothingToBuild,
 }
 
-/// Decides. For starting a slot the deadline in its facts binds; for finishing one that the log holds, only the slot's end does.
+/// Decides what to do about the slot. A new slot must be started before `initialize_deadline`. A slot with claims in the log may
+/// be finished until the slot ends.
 ///
 /// Source: npm @aztec/sequencer-client 4.1.2, `src/sequencer/{sequencer,timetable}.ts`.
 pub fn decide(facts: &SlotFacts) -> Decision {

@@ -1,15 +1,21 @@
-//! Proposer duty: from "a slot is ours" to "its bundle is claimed", through the signing log.
+//! Performs the proposer's duties in our slots: builds the blocks and the checkpoint, claims them in the signing log, signs them,
+//! and collects attestations.
 //!
-//! There is one path for a fresh slot and for one that a dead leader began. Each step asks the log first: a payload that is bound
-//! is re-executed and signed again (the same bytes), and only an unbound duty is built. What the log holds after the bundle's
-//! claim is the publisher's business.
+//! A fresh slot and a slot that a failed leader began take the same code path. Each step reads the log first. A bound payload is
+//! re-executed and signed again, giving the same bytes, and only an unbound duty is built anew.
 //!
-//! - [`decide`]: whether to start, finish or leave a slot. Pure.
-//! - [`bundle`]: admission of attestations and the bundle for L1. Pure.
-//! - [`Sequencer`]: the loop that reads L1, builds, claims and signs. Each signature goes to gossip at once.
-//! - `collect`: waits for the committee's attestations, and claims the bundle.
-//! - [`Readiness`]: has another replica execute what is about to be claimed.
-//! - [`Rehearsal`]: executes what another replica is about to claim, and shows what is claimed.
+//! On the leader, the [`Sequencer`] loop takes a slot through these steps:
+//!
+//! 1. [`decide`] determines whether to start, finish or leave the slot. It is pure.
+//! 2. The sequencer reads L1's inputs and builds the next block.
+//! 3. [`Readiness`] sends the block as a draft to the other full replicas. There, [`Rehearsal`] re-executes it, so that another
+//!    replica could finish the slot.
+//! 4. The sequencer claims the block, signs it, and gossips it immediately. Steps 2 to 4 repeat for each block, and end with the
+//!    checkpoint.
+//! 5. `collect` waits for the committee's attestations. [`bundle`], which is pure, validates them and packs them for L1.
+//! 6. The sequencer claims the bundle. The publisher then picks it up from the log.
+//!
+//! On every full replica, [`Rehearsal`] also makes the claimed blocks visible to wallets.
 
 pub mod bundle;
 mod collect;

@@ -1,4 +1,4 @@
-//! How a pass over a slot ends: for good, or to be tried again.
+//! Defines the ways in which a sequencer step can end: with a final outcome for the slot, or with a reason to retry.
 
 use ollin_builder::proposal::{AbandonReason, BuildError};
 use ollin_builder::{ExecutionError, Unavailable};
@@ -10,19 +10,19 @@ use ollin_l1::L1Error;
 use crate::bundle::BundleError;
 use crate::decide::LeaveReason;
 
-/// How a slot ended for this replica.
+/// The final outcome of a slot on this replica.
 #[derive(Debug, thiserror::Error)]
 pub enum SlotOutcome {
-    /// Everything that the publisher needs is in the log.
+    /// The bundle is claimed, so the log has everything that the publisher needs.
     #[error("bundle claimed")]
     BundleClaimed,
-    /// Left by [`crate::decide::decide`].
+    /// [`crate::decide::decide`] chose to do no more work on the slot.
     #[error("left: {0:?}")]
     Left(LeaveReason),
-    /// Given up although claimed: L1 moved under it, or its payload is not the one that execution gives.
+    /// The slot was given up after its claim, because L1's inputs changed or re-execution did not reproduce the payload.
     #[error("given up: {0}")]
     Abandoned(#[from] AbandonReason),
-    /// The log refuses, for good.
+    /// The log refused a claim, and a retry would not help.
     #[error("refused: {0}")]
     Refused(Refusal),
     /// Too few members of the committee have attested.
@@ -31,12 +31,12 @@ pub enum SlotOutcome {
     /// The checkpoint cannot be built.
     #[error("not built: {0}")]
     NotBuilt(#[from] BuildError),
-    /// A key of ours failed.
+    /// Signing with one of our keys failed.
     #[error("not signed: {0}")]
     NotSigned(#[from] SignError),
 }
 
-/// Why to try the same step again.
+/// A reason to retry the current sequencer step.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Retry {
     #[error(transparent)]
@@ -47,18 +47,19 @@ pub(crate) enum Retry {
     NextBlock,
     #[error("collecting: {0}")]
     Collecting(BundleError),
-    #[error("leadership is about to go over: the next leader begins the block")]
+    #[error("a hand-over is pending: the next leader begins the block")]
     HandingOver,
-    #[error("another payload is bound, and is adopted if it is one for this slot: {0}")]
+    #[error("another payload is bound, and will be adopted if it is valid for this slot: {0}")]
     Adopt(Box<Refusal>),
     #[error("not signed yet: {0}")]
     Signer(SignError),
-    #[error("the log has answered fewer claims than were asked")]
+    #[error("the log returned fewer results than claims were submitted")]
     Unanswered,
 }
 
 impl Retry {
-    /// Whether L1, a signer, the pool or the disk would only be asked the same again at once.
+    /// Checks whether the retry needs a backoff, because an immediate retry would only repeat the same failed request to L1, a
+    /// signer, the pool or the disk.
     pub(crate) const fn is_refusal(&self) -> bool {
         let Self::Unavailable(missing) = self else { return matches!(self, Self::Signer(_)) };
         !matches!(missing, Unavailable::NotSynced | Unavailable::Interrupted(_))
@@ -71,7 +72,7 @@ impl From<L1Error> for Retry {
     }
 }
 
-/// How one pass over a slot ended.
+/// The reason why a sequencer step stopped early. Either the step should be retried, or the slot has reached its final outcome.
 pub(crate) enum Pass {
     Again(Retry),
     Concluded(Box<SlotOutcome>),

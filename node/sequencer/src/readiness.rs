@@ -1,7 +1,7 @@
-//! Ready before risk (safety rule R17): before a block or a checkpoint is claimed, another full replica has executed its draft on its
-//! own view of L1, and could finish the slot.
+//! Has another full replica execute each block or checkpoint before the leader claims it (safety rule R17). That replica uses its
+//! own view of L1, so a matching result shows that it could finish the slot after a failover.
 //!
-//! Nothing is bound, signed or gossiped by this. The other end is [`crate::Rehearsal`].
+//! Sending a draft binds, signs and gossips nothing. The receiving side is [`crate::Rehearsal`].
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,65 +25,62 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-/// A proposer and a checkpoint of one block, which every release reads. Answered by a `Result<Ready, NotReady>`.
+/// Version 1 of the draft service, which every Ollin release understands. The request is a proposer and a single-block
+/// checkpoint, and the response is a `Result<Ready, NotReady>`.
 pub(crate) const DRAFTS: Service = Service { number: 4, version: 1, audience: Audience::FullMembers, queue: 4 };
-/// Any other [`Draft`], with the same answer. A leader sends one a block.
+/// Version 2 of the draft service, for any [`Draft`] that is not a single-block checkpoint. The response is the same as in
+/// version 1. A leader sends one draft per block.
 const BLOCK_DRAFTS: Service = Service { version: 2, ..DRAFTS };
 
-/// The latest slots whose protection is remembered.
+/// The number of recent slots whose protection status is kept.
 const SLOTS: usize = 32;
-/// Characters of another replica's reason that are kept.
+/// The maximum number of characters kept from another replica's error message.
 const REASON_CHARS: usize = 300;
 
 /// A block or a checkpoint that is about to be claimed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Draft {
-    /// The attester whose turn the slot is.
+    /// The slot's proposer.
     pub(crate) proposer: Address,
-    /// With the blocks before it: the replica that is asked may not have applied their claims yet.
+    /// The new payload together with all earlier blocks of the slot. The receiver may not have applied their claims yet.
     pub(crate) claims: Claims,
 }
 
-/// Why a replica could not finish the slot.
+/// A follower's response to a draft that it could not reproduce.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum NotReady {
-    /// It cannot execute the draft now.
+    /// The follower cannot execute the draft at the moment.
     #[error("it cannot tell yet: {reason}")]
-    Unable {
-        /// Why.
-        reason: String,
-    },
-    /// Executed on its view of L1, the draft does not come out as it was sent.
+    Unable { reason: String },
+    /// The follower executed the draft with its own view of L1, and the result did not match.
     #[error("it would give the slot up: {reason}")]
-    GivesUp {
-        /// Why.
-        reason: String,
-    },
+    GivesUp { reason: String },
 }
 
-/// Whether another replica could finish a slot at each of its claims.
+/// The failover protection of a slot, which depends on whether another replica executed each draft before it was claimed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protection {
-    /// One had executed every draft.
+    /// Every draft was reproduced by another replica before its claim.
     Ready,
-    /// For one of them none had in time.
+    /// The slot had at least one draft that no other replica reproduced in time.
     Unprotected,
 }
 
-/// Why one other replica protects nothing.
+/// The reason why one replica did not confirm a draft.
 #[derive(Debug, thiserror::Error)]
 enum Lack {
     #[error("replica {replica}: {reason}")]
     NotReady { replica: ReplicaId, reason: String },
-    #[error("replica {replica} comes to archive {archive} with {blobs} blobs")]
+    #[error("replica {replica} computed archive {archive} with {blobs} blobs")]
     Differs { replica: ReplicaId, archive: Fr, blobs: usize },
 }
 
-/// Nobody else could finish the slot: why not, for each that was asked.
+/// An error reporting that no other replica confirmed a draft, with the reason for each replica that received it.
 #[derive(Debug)]
 struct Unprotected(Vec<Lack>);
 
-/// Sends this replica's drafts, and knows what became of them. Clones are the same; the lock is held for one look-up or update.
+/// A handle that sends this replica's drafts to the other full replicas and tracks which slots were protected. Clones share the
+/// same state, whose lock is held only for a single lookup or update.
 #[derive(Clone)]
 pub struct Readiness {
     log: SigningLog,
@@ -92,7 +89,7 @@ pub struct Readiness {
 }
 
 impl Draft {
-    /// `None` for what the protocol could not carry.
+    /// Decodes a draft of either version. Returns `None` if it is malformed or exceeds the protocol's limits.
     pub(crate) fn decode(message: &[u8]) -> Option<Self> {
         let single = |(proposer, checkpoint): (Address, CheckpointPayload)| Self { proposer, claims: Claims::single(checkpoint) };
         let draft = DRAFTS.decode(message).map(single).or_else(|| BLOCK_DRAFTS.decode(message))?;
@@ -111,7 +108,7 @@ impl Draft {
 }
 
 impl Readiness {
-    /// With the drafts of other replicas from now on.
+    /// Opens the draft service. Returns the sending handle, and the queue of drafts that other replicas send from now on.
     pub fn open(log: SigningLog) -> (Self, mpsc::Receiver<Question>) {
         let (link, drafts) = log.link(DRAFTS);
         (Self { log, link, slots: Arc::default() }, drafts)
@@ -131,13 +128,15 @@ impl Readiness {
         }
     }
 
-    /// How this process began a slot, if it was one of the latest that it did.
+    /// Returns the protection status of `slot`, if it is among the recent slots for which this process sent drafts.
     pub fn protection(&self, slot: Slot) -> Option<Protection> {
         self.slots.lock().get(&slot).copied()
     }
 
-    /// Has the other full replicas execute a draft, until one comes to `own`, what this replica came to, and for `wait` at most. The
-    /// draft may be claimed then, whatever the outcome: see [`Self::protection`]. Tells who was ready.
+    /// Sends `draft` to the other full replicas, and waits up to `wait` for a result that matches `own`. Returns the first
+    /// replica that matched.
+    ///
+    /// The draft may be claimed afterwards even if none matched. [`Self::protection`] then reports the slot as unprotected.
     pub(crate) async fn make_ready(&self, draft: &Draft, own: &Ready, wait: Duration) -> Option<ReplicaId> {
         let slot = own.slot;
         if planted(Fault::ReadyNotAwaited) {
@@ -160,7 +159,7 @@ impl Readiness {
         ready.ok()
     }
 
-    /// The first other replica that comes to the same.
+    /// Returns the first other replica whose result for `draft` matches `own`.
     async fn first_ready(&self, draft: &Draft, own: &Ready, wait: Duration) -> Result<ReplicaId, Unprotected> {
         let message = draft.encode();
         let mut asked: FuturesUnordered<_> =
@@ -188,12 +187,13 @@ impl Readiness {
         Ok((replica, answer.map_err(|refusal| lack(&refusal))?))
     }
 
-    /// The round trip to the farthest replica that is asked.
+    /// Returns the round-trip time to the farthest replica that receives drafts.
     pub(crate) fn round_trip(&self) -> Duration {
         self.successors().filter_map(|member| member.round_trip).max().unwrap_or_default()
     }
 
-    /// Who could finish a slot that is begun here: a witness executes nothing, and one that is down would only be waited for.
+    /// Returns the members that could finish a slot after a failover, which are the full voters that respond. Witnesses execute
+    /// nothing, and waiting for a replica that is down would only waste time.
     fn successors(&self) -> impl Iterator<Item = MemberView> {
         let members = self.log.leadership().members().into_iter();
         members.filter(|member| member.voter && member.kind == MemberKind::Full && member.answers())

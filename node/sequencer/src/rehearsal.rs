@@ -1,5 +1,5 @@
-//! Executing what another replica is about to claim (rule R17), by the very code that executes it once it is claimed (rule R16), and
-//! showing what is claimed.
+//! Executes the leader's drafts before they are claimed (rule R17), with the same code that a successor uses for claimed blocks
+//! (rule R16). This module also makes claimed blocks visible to wallets.
 
 use std::time::Duration;
 
@@ -20,22 +20,23 @@ use crate::outcome::Pass;
 use crate::readiness::{DRAFTS, Draft, NotReady};
 use crate::release::has_earlier_release;
 
-/// How long a replica may take to read L1 as far as the leader has.
+/// The time allowed for a follower to sync L1 as far as the leader has.
 const READ: Duration = Duration::from_millis(250);
-/// And to execute a checkpoint without transactions.
+/// The time allowed for a follower to execute a checkpoint without transactions.
 const EXECUTE: Duration = Duration::from_millis(200);
-/// Pause between looks at an L1 that is behind.
+/// The interval between polls of L1 while this replica is behind the leader.
 const LOOK: Duration = Duration::from_millis(50);
-/// The most that a leader waits, however far away the others are.
+/// The upper limit on a leader's wait for a follower's response to a draft, however long the round trip is.
 const PATIENCE: Duration = Duration::from_millis(600);
 
-/// How long a leader waits for another replica to be ready. Where L1 blocks come fast, at most for half of one.
+/// Returns how long a leader waits for another replica to confirm a draft. The wait never exceeds half an L1 slot, which matters
+/// on chains with fast blocks.
 pub(crate) fn patience(schedule: &Schedule, round_trip: Duration) -> Duration {
     let half_l1_slot = Duration::from_millis(schedule.ethereum_slot_duration.saturating_mul(500));
     (READ + EXECUTE).saturating_add(round_trip.saturating_mul(2)).min(PATIENCE).min(half_l1_slot)
 }
 
-/// Executes the leader's drafts on this replica's own view of L1. Nothing is claimed or signed.
+/// A task that executes the leader's drafts with this replica's own view of L1. It claims and signs nothing.
 pub struct Rehearsal {
     drafts: mpsc::Receiver<Question>,
     log: SigningLog,
@@ -44,12 +45,12 @@ pub struct Rehearsal {
 }
 
 impl Rehearsal {
-    /// Takes the drafts of [`crate::Readiness::open`]; [`Self::run`] executes them.
+    /// Creates the task from the queue of drafts that [`crate::Readiness::open`] returns. [`Self::run`] executes them.
     pub fn new(drafts: mpsc::Receiver<Question>, log: SigningLog, l1: L1, executor: Executor) -> Self {
         Self { drafts, log, view: L1View { l1, archiver: executor.archiver().clone() }, executor }
     }
 
-    /// Works until `shutdown`.
+    /// Executes drafts and follows claimed blocks until `shutdown` is cancelled.
     pub async fn run(self, shutdown: CancellationToken) {
         let Self { drafts, log, view, executor } = self;
         tokio::select! {
@@ -64,17 +65,20 @@ async fn answer_drafts(mut drafts: mpsc::Receiver<Question>, view: &L1View, exec
     while let Some(Question { bytes, mut reply, .. }) = drafts.recv().await {
         let Some(draft) = Draft::decode(&bytes) else { continue };
         tokio::select! {
-            // The leader has gone on without this replica.
+            // Stop executing, because the leader is no longer waiting for this response.
             () = reply.closed() => {}
             answer = rehearse(view, executor, draft) => drop(reply.send(DRAFTS.encode(&answer))),
         }
     }
 }
 
-/// Shows every block whose claim is applied here, and first executes one that was claimed without this replica: the leader waits for one
-/// follower, and either may succeed it, also when nothing is left to do but to publish the blobs.
+/// Makes blocks visible to wallets as their claims are applied on this replica.
 ///
-/// Blocks without transactions are not shown. A wallet would anchor in them, gain nothing, and lose its transaction with their slot.
+/// A block that this replica did not rehearse is executed first. The leader waits for only one follower, but any follower may
+/// succeed it and would need the results, if only to publish the blobs.
+///
+/// Blocks without transactions are not made visible. A wallet would gain nothing by basing a transaction on such a block, and
+/// would lose that transaction if the slot were missed.
 async fn follow_claims(log: &SigningLog, view: &L1View, executor: &Executor) {
     let (mut applied, mut seen, mut done) = (log.applied(), view.archiver.view(), Claims::default());
     loop {
@@ -96,7 +100,7 @@ async fn follow_claims(log: &SigningLog, view: &L1View, executor: &Executor) {
                 && !has_earlier_release(log)
                 && let Err(error) = executor.show(&done.blocks).await
             {
-                tracing::debug!(%error, "claimed blocks are not shown");
+                tracing::debug!(%error, "cannot make claimed blocks visible to wallets");
             }
         }
         tokio::select! {
@@ -118,14 +122,15 @@ fn is_executed(executor: &Executor, claims: &Claims) -> bool {
         && claims.checkpoint.as_ref().is_none_or(|closed| has_blobs(&closed.header))
 }
 
-/// What this replica would do as successor.
+/// Re-executes a draft exactly as this replica would after taking over as leader, and returns the response for the leader.
 async fn rehearse(view: &L1View, executor: &Executor, Draft { proposer, claims }: Draft) -> Result<Ready, NotReady> {
     let slot = claims.blocks.first().map(|first| first.header.global_variables.slot).unwrap_or_default();
     let repeated = async { executor.repeat(claims, inputs(view, slot, proposer).await?, Author::Ours).await };
     readiness(repeated.await).inspect_err(|refusal| tracing::debug!(%slot, %refusal, "not ready to finish the leader's slot"))
 }
 
-/// The leader has seen the L1 block that this replica may still wait for: it looks at once.
+/// Reads L1's inputs for a draft, retrying briefly. The leader may have seen an L1 block that this replica has not, so each retry
+/// makes the archiver poll L1 immediately.
 async fn inputs(view: &L1View, slot: Slot, proposer: Address) -> Result<L1Inputs, Unavailable> {
     let deadline = Instant::now() + READ;
     let mut seen = view.archiver.view();
@@ -136,7 +141,7 @@ async fn inputs(view: &L1View, slot: Slot, proposer: Address) -> Result<L1Inputs
             return read;
         }
         view.archiver.look_now();
-        // Whether something new was read or not: the next look tells.
+        // A timeout is not an error here. The next iteration checks the archiver again either way.
         let _ = timeout(LOOK, seen.changed()).await;
     }
 }

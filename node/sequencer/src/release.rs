@@ -1,9 +1,12 @@
-//! What waits until every replica has been exchanged for a release that knows blocks before their checkpoint.
+//! Detects a rolling upgrade from a release that cannot handle blocks proposed before their checkpoint. That feature stays off
+//! until every full replica is upgraded.
 
 use ollin_consensus::{MemberKind, RulesVersion, SigningLog};
 
-/// Whether a full replica runs an earlier release. As successor it would claim a checkpoint of its own over a block that is bound, and
-/// as follower it refuses transactions that have read a proposed block. The releases that know neither lack these rules too.
+/// Checks whether any full replica runs a release that cannot handle blocks proposed before their checkpoint.
+///
+/// As successor, such a replica would claim its own checkpoint over a bound block. As follower, it would refuse transactions that
+/// depend on a proposed block. These releases are recognized by their lack of the `DROP_IN` rules version.
 pub(crate) fn has_earlier_release(log: &SigningLog) -> bool {
     let full = log.leadership().members().into_iter().filter(|member| member.kind == MemberKind::Full);
     full.filter_map(|member| member.program).any(|program| !program.rules.includes(RulesVersion::DROP_IN))

@@ -1,4 +1,4 @@
-//! What keeps a slot from being finished, for whoever records missed duties.
+//! Reports the problems that keep the sequencer from finishing a slot, for the recorder of missed duties.
 
 use ollin_builder::Unavailable;
 use ollin_consensus::ClaimError;
@@ -8,50 +8,50 @@ use ollin_protocol::units::Slot;
 use crate::decide::LeaveReason;
 use crate::outcome::{Retry, SlotOutcome};
 
-/// One obstacle in one slot. A later report of the same slot takes the place of an earlier one.
+/// A report of one problem in one slot. A later report for the same slot replaces it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotReport {
-    /// The slot.
+    /// The slot in which the problem occurred.
     pub slot: Slot,
-    /// What kind of obstacle.
+    /// The category of the problem.
     pub hindrance: Hindrance,
-    /// The same in words, with its values.
+    /// A description of the problem for the operator, with the values involved.
     pub detail: String,
 }
 
-/// What kept a slot from being finished.
+/// The reason why the sequencer could not finish a slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Hindrance {
-    /// L1 was not read up to the slot.
+    /// The archiver had not synced L1 up to the slot.
     L1Behind,
-    /// L1 did not answer.
+    /// L1 did not respond.
     L1Down,
-    /// The contract takes no proposal for the slot.
+    /// The rollup contract would not accept a proposal for the slot.
     NotProposable,
-    /// Leadership is being handed over: nothing new is begun here.
+    /// A hand-over was pending, so this replica started no new block.
     HandingOver,
-    /// No quorum answered a claim, or this replica does not lead any more.
+    /// No quorum responded to a claim, or this replica is no longer the leader.
     NoQuorum,
-    /// This replica stopped granting.
+    /// This replica halted and stopped issuing grants.
     Halted,
     /// The log refused a claim.
     Refused(Refusal),
-    /// The deadline to start, or the slot, was over.
+    /// The deadline for starting the slot passed, or the slot ended.
     Late,
-    /// Empty checkpoints are switched off.
+    /// Too few transactions were pending, and empty checkpoints are disabled.
     NothingToBuild,
     /// The checkpoint could not be built or claimed.
     NotBuilt,
-    /// L1 moved under what was claimed.
+    /// L1's inputs changed after the claim.
     InputChanged,
-    /// Fewer attestations than L1 asks for.
+    /// The checkpoint got fewer attestations than L1 requires.
     TooFewAttestations,
-    /// A key failed.
+    /// A signer failed to sign.
     SignerFailed,
 }
 
 impl SlotReport {
-    /// An obstacle that may go away; `None` for a step that is merely taken again.
+    /// Creates a report for a temporary problem. Returns `None` if the retry is routine and indicates no problem.
     pub(crate) fn waiting(slot: Slot, retry: &Retry) -> Option<Self> {
         let hindrance = match retry {
             Retry::Unavailable(Unavailable::NotSynced | Unavailable::Archiver(_)) => Hindrance::L1Behind,
@@ -66,7 +66,8 @@ impl SlotReport {
                 Hindrance::NotBuilt
             }
             Retry::Unavailable(Unavailable::TooFewTransactions) => Hindrance::NothingToBuild,
-            // Adopted, it is a step that is merely taken again; if it cannot be, this is what the slot was lost for.
+            // If the bound payload can be adopted, the retry is routine. If not, this conflict is the reason why the slot is
+            // missed.
             Retry::Adopt(conflict) => Hindrance::Refused(Refusal::clone(conflict)),
             Retry::Signer(_) => Hindrance::SignerFailed,
             Retry::Unanswered | Retry::NextBlock => return None,
@@ -74,7 +75,8 @@ impl SlotReport {
         Some(Self { slot, hindrance, detail: retry.to_string() })
     }
 
-    /// Why a slot was given up; `None` if it was not ours, or is in the publisher's hands.
+    /// Creates a report for a slot that was given up. Returns `None` if the slot was not ours, or if its checkpoint is with the
+    /// publisher or on L1.
     pub(crate) fn concluded(slot: Slot, outcome: &SlotOutcome) -> Option<Self> {
         let hindrance = match outcome {
             SlotOutcome::BundleClaimed

@@ -1,4 +1,5 @@
-//! The loop that works slots: reads L1 and the log, decides, claims, signs.
+//! Runs the sequencer's main loop, which reads L1 and the signing log, decides what to do in the current slot, and builds, claims
+//! and signs its payloads.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,25 +33,26 @@ use crate::release::has_earlier_release;
 use crate::report::SlotReport;
 use crate::signing::Signing;
 
-/// Pause between looks at a slot when nothing else wakes the loop.
+/// The interval at which the loop checks the slot when no event wakes it.
 const TICK: Duration = Duration::from_millis(50);
-/// Pause after a step that somebody else refused, L1 or a remote signer, unless something has moved.
+/// The backoff after a step failed at L1, a remote signer, the pool or the disk. New data from the archiver or a change of role
+/// ends it early.
 const REFUSED: Duration = Duration::from_millis(300);
-/// Longest time of one attempt to fetch a claimed block's transactions from peers.
+/// The timeout for one attempt to fetch a claimed block's transactions from peers.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What the sequencer needs to know besides L1 and the log.
+/// The sequencer's settings.
 #[derive(Clone, Debug)]
 pub struct SequencerConfig {
-    /// Official deadlines within a slot.
+    /// The official deadlines within a slot.
     pub timetable: Timetable,
-    /// How blocks are filled.
+    /// The limits for filling blocks.
     pub policy: BlockPolicy,
-    /// How long one claim may take before its outcome counts as unknown.
+    /// The timeout after which a claim's outcome counts as unknown.
     pub claim_timeout: Duration,
 }
 
-/// Works the slots of our attesters while this replica is active.
+/// The task that proposes blocks and checkpoints in our attesters' slots while this replica is the active leader.
 pub struct Sequencer {
     signing: Signing,
     view: L1View,
@@ -59,29 +61,29 @@ pub struct Sequencer {
     config: SequencerConfig,
     schedule: Schedule,
     reports: mpsc::Sender<SlotReport>,
-    /// The last block that was built here was left unclaimed.
+    /// True if the last block that this replica built was discarded unclaimed, because no follower confirmed it in time.
     has_left_block: bool,
     turn: Option<Turn>,
     work: Work,
 }
 
-/// What this process has done in one slot. A successor needs none of it.
+/// This process's progress in one slot. It is not replicated, and a new leader rebuilds what it needs from the log.
 #[derive(Debug, Default)]
 struct Work {
     slot: Slot,
-    /// If its outcome is unknown, the same root must be claimed again, never another one.
+    /// The last claim that this process submitted. While its outcome is unknown, only the same root may be claimed again.
     asked: Option<Asked>,
-    /// Blocks that were signed here, from the first on.
+    /// The number of the slot's blocks that this process has signed, counted from the first.
     signed: usize,
-    /// Sub-slots before this one get no further block.
+    /// The first sub-slot in which another block may still be built.
     first_free: u64,
-    /// The slot has one block, whatever is configured.
+    /// True if the slot is limited to one block regardless of the settings, because a replica still runs an older release.
     is_single: bool,
-    /// The checkpoint, from its proposal until the claim of its bundle.
+    /// The proposed checkpoint, kept from its proposal until its bundle is claimed.
     collecting: Option<Collecting>,
 }
 
-/// Whose turn a slot is.
+/// The committee and proposer of one slot.
 #[derive(Clone, Debug)]
 struct Turn {
     slot: Slot,
@@ -90,7 +92,7 @@ struct Turn {
 }
 
 impl Sequencer {
-    /// Wires a sequencer; [`Self::run`] starts it. What keeps a slot from being finished is told to `reports`.
+    /// Creates a sequencer, which [`Self::run`] starts. Problems that keep a slot from being finished are sent to `reports`.
     pub fn new(
         log: SigningLog,
         keystore: Arc<Keystore>,
@@ -115,14 +117,15 @@ impl Sequencer {
         }
     }
 
-    /// Has the sequencer gossip its proposals, and collect the attestations of the rest of the committee.
+    /// Makes the sequencer gossip its proposals and collect attestations from the rest of the committee.
     #[must_use]
     pub fn with_gossip(mut self, gossip: Option<Gossip>) -> Self {
         self.signing.gossip = gossip;
         self
     }
 
-    /// Works until `shutdown`. A step that was begun ends by itself: every wait in it has a deadline.
+    /// Runs the sequencer until `shutdown` is cancelled. A step in progress is not interrupted, but it ends soon because every
+    /// wait in it has a deadline.
     pub async fn run(mut self, horizon: Horizon, shutdown: CancellationToken) {
         let mut role = self.signing.attester.log.role();
         let mut view = self.view.archiver.view();
@@ -138,7 +141,7 @@ impl Sequencer {
                 _ = tick.tick() => {}
                 () = board_changed(&mut board), if self.work.collecting.is_some() => {}
                 changed = view.changed() => if changed.is_err() { return } else { refused = None },
-                // A slot that was left may be ours to finish in another term.
+                // Reconsider the slot after a change of role. A slot that was given up may be ours to finish in a new term.
                 changed = role.changed() => if changed.is_err() { return } else { (concluded, refused) = (None, None) },
             }
             if !matches!(*role.borrow(), Role::Active { .. }) {
@@ -148,7 +151,7 @@ impl Sequencer {
             if concluded == Some(slot) || refused.is_some_and(|at| at.elapsed() < REFUSED) {
                 continue;
             }
-            // The slot may have begun since the clock's last tick.
+            // Update the horizon now, because the slot may have begun since its last periodic update.
             horizon.advance();
             let outcome = match self.work(slot).await {
                 Ok(outcome) => outcome,
@@ -170,12 +173,13 @@ impl Sequencer {
         }
     }
 
-    /// A report that finds no room is lost: the record of missed duties then says less.
+    /// Sends a report to the recorder of missed duties. If the channel is full the report is dropped, which only makes the
+    /// recorded reason less precise.
     fn tell(&self, report: Option<SlotReport>) {
         if let Some(report) = report
             && let Err(error) = self.reports.try_send(report)
         {
-            tracing::debug!(%error, "a report about a slot is lost");
+            tracing::debug!(%error, "dropped a report for the record of missed duties");
         }
     }
 
@@ -197,7 +201,7 @@ impl Sequencer {
         }
     }
 
-    /// Gives up a checkpoint that has not got its attestations before its slot's last L1 block. Its claim stays.
+    /// Gives up a checkpoint that did not get enough attestations before its slot's last L1 block. Its claim stays in the log.
     fn end_collecting(&mut self) {
         let (slot, Some(collecting)) = (self.work.slot, self.work.collecting.take()) else { return };
         let is_finished = self.signing.is_bound(collecting.proposer(), slot, DutyKind::AttestationsAndSigners);
@@ -208,7 +212,8 @@ impl Sequencer {
         }
     }
 
-    /// Committee and proposer, asked once a slot and not before L1 is read up to it: earlier the seed may still change.
+    /// Returns the slot's committee and proposer, which are fetched once per slot. It requires L1 to be synced up to the slot,
+    /// because until then the seed that selects them may still change.
     async fn turn(&mut self, slot: Slot) -> Result<Turn, Pass> {
         if let Some(known) = self.turn.as_ref().filter(|turn| turn.slot == slot) {
             return Ok(known.clone());
@@ -225,7 +230,8 @@ impl Sequencer {
     fn facts(&self, slot: Slot, ours: Option<Address>) -> SlotFacts {
         let (view, nothing) = (self.view.archiver.view().borrow().clone(), Claims::default());
         let bound = |kind| ours.is_some_and(|attester| self.signing.is_bound(attester, slot, kind));
-        // By the last sub-slot's needs: until then a slot that lacks transactions only waits.
+        // Use the last sub-slot's minimum number of transactions. Before that sub-slot, a lack of transactions only means
+        // waiting.
         let last_chance = self.budget(&nothing, SubSlot::latest(&self.timetable()));
         SlotFacts {
             slot,
@@ -241,28 +247,30 @@ impl Sequencer {
         }
     }
 
-    /// Proposes what is left to propose, and then claims the bundle if enough have attested.
+    /// Proposes the slot's remaining blocks and checkpoint, then claims the bundle if there are enough attestations.
     async fn step(&mut self, proposer: Address, committee: &[Address]) -> Result<SlotOutcome, Pass> {
         let mut collecting = match self.work.collecting.take() {
             Some(collecting) => collecting,
             None => self.propose(proposer, committee).await?,
         };
         let passed = collecting.pass(&self.signing, &self.view, committee).await;
-        // After a signer's failure everything is signed again. After any other obstacle the collecting goes on.
+        // Keep the collector for the next try, unless a signer failed. In that case the next try signs everything again.
         if matches!(&passed, Err(Pass::Again(retry)) if !matches!(retry, Retry::Signer(_))) {
             self.work.collecting = Some(collecting);
         }
         passed.map(|()| SlotOutcome::BundleClaimed)
     }
 
-    /// From wherever the log is to the signature of one more block, or to the proposal of the checkpoint.
+    /// Continues the slot from the state in the log. It either signs one more block and returns `Retry::NextBlock`, or proposes
+    /// the checkpoint and returns its attestation collector.
     async fn propose(&mut self, proposer: Address, committee: &[Address]) -> Result<Collecting, Pass> {
         let slot = self.work.slot;
         let bound = self.bound(proposer).ok_or_else(|| Pass::concluded(SlotOutcome::Left(LeaveReason::Landed)))?;
         let claims = bound.clone().or_asked(self.work.asked.as_ref());
         let is_signed = claims.checkpoint.is_none() && claims.blocks.len() <= self.work.signed;
         let executed = if is_signed { self.extend(proposer, &claims).await? } else { self.resume(proposer, &claims).await? };
-        // Executing takes seconds, in which another replica may have led and gone on.
+        // Start over if the log has changed. Execution takes seconds, in which another replica may have become leader and claimed
+        // more.
         if self.bound(proposer).as_ref() != Some(&bound) {
             return Err(Retry::NextBlock.into());
         }
@@ -272,7 +280,7 @@ impl Sequencer {
         if bound.is_empty() {
             failpoint::reach("before-first-claim", slot).await;
         }
-        // One after the other: none is claimed while the claim of the one before is unknown (rule R14).
+        // Claim the blocks one at a time. No block may be claimed while the outcome of the previous claim is unknown (rule R14).
         for block in executed.claims.blocks.iter().skip(self.work.signed) {
             if !block.is_last || executed.proposal.is_none() {
                 self.signing.propose_block(proposer, block).await?;
@@ -283,8 +291,8 @@ impl Sequencer {
         Collecting::begin(&self.signing, (proposer, committee), executed.claims.blocks, proposal).await
     }
 
-    /// Executes what is claimed, or may be, before it is signed (rule R16). If the bodies of a block are not to be had by the official
-    /// deadline for beginning, the checkpoint ends before that block.
+    /// Re-executes payloads that are claimed, or may be, before they are signed (rule R16). If a block's transactions are still
+    /// unavailable at the official deadline for starting a slot, the checkpoint is closed before that block.
     async fn resume(&self, proposer: Address, claims: &Claims) -> Result<Executed, Pass> {
         let inputs = self.view.inputs(self.work.slot, proposer).await?;
         let repeat = async || self.executor.repeat(claims.clone(), inputs.clone(), Author::Ours).await;
@@ -303,8 +311,10 @@ impl Sequencer {
         self.close(proposer, &claims.blocks[..held], inputs).await
     }
 
-    /// Asks peers for the transactions of claimed blocks, and tells whether all have come. Validators that have executed a block would
-    /// refuse a checkpoint that ends before it.
+    /// Fetches the transactions of claimed blocks from peers, and returns true if all arrived in time.
+    ///
+    /// This is better than dropping a block, because validators that have executed it would reject a checkpoint that ends before
+    /// it.
     async fn fetch_from_peers(&self, claims: &Claims) -> bool {
         let Some(gossip) = &self.signing.gossip else { return false };
         let lacking = claims.blocks.iter().skip(self.executor.held(&claims.blocks));
@@ -312,13 +322,13 @@ impl Sequencer {
         tokio::time::timeout(FETCH_TIMEOUT, fetched).await.is_ok()
     }
 
-    /// The next block, or the checkpoint once no sub-slot is left.
+    /// Builds the slot's next block, or closes the checkpoint if no sub-slot is left.
     async fn extend(&mut self, proposer: Address, earlier: &Claims) -> Result<Executed, Pass> {
         let slot = self.work.slot;
         let sub_slot = match self.pace(earlier) {
             Pace::Wait => return Err(Retry::NextBlock.into()),
             Pace::Build(sub_slot) => sub_slot,
-            // `decide` has found that there is still time to start.
+            // Build a first block anyway, because `decide` found that there is still time to start.
             Pace::Over if earlier.is_empty() => SubSlot::latest(&self.timetable()),
             Pace::Over => return self.close(proposer, &earlier.blocks, self.view.inputs(slot, proposer).await?).await,
         };
@@ -336,12 +346,12 @@ impl Sequencer {
         let inputs = self.view.inputs(slot, proposer).await?;
         let built = match self.rehearsed(proposer, earlier, Order { slot, recipients, sub_slot, budget }, inputs).await {
             Err(Pass::Concluded(outcome)) if matches!(*outcome, SlotOutcome::NotBuilt(_)) && !earlier.is_empty() => {
-                tracing::warn!(%slot, reason = %outcome, "the checkpoint goes on without this block");
+                tracing::warn!(%slot, reason = %outcome, "the checkpoint continues without this block");
                 Err(Retry::NextBlock.into())
             }
             built => built,
         };
-        // One try a sub-slot, as by official nodes.
+        // Try only once per sub-slot, as official nodes do.
         let has_too_few = matches!(built, Err(Pass::Again(Retry::Unavailable(Unavailable::TooFewTransactions))));
         if has_too_few || matches!(built, Ok(_) | Err(Pass::Again(Retry::NextBlock))) {
             self.work.first_free = sub_slot.number.saturating_add(1);
@@ -349,8 +359,10 @@ impl Sequencer {
         if has_too_few { Err(self.too_few(earlier).into()) } else { built }
     }
 
-    /// Ready before risk (rule R17): builds, and has another replica execute it. A block that none could is left, if the slot can do
-    /// without it, and its transactions stay pending. Not twice in a row: slow followers must not stop them for good.
+    /// Builds a block and has another replica execute it before it is claimed (rule R17).
+    ///
+    /// If no replica confirms the block and the slot can do without it, the block is discarded and its transactions stay pending.
+    /// This never happens twice in a row, so that slow followers cannot block transactions forever.
     async fn rehearsed(&mut self, proposer: Address, earlier: &Claims, order: Order, inputs: L1Inputs) -> Result<Executed, Pass> {
         let (slot, index) = (order.slot, BlockIndex::new(earlier.blocks.len() as u64));
         let built = self.executor.build(&earlier.blocks, order, inputs.clone()).await?;
@@ -367,11 +379,12 @@ impl Sequencer {
         if !is_only_chance {
             return Err(Retry::NextBlock.into());
         }
-        // Any successor can finish an empty one.
+        // Fall back to an empty block, which any successor can finish.
         Ok(self.executor.build(&[], Order { budget: Budget { most: 0, ..order.budget }, ..order }, inputs).await?)
     }
 
-    /// The checkpoint over blocks that are claimed. A successor needs its blobs, so that it is rehearsed too.
+    /// Closes the checkpoint over the claimed `blocks`. The checkpoint is also sent to the followers as a draft, because a
+    /// successor needs its blobs.
     async fn close(&self, proposer: Address, blocks: &[BlockPayload], inputs: L1Inputs) -> Result<Executed, Pass> {
         let closed = self.executor.close(blocks, inputs).await?;
         self.make_ready(proposer, &closed, SubSlot::latest(&self.timetable()).time).await;
@@ -379,7 +392,8 @@ impl Sequencer {
         Ok(closed)
     }
 
-    /// Whether another replica has come to the same. For transactions it gets twice the `time` that they had here.
+    /// Sends a draft to the followers, and returns true if any reproduced the result. A draft with transactions extends the wait
+    /// by twice `time`, which is the leader's own execution budget.
     async fn make_ready(&self, proposer: Address, executed: &Executed, time: Duration) -> bool {
         let allowance = if executed.claims.transactions() == 0 { Duration::ZERO } else { time.saturating_mul(2) };
         let wait = patience(&self.schedule, self.readiness.round_trip()) + allowance;
@@ -388,7 +402,8 @@ impl Sequencer {
         ready.inspect(|replica| self.executor.note_rehearsal(self.work.slot, *replica)).is_some()
     }
 
-    /// The log does not tell in which sub-slot a block was built, only that it was in none before its index.
+    /// Decides whether the block after `earlier` may be started now. The log does not record sub-slots, so each earlier block is
+    /// assumed to have used at least one.
     fn pace(&self, earlier: &Claims) -> Pace {
         if earlier.blocks.last().is_some_and(|block| block.is_last) {
             return Pace::Over;
@@ -398,7 +413,7 @@ impl Sequencer {
     }
 
     fn budget(&self, earlier: &Claims, sub_slot: SubSlot) -> Budget {
-        // Followers that were too slow for the last block get a smaller one.
+        // Halve the time budget if the followers were too slow for the last block, so that this block is smaller.
         let time = if self.has_left_block { sub_slot.time / 2 } else { sub_slot.time };
         Budget { time, ..self.config.policy.budget(earlier, sub_slot, self.view.l1.constants().mana_limit) }
     }
@@ -412,7 +427,8 @@ impl Sequencer {
         Claims::bound(|kind| self.signing.attester.log.bound(&Duty { attester: proposer, slot: self.work.slot, kind }))
     }
 
-    /// A want of transactions hinders only a slot that gets no checkpoint without them.
+    /// Returns the reason to retry when too few transactions are pending. It counts as a problem only if the slot would otherwise
+    /// get no checkpoint.
     const fn too_few(&self, earlier: &Claims) -> Retry {
         if earlier.is_empty() && !self.config.policy.builds_if_empty {
             Retry::Unavailable(Unavailable::TooFewTransactions)
@@ -422,7 +438,7 @@ impl Sequencer {
     }
 }
 
-/// Waits for a change of the board. Where p2p is off there is none.
+/// Waits until the board of gossiped messages changes. If p2p is off, this never returns.
 async fn board_changed(board: &mut Option<watch::Receiver<Board>>) {
     if let Some(board) = board
         && board.changed().await.is_ok()

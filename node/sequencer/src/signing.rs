@@ -1,4 +1,5 @@
-//! From executed payloads to signatures: each is claimed, signed by its grant, and released to gossip.
+//! Turns executed payloads into signatures. Each payload is claimed in the log, signed with the resulting grant, and released to
+//! gossip.
 
 use alloy_primitives::Address;
 use ollin_builder::proposal::Proposal;
@@ -15,15 +16,15 @@ use ollin_validator::{AttestError, Attester};
 use crate::bundle::OwnAttestations;
 use crate::outcome::{Pass, Retry, SlotOutcome};
 
-/// The log, the keys and the way to the peers.
+/// The handles that the sequencer needs to claim, sign and gossip a payload.
 pub(crate) struct Signing {
     pub(crate) attester: Attester,
-    /// `None` where p2p is off.
+    /// The gossip handle, or `None` if p2p is off.
     pub(crate) gossip: Option<Gossip>,
 }
 
 impl Signing {
-    /// Claims, signs and releases a block that goes out by itself.
+    /// Claims, signs and gossips a block that is sent separately from its checkpoint.
     pub(crate) async fn propose_block(&self, proposer: Address, block: &BlockPayload) -> Result<(), Pass> {
         let slot = block.header.global_variables.slot;
         let grant = self.claim(slot, vec![request(proposer, DutyPayload::Block(block.clone()))]).await?.pop();
@@ -34,7 +35,8 @@ impl Signing {
         Ok(())
     }
 
-    /// Claims the checkpoint in one entry with the block that travels in it, signs both and releases them. Returns the checkpoint's signature.
+    /// Claims, signs and gossips the checkpoint, and returns its signature. If the last block is sent together with the
+    /// checkpoint, both are claimed in one log entry.
     pub(crate) async fn propose_checkpoint(&self, proposer: Address, proposal: &Proposal) -> Result<Signature, Pass> {
         let (checkpoint, slot) = (&proposal.checkpoint, proposal.checkpoint.header.slot);
         let block = Some(&checkpoint.last_block).filter(|block| block.is_last);
@@ -53,7 +55,7 @@ impl Signing {
         Ok(signed.signature)
     }
 
-    /// Claims, signs and releases the attestations of all our members of the committee to our own checkpoint.
+    /// Claims, signs and gossips the attestations to our own checkpoint, for all of our attesters on the committee.
     pub(crate) async fn attest(
         &self,
         committee: &[Address],
@@ -72,16 +74,17 @@ impl Signing {
     }
 
     pub(crate) async fn claim_bundle(&self, proposer: Address, bundle: BundlePayload) -> Result<(), Pass> {
-        // The publisher claims it again to sign it: the grant made here is not needed.
+        // Drop the grant. The publisher claims the bundle again when it needs to sign it.
         self.claim(bundle.propose.header.slot, vec![request(proposer, DutyPayload::Bundle(bundle))]).await.map(drop)
     }
 
-    /// Tells whether the log binds a duty of `proposer`.
+    /// Checks whether the log has bound the duty of `kind` for `proposer` in `slot`.
     pub(crate) fn is_bound(&self, proposer: Address, slot: Slot, kind: DutyKind) -> bool {
         self.attester.log.bound(&Duty { attester: proposer, slot, kind }).is_some()
     }
 
-    /// Claims, and turns refusals into the next step: adopt a bound payload, or leave the slot.
+    /// Submits claims and returns their grants. A conflict becomes a retry that adopts the bound payload, and any other refusal
+    /// ends the slot.
     async fn claim(&self, slot: Slot, requests: Vec<ClaimRequest>) -> Result<Vec<Grant>, Pass> {
         let verdicts = self.attester.log.claim(requests, self.attester.deadline()).await?;
         verdicts
@@ -108,7 +111,8 @@ impl Signing {
     }
 }
 
-/// A remote signer that did not answer is asked again while the slot lasts; whatever else went wrong stays so.
+/// Converts a signing error into a retry or a final outcome. A remote signer that did not respond is retried while the slot
+/// lasts, and any other error ends the slot.
 pub(crate) fn unsigned(error: SignError) -> Pass {
     if error.may_pass() { Retry::Signer(error).into() } else { Pass::concluded(error) }
 }

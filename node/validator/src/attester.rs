@@ -9,48 +9,49 @@ use ollin_gossip::{Gossip, Release};
 use ollin_keystore::{Keystore, SignError, Signed};
 use ollin_protocol::payload::{AttestationPayload, DutyPayload};
 
-/// The log and the keys with which our attesters attest.
+/// A handle that claims and signs attestations for our attesters.
 #[derive(Clone)]
 pub struct Attester {
-    /// The signing log.
+    /// The signing log in which attestations are claimed.
     pub log: SigningLog,
-    /// The keys.
+    /// The keystore that signs the granted attestations.
     pub keystore: Arc<Keystore>,
-    /// Time after which the outcome of a claim or a signature counts as unknown.
+    /// The timeout after which the outcome of a claim or a signature counts as unknown.
     pub timeout: Duration,
 }
 
 /// The reason why no attestation of a batch was granted.
 #[derive(Debug, thiserror::Error)]
 pub enum AttestError {
-    /// The claim is not decided. The same root may be claimed again.
+    /// The claim got no decision from the log. The same root may be claimed again.
     #[error(transparent)]
     Claim(#[from] ClaimError),
-    /// The log binds another attestation for the slot. Only that one may be sent.
+    /// The log has bound a different attestation for the slot. Only the bound attestation may be sent.
     #[error(transparent)]
     Conflict(Box<Refusal>),
-    /// The log refuses all of the attesters for good.
+    /// The log refused every attester, and a retry would not help.
     #[error(transparent)]
     Refused(Box<Refusal>),
 }
 
 impl Attester {
-    /// Tells whether our own engines sign for `attester`. The key of a drop-in attester may be here for official nodes (rule R26).
+    /// Checks whether Ollin's own sequencer and validator sign for `attester`. A drop-in attester does not count, even if its key
+    /// is in the keystore for the use of official nodes (rule R26).
     pub fn signs_for(&self, attester: &Address) -> bool {
         self.keystore.holds(attester) && !self.log.is_drop_in(attester)
     }
 
-    /// Returns our members of a committee.
+    /// Returns the members of `committee` that this replica signs for.
     pub fn members_of(&self, committee: &[Address]) -> Vec<Address> {
         committee.iter().copied().filter(|member| self.signs_for(member)).collect()
     }
 
-    /// Claims the attestations of `members` in one entry, signs them, and releases them to `gossip`.
+    /// Claims the attestations of `members` in one log entry, signs them, and releases them to `gossip`.
     ///
-    /// An attester that the log refuses, or whose signer fails, loses its own attestation and no other's.
+    /// If the log refuses an attester or its signer fails, only that attester's attestation is lost.
     ///
     /// # Errors
-    /// [`AttestError`]; nothing is signed then.
+    /// [`AttestError`] if no attestation was granted. Nothing is signed then.
     pub async fn attest(
         &self,
         members: &[Address],
@@ -89,7 +90,7 @@ impl Attester {
         Ok(batch)
     }
 
-    /// Returns the deadline of a claim or a signature that begins now.
+    /// Returns the deadline for a claim or a signature that starts now.
     pub fn deadline(&self) -> Instant {
         Instant::now() + self.timeout
     }

@@ -1,6 +1,6 @@
-//! The checks of another proposer's blocks before and after their execution. They are plain functions.
+//! Validates another proposer's blocks before and after their execution, using pure functions.
 //!
-//! They are those of official validators. A stricter attester would only lose its activity.
+//! The checks are the same as those of official validators. A stricter attester would gain nothing and be counted as inactive.
 //!
 //! Source: npm @aztec/validator-client 4.1.2, `src/proposal_handler.ts`.
 
@@ -14,11 +14,12 @@ use ollin_protocol::gossip::BlockProposal;
 use ollin_protocol::payload::AttestationPayload;
 use ollin_protocol::propose::ProposeArgs;
 
-/// An attestation whose checkpoint this replica has executed, or has read from L1. Nothing else is claimed for another proposer.
+/// An attestation payload whose checkpoint this replica has executed or found on L1. Only such a payload is claimed in another
+/// proposer's slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Validated(AttestationPayload);
 
-/// A fault of a block that shows without executing it.
+/// A defect of a proposed block that can be found without executing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum BlockFault {
     #[error("it names another chain or rollup version")]
@@ -36,13 +37,14 @@ pub(crate) enum BlockFault {
 }
 
 impl Validated {
-    /// Accepts an attestation to the very checkpoint that an execution here has closed.
+    /// Accepts `attestation` if it is for exactly the checkpoint that this replica's execution produced.
     pub(crate) fn by_execution(attestation: AttestationPayload, executed: &Executed) -> Option<Self> {
         let closed = executed.proposal.as_ref().map(|proposal| proposal.checkpoint.propose_args());
         (closed == Some(attestation.propose_args()) || planted(Fault::AttestedUnexecuted)).then_some(Self(attestation))
     }
 
-    /// Accepts an attestation to the very checkpoint that the archiver has read from L1, with two thirds of the committee behind it.
+    /// Accepts `attestation` if it is for exactly the checkpoint that the archiver read from L1. Two thirds of the committee have
+    /// already attested that checkpoint.
     pub(crate) fn by_l1(attestation: AttestationPayload, on_l1: &ProposeArgs) -> Option<Self> {
         (*on_l1 == attestation.propose_args()).then_some(Self(attestation))
     }
@@ -52,7 +54,7 @@ impl Validated {
     }
 }
 
-/// Checks a block that follows `earlier`, before its transactions are fetched.
+/// Validates a proposed block that follows the `earlier` blocks. This runs before the block's transactions are fetched.
 pub(crate) fn check_block(
     block: &BlockProposal,
     earlier: &[BlockProposal],

@@ -1,11 +1,18 @@
-//! The attester's duty: from another proposer's blocks on the board to our attestation in the outlet.
+//! Performs the attester's duty: validates other proposers' checkpoints by executing them, and attests the valid ones.
 //!
-//! The [`Validator`] runs on every full replica, whether or not it is in the committee. For each slot of another proposer, its *repeater*
-//! fetches the transactions of each block, executes the block as soon as its parent is there, and shows it to wallets. When the
-//! checkpoint comes out as proposed, the leader claims the attestations of all our committee members in the signing log, signs them and
-//! releases them. A follower has come to the same result, so after a failover it does what is left.
+//! The [`Validator`] runs on every full replica, whether or not our attesters are on the committee. It takes another proposer's
+//! slot through these steps:
 //!
-//! The [`Attester`] claims and signs. The sequencer uses it for our own checkpoints too.
+//! 1. Gossip puts the proposer's blocks on the board, its store of recently accepted messages.
+//! 2. The `check` module validates each block as far as possible without executing it.
+//! 3. The `repeater` module fetches the block's transactions, executes the block once its parent is available, and makes it
+//!    visible to wallets.
+//! 4. When the checkpoint arrives, it is compared with the result of the execution.
+//! 5. If they match, the leader's [`Attester`] claims the attestations of all our committee members in the signing log, signs
+//!    them and releases them to gossip.
+//!
+//! Followers run steps 1 to 4 too, so after a failover the new leader only has to do what is left. A slot that ends without our
+//! attestation is reported as [`Unattested`]. The sequencer also uses the [`Attester`] for our own checkpoints.
 
 mod attester;
 mod check;

@@ -1,61 +1,57 @@
-//! The reasons for which another proposer's checkpoint is not attested.
+//! Defines the reasons why another proposer's checkpoint was not attested.
 
 use ollin_builder::Unavailable;
 use ollin_consensus::Refusal;
 use ollin_protocol::field::Fr;
 use ollin_protocol::units::{BlockIndex, Slot};
 
-/// A slot that has ended without our attestation, for whoever records missed duties.
+/// A report that a slot ended without our attestation, for the recorder of missed duties.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unattested {
-    /// The slot.
+    /// The slot that was not attested.
     pub slot: Slot,
-    /// The last thing that stood in the way.
+    /// The last problem that prevented the attestation.
     pub obstacle: Obstacle,
 }
 
-/// Something that keeps this replica from attesting.
+/// A problem that prevents this replica from attesting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
-    /// The slot's committee is unknown.
+    /// The slot's committee could not be read from L1.
     #[error("the slot's committee could not be read from L1")]
     CommitteeUnread,
-    /// Nobody attests in this epoch.
+    /// The rollup's escape hatch is open for this epoch, so the committee does not attest.
     #[error("the epoch's escape hatch is open")]
     HatchOpen,
-    /// No message of the proposer's checkpoint has come.
+    /// No checkpoint proposal for the slot was received.
     #[error("no checkpoint proposal was heard by any replica; this one had {peers} peers")]
     CheckpointNotHeard {
-        /// Number of this replica's peers when it began to wait.
+        /// The number of this replica's peers when it began to wait.
         peers: usize,
     },
-    /// The checkpoint has come, and one of its blocks has not. No protocol asks for a missed one.
+    /// The checkpoint was received, but one of its blocks was not. The p2p network has no protocol for requesting a missed block
+    /// proposal.
     #[error("block {0} of the checkpoint was not heard by any replica")]
     BlockNotHeard(BlockIndex),
-    /// A block's transactions are not all here.
+    /// Some of a block's transactions could not be fetched.
     #[error("no peer and no replica delivered all transactions of block {0}")]
     TransactionsMissing(BlockIndex),
-    /// The archiver has not reached the proposal's parent.
-    #[error("the proposal builds on archive {0}, and L1 was not read up to that")]
+    /// The archiver has not synced the proposal's parent yet.
+    #[error("the proposal builds on archive {0}, which the archiver has not synced from L1 yet")]
     ParentUnknown(Fr),
     /// A block's execution could not be finished.
     #[error("block {index} was not executed: {reason}")]
-    NotExecuted {
-        /// The block's position.
-        index: BlockIndex,
-        /// What was missing.
-        reason: String,
-    },
-    /// The proposal breaks a rule, or its execution gives another result.
+    NotExecuted { index: BlockIndex, reason: String },
+    /// The proposal breaks a rule, or executing it gives a different result.
     #[error("the proposal is invalid: {0}")]
     Invalid(String),
-    /// The claim was not decided.
+    /// The attestation's claim got no decision from the signing log.
     #[error("{0}")]
     NoQuorum(String),
-    /// The log refuses the attestation.
+    /// The signing log refused the attestation.
     #[error(transparent)]
     Refused(Box<Refusal>),
-    /// A key has failed.
+    /// A signer failed to sign.
     #[error("{0}")]
     SignerFailed(String),
 }

@@ -1,4 +1,4 @@
-//! Executes another proposer's blocks as they arrive, and then its checkpoint.
+//! Re-executes another proposer's blocks as they arrive, and then checks its checkpoint against the result.
 
 use std::fmt::Display;
 use std::future::pending;
@@ -18,13 +18,14 @@ use tokio::time::{sleep, timeout};
 use crate::check::{Validated, check_block};
 use crate::obstacle::Obstacle;
 
-/// Pause before a step that lacked something is tried again.
+/// The backoff before retrying an execution that failed for a temporary reason.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// First and longest pause between two requests to the archiver to read L1 now. Providers bill every request.
+/// The initial backoff between requests that make the archiver poll L1. It doubles up to `LONGEST_LOOK_BACKOFF`, because
+/// providers bill per request.
 const FIRST_LOOK_BACKOFF: Duration = Duration::from_millis(25);
 const LONGEST_LOOK_BACKOFF: Duration = Duration::from_secs(2);
 
-/// The execution of one slot of another proposer.
+/// The re-execution of another proposer's blocks and checkpoint in one slot.
 pub(crate) struct Repeater<'a> {
     pub(crate) slot: Slot,
     pub(crate) gossip: &'a Gossip,
@@ -33,11 +34,12 @@ pub(crate) struct Repeater<'a> {
     pub(crate) limits: ValidatorLimits,
     /// The time at which the execution of blocks is given up.
     pub(crate) deadline: Instant,
-    /// Where the repeater says what it is waiting for.
+    /// The channel on which the re-execution publishes what it is waiting for. The last value is reported if the slot is not
+    /// attested.
     pub(crate) obstacle: &'a watch::Sender<Option<Obstacle>>,
 }
 
-/// The blocks that have been executed, and the inputs that they stand on.
+/// The blocks that have been re-executed so far, and the L1 inputs that they were executed with.
 #[derive(Default)]
 struct Repeated {
     blocks: Vec<BlockProposal>,
@@ -45,9 +47,10 @@ struct Repeated {
 }
 
 impl Repeater<'_> {
-    /// Returns the attestation to the slot's checkpoint, or why that checkpoint is invalid. The caller needs a deadline.
+    /// Returns the attestation payload for the slot's checkpoint, or the reason why the checkpoint is invalid. This can wait
+    /// forever, so the caller must apply a timeout.
     pub(crate) async fn run(&self) -> Result<Validated, Obstacle> {
-        // The execution comes first, so that a checkpoint which was found invalid is not attested for being on L1.
+        // Poll the execution first, so that a checkpoint found invalid is not attested merely because it is on L1.
         tokio::select! {
             biased;
             executed = self.execute_all() => executed,
@@ -61,7 +64,8 @@ impl Repeater<'_> {
             let archive = repeated.blocks.last().map(|block| block.archive);
             let closing =
                 self.heard(|board| board.checkpoint(self.slot).filter(|heard| Some(heard.terms.archive) == archive).cloned());
-            // A proposer may end its checkpoint before a block whose transactions nobody has.
+            // Stop waiting for the next block once a matching checkpoint arrives. A proposer may end its checkpoint before a
+            // block whose transactions nobody has.
             let next = tokio::select! {
                 biased;
                 checkpoint = closing => return self.close(&repeated, &checkpoint).await,
@@ -77,7 +81,7 @@ impl Repeater<'_> {
         }
     }
 
-    /// Waits for the next block, and executes and shows it. `Err` if it is invalid.
+    /// Waits for the next block, executes it, and makes it visible to wallets. Returns an error if the block is invalid.
     async fn execute_next(&self, repeated: &Repeated) -> Result<(BlockProposal, L1Inputs), Obstacle> {
         let index = BlockIndex::new(repeated.blocks.len() as u64);
         let invalid = |reason: &dyn Display| Obstacle::Invalid(format!("block {index}: {reason}"));
@@ -105,16 +109,18 @@ impl Repeater<'_> {
         let blocks = [&repeated.blocks[..], std::slice::from_ref(&block)].concat();
         let claims = Claims::heard(&blocks, None, inputs.checkpoint);
         self.repeat(&claims, &inputs).await.map_err(|reason| invalid(&reason))?;
-        // A wallet would anchor in an empty block, gain nothing, and lose its transaction with that block's slot.
+        // Do not expose empty blocks. A wallet would gain nothing by basing a transaction on such a block, and would lose the
+        // transaction if the slot were missed.
         if claims.transactions() > 0
             && let Err(error) = self.executor.show(&claims.blocks).await
         {
-            tracing::debug!(slot = %self.slot, %error, "proposed blocks are not shown");
+            tracing::debug!(slot = %self.slot, %error, "cannot make proposed blocks visible to wallets");
         }
         Ok((block, inputs))
     }
 
-    /// Stops at a bad block. As official validators do, it still accepts a checkpoint that ends before that block.
+    /// Waits for the checkpoint after an invalid block was found. Like official validators, it still accepts a checkpoint that
+    /// ends before that block.
     async fn close_before(&self, repeated: &Repeated, invalid: Obstacle) -> Result<Validated, Obstacle> {
         self.wait_for(invalid.clone());
         let checkpoint = self.heard(|board| board.checkpoint(self.slot).cloned()).await;
@@ -128,10 +134,11 @@ impl Repeater<'_> {
         let inputs = repeated.inputs.as_ref().ok_or_else(|| invalid(&"it has no block"))?;
         let claims = Claims::heard(&repeated.blocks, Some(attestation.propose_args()), inputs.checkpoint);
         let executed = self.repeat(&claims, inputs).await.map_err(|reason| invalid(&reason))?;
-        Validated::by_execution(attestation, &executed).ok_or_else(|| invalid(&"its execution gives another one"))
+        Validated::by_execution(attestation, &executed)
+            .ok_or_else(|| invalid(&"executing its blocks gives a different checkpoint"))
     }
 
-    /// Executes, and tries again while something is missing. `Err` says why the blocks are invalid.
+    /// Executes `claims`, retrying after temporary errors. An error result means that the blocks are invalid.
     async fn repeat(&self, claims: &Claims, inputs: &L1Inputs) -> Result<Executed, ExecutionError> {
         let index = claims.blocks.last().map_or(BlockIndex::new(0), |block| block.index);
         self.wait_for(Obstacle::not_executed(index, &Unavailable::OutOfTime));
@@ -145,7 +152,7 @@ impl Repeater<'_> {
         }
     }
 
-    /// Waits until L1 is read up to the slot and its tip is the first block's parent.
+    /// Returns L1's inputs for the slot, once L1 is synced up to the slot and its tip is the parent of the `first` block.
     async fn inputs(&self, first: &BlockProposal) -> L1Inputs {
         let (parent, fee) = (first.header.last_archive.root, first.header.global_variables.gas_fees.fee_per_l2_gas);
         self.wait_for(Obstacle::ParentUnknown(parent));
@@ -153,20 +160,22 @@ impl Repeater<'_> {
         loop {
             archiver.mark_unchanged();
             if !self.view.is_synced(self.slot) {
-                // The proposer has seen an L1 block that the archiver has not.
+                // Make the archiver poll L1 now, because the proposer has seen an L1 block that the archiver has not.
                 self.view.archiver.look_now();
             } else if let Ok(inputs) = self.view.inputs_of_stranger(self.slot, fee)
                 && inputs.parent.archive().root == parent
             {
                 return inputs;
             }
-            // Both a new view and the pause must come, or an L1 that fails at once would be asked without end.
+            // Always sleep as well as waiting for an archiver update. Otherwise an L1 endpoint that fails instantly would be
+            // polled in a tight loop.
             let (_, ()) = tokio::join!(timeout(backoff, archiver.changed()), sleep(FIRST_LOOK_BACKOFF.max(backoff / 4)));
             backoff = (backoff * 2).min(LONGEST_LOOK_BACKOFF);
         }
     }
 
-    /// Waits until L1 has the very checkpoint that was proposed. Official nodes count an attester as absent unless they hear it.
+    /// Waits until exactly the proposed checkpoint is on L1, and returns its attestation payload. Attesting is still useful then,
+    /// because official nodes count an attester as absent unless they receive its attestation.
     async fn landed(&self) -> Validated {
         let attestation = self.heard(|board| board.checkpoint(self.slot)?.attestation_payload()).await;
         let mut archiver = self.view.archiver.view();
@@ -189,7 +198,7 @@ impl Repeater<'_> {
         }
     }
 
-    /// Waits until `find` finds something on the board.
+    /// Waits until `find` returns a value for the board of gossiped messages.
     async fn heard<T>(&self, find: impl Fn(&Board) -> Option<T>) -> T {
         let mut board = self.gossip.board();
         loop {

@@ -1,4 +1,4 @@
-//! The task that works the slots of other proposers, each by itself.
+//! Runs the task that validates and attests other proposers' slots. Each slot is handled independently.
 
 use std::time::{Duration, Instant};
 
@@ -22,12 +22,12 @@ use crate::check::Validated;
 use crate::obstacle::{Obstacle, Unattested};
 use crate::repeater::Repeater;
 
-/// Pause between two checks whether a new slot is near.
+/// The interval between checks for an upcoming slot.
 const TICK: Duration = Duration::from_millis(250);
-/// Pause before a claim or a signature that may still succeed is tried again.
+/// The backoff before retrying a claim or a signature that failed temporarily.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Executes other proposers' blocks, and attests their checkpoints while this replica is active.
+/// The task that executes other proposers' blocks, and attests their checkpoints while this replica is the active leader.
 pub struct Validator {
     attester: Attester,
     gossip: Gossip,
@@ -38,7 +38,7 @@ pub struct Validator {
 }
 
 impl Validator {
-    /// Wires a validator; [`Self::run`] starts it. Each slot that ends without our attestation is told to `reports`.
+    /// Creates a validator, which [`Self::run`] starts. Each slot that ends without our attestation is reported to `reports`.
     pub fn new(
         attester: Attester,
         gossip: Gossip,
@@ -51,7 +51,7 @@ impl Validator {
         Self { attester, gossip, executor, view, horizon, reports }
     }
 
-    /// Works until `shutdown`.
+    /// Validates slots until `shutdown` is cancelled.
     pub async fn run(self, shutdown: CancellationToken) {
         let (mut slots, mut begun) = (FuturesUnordered::new(), Vec::new());
         let mut tick = tokio::time::interval(TICK);
@@ -62,7 +62,7 @@ impl Validator {
                 Some(ended) = slots.next() => begun.retain(|slot| *slot != ended),
                 _ = tick.tick() => {}
             }
-            // The next slot begins ahead of its time, so that its first block waits for no tick.
+            // Start the next slot's future early, so that its first block does not have to wait for a tick.
             let near = slot_to_build(&self.view.l1.schedule()).into_iter().flat_map(|slot| [slot, slot.saturating_add(1)]);
             for slot in near {
                 if !begun.contains(&slot) {
@@ -73,7 +73,7 @@ impl Validator {
         }
     }
 
-    /// Works one slot from the opening of its window to its end, and returns the slot.
+    /// Validates and attests one slot during its time window. Returns the slot once the window has closed.
     async fn work(&self, slot: Slot) -> Slot {
         let window = self.view.l1.schedule().window(slot);
         sleep(time_until(window.opens)).await;
@@ -81,7 +81,8 @@ impl Validator {
         let duty = async {
             let turn = self.gossip.turn(slot).await;
             obstacle.send_replace(None);
-            // A key that is still in the keystore may have been released, and propose elsewhere.
+            // Holding the proposer's key is not enough to make the slot ours. The attester may have been released and now propose
+            // elsewhere.
             let is_ours = |proposer: &Address| self.attester.signs_for(proposer) && self.attester.log.answers_for(proposer, slot);
             if turn.proposer.is_some_and(|proposer| !is_ours(&proposer)) {
                 self.validate(slot, &turn, &obstacle).await;
@@ -92,7 +93,7 @@ impl Validator {
         sleep(time_until(window.closes)).await;
         if let Some(obstacle) = last_obstacle {
             tracing::debug!(%slot, %obstacle, "the slot is not attested");
-            // A report that finds no room is lost, and the record of missed duties then says less.
+            // If the channel is full the report is dropped, which only makes the recorded reason for the miss less precise.
             drop(self.reports.try_send(Unattested { slot, obstacle }));
         }
         slot
@@ -121,7 +122,8 @@ impl Validator {
         tokio::join!(repeat, self.attest(slot, members, validated.subscribe(), obstacle));
     }
 
-    /// Attests as soon as this replica is active and has something to attest, unless another leader has done so.
+    /// Attests for `members` as soon as this replica is the active leader and has a payload to attest. Members whose attestation
+    /// is already in gossip, such as from an earlier leader, are skipped.
     async fn attest(
         &self,
         slot: Slot,
@@ -137,7 +139,8 @@ impl Validator {
                 return;
             }
             let is_active = role.borrow_and_update().active_term().is_some();
-            // What an earlier leader has claimed comes first: no other attestation may follow it (rule R14).
+            // Prefer a payload that an earlier leader has already claimed, because no different attestation may follow it (rule
+            // R14).
             let payload = self.bound(slot, &members).or(validated.borrow_and_update().clone().map(Validated::into_payload));
             let Some(payload) = payload.filter(|_| is_active) else {
                 tokio::select! {
@@ -155,7 +158,8 @@ impl Validator {
         }
     }
 
-    /// Claims and signs once, and takes those who have signed out of `members`. Returns the failure, and whether to try again.
+    /// Makes one attempt to claim and sign, and removes the attesters that signed from `members`. Returns the failure, if any,
+    /// and true if a retry may help.
     async fn attest_once(&self, members: &mut Vec<Address>, payload: AttestationPayload) -> (Option<Obstacle>, bool) {
         let slot = payload.header.slot;
         self.horizon.advance();

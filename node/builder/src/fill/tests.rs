@@ -15,11 +15,12 @@ use self::database::Database;
 use self::made::{CONDITIONS, VERSION, call, deploy, endless, padded, transaction};
 use super::*;
 
-/// The first contract: it hashes until its gas is gone.
+/// The id of a test contract that hashes until it runs out of gas.
 const HASHER: Fr = Fr::from_u64(100);
-/// The second: it hashes for a while, and then writes one slot more than a transaction may beside its fee's.
+/// The id of a test contract that hashes for a while and then exceeds the limit on storage writes by one, counting the fee's
+/// write.
 const WRITER: Fr = Fr::from_u64(101);
-/// The third: it returns at once.
+/// The id of a test contract that returns immediately.
 const QUICK: Fr = Fr::from_u64(102);
 
 fn roomy() -> Budget {
@@ -30,7 +31,7 @@ fn calling(seed: u64, contract: Fr) -> Tx {
     transaction(seed, &[], &[call(contract, &[])], None)
 }
 
-/// Gives a transaction a payer that no other has.
+/// Gives the transaction a fee payer that no other transaction uses.
 fn with_own_payer(mut tx: Tx) -> Tx {
     tx.data.fee_payer = tx.hash.get();
     tx
@@ -47,12 +48,13 @@ fn transfer(seed: u64) -> Tx {
     tx
 }
 
-/// The places in `offered` of those that were included, and of those that failed.
+/// Fills a block from `offered`. Returns the indices of the included transactions and of the failed transactions.
 fn filled(offered: &[Tx], budget: &Budget) -> (Vec<usize>, Vec<usize>) {
     filled_with(offered, budget, &mut Suspects::default())
 }
 
-/// Does the same with a memory of earlier blocks. The last of `offered` has the lowest priority, and has waited longest.
+/// Works like `filled`, but with `suspects` carried over from earlier blocks. The last transaction in `offered` has the lowest
+/// priority and is the oldest.
 fn filled_with(offered: &[Tx], budget: &Budget, suspects: &mut Suspects) -> (Vec<usize>, Vec<usize>) {
     let (database, mut contracts) = (Database::begin(&Funded::TestAccounts.genesis()), Published::default());
     let hashing = endless(&Assembler::default(), |code| code.op(Opcode::Poseidon2, &[0, 0]));
@@ -80,7 +82,7 @@ fn filled_with(offered: &[Tx], budget: &Budget, suspects: &mut Suspects) -> (Vec
     (filled.included.iter().map(|tx| place(tx.hash)).collect(), filled.failed.iter().map(|(hash, _)| place(*hash)).collect())
 }
 
-/// Lets a block of the budget [`roomy`] take a transaction back after it has run for so long.
+/// Records in `suspects` that a block with the [`roomy`] budget rolled `tx` back after running it for `took`.
 fn note_taken_back(tx: &Tx, took: Took, suspects: &mut Suspects) {
     let database = Database::begin(&Funded::TestAccounts.genesis());
     let runtime = Runtime::new(Published::default(), AllowList::default());
@@ -93,7 +95,7 @@ fn note_taken_back(tx: &Tx, took: Took, suspects: &mut Suspects) {
 fn a_block_ends_when_its_time_is_spent_though_it_has_gas_left() {
     let slow = [0, 1].map(|seed| calling(seed, HASHER));
     assert_eq!(filled(&slow, &roomy()).0, [0, 1]);
-    // Each makes some 16,000 permutations, which no machine does in a millisecond.
+    // Each transaction runs about 16,000 permutations, which no machine finishes in a millisecond.
     assert_eq!(filled(&slow, &Budget { time: Duration::from_millis(1), ..roomy() }), (vec![0], vec![]));
 }
 

@@ -19,7 +19,7 @@ fn head(count: u64) -> AuditHead {
     (0..count).map(record).fold(AuditHead::default(), |head, record| head.after(&record))
 }
 
-/// Records `first..end`, as a state shows them.
+/// Returns the audit page with records `first..end`, as the replicated state would.
 fn page(first: u64, end: u64) -> AuditPage {
     AuditPage { base: head(first), records: (first..end).map(record).collect() }
 }
@@ -45,7 +45,7 @@ fn a_copy_goes_on_after_a_restart_and_after_a_line_that_was_cut() {
     OpenOptions::new().write(true).open(&path).unwrap().set_len(whole - 5).unwrap();
     let mut files = open(&place);
     assert_eq!(files.next(), 2, "the cut record is written again");
-    // A replica that starts has applied less than it had copied.
+    // After a restart, a replica can have applied fewer records than it has already copied.
     files.copy(&page(0, 1), &head(1)).unwrap();
     files.copy(&page(2, 6), &head(6)).unwrap();
     let summary = checked(&place);
@@ -82,7 +82,7 @@ fn what_the_state_keeps_no_more_is_a_gap() {
 fn files_of_another_history_or_cluster_and_damaged_ones_are_set_aside_and_kept() {
     let place = tempfile::tempdir().unwrap();
     open(&place).copy(&page(0, 3), &head(3)).unwrap();
-    // The same cluster with another history: not the same hash at the same count.
+    // Use the same cluster id with a different history, so the hash differs at the same record count.
     let mut files = open(&place);
     let other = AuditHead { count: 3, hash: [7; 32] };
     let next = AuditPage { base: other, records: vec![record(3)] };

@@ -1,4 +1,5 @@
-//! The record on disk: one line for each judged slot, or stretch of slots, in two files of bounded size.
+//! Stores missed duties on disk, with one JSON line per evaluated slot or range of slots. The data is kept in two rotating files
+//! of bounded size.
 
 #[cfg(test)]
 mod fuzz;
@@ -14,9 +15,9 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_rpc::view::{MissedDuties, MissedDuty};
 use serde::{Deserialize, Serialize};
 
-/// The file is followed by a new one when it is longer; the one before it stays.
+/// The size in bytes at which the file is rotated. Only the previous file is kept.
 const FILE_BYTES: u64 = 4 << 20;
-/// Records that are shown.
+/// The maximum number of missed-duty records that are kept in memory and shown to operators.
 const SHOWN: usize = 1_000;
 
 #[derive(Serialize, Deserialize)]
@@ -26,29 +27,32 @@ struct Line {
     missed: Vec<MissedDuty>,
 }
 
-/// What was missed, as an operator is shown it.
+/// The in-memory summary of missed duties that operators see.
 #[derive(Default)]
 struct Shown {
     since: Option<Slot>,
     until: Option<Slot>,
-    /// The newest, oldest first.
+    /// The most recent records, oldest first.
     missed: VecDeque<MissedDuty>,
-    /// The end of the stretch that the last line was of, and how many of the newest records are of that stretch.
+    /// The last slot of the previous line's range, and the number of trailing records in `missed` that belong to that range. It
+    /// is `None` if the previous line covered a single slot.
     stretch: Option<(Slot, usize)>,
 }
 
 impl Shown {
-    /// Takes in the lines of a file.
+    /// Parses the lines of a file and adds them, skipping invalid lines.
     fn read(&mut self, text: &[u8], path: &Path) {
         for line in String::from_utf8_lossy(text).lines().filter(|line| !line.is_empty()) {
             match serde_json::from_str(line) {
                 Ok(line) => self.take(line),
-                Err(error) => tracing::warn!(%error, path = %path.display(), "a line of the missed duties is passed over"),
+                Err(error) => {
+                    tracing::warn!(%error, path = %path.display(), "skipping an invalid line in the file of missed duties")
+                }
             }
         }
     }
 
-    /// Takes in a line. Stretches that follow each other are one, with one record for each kind and reason.
+    /// Adds one line. Adjacent ranges of slots are merged, leaving one record per duty kind and reason.
     fn take(&mut self, line: Line) {
         self.since.get_or_insert(line.since);
         self.until = self.until.max(Some(line.slot));
@@ -68,13 +72,13 @@ impl Shown {
         }
     }
 
-    /// Newest first.
+    /// Returns the missed duties, newest first.
     fn view(&self, replica: ReplicaId) -> MissedDuties {
         MissedDuties { replica, since: self.since, until: self.until, missed: self.missed.iter().rev().cloned().collect() }
     }
 }
 
-/// What was missed in a stretch of slots, as one record for each kind and reason.
+/// Merges the duties missed in a range of slots into one record per duty kind and reason.
 pub(super) fn folded(missed: impl IntoIterator<Item = MissedDuty>) -> Vec<MissedDuty> {
     let (mut records, mut open) = (VecDeque::new(), 0);
     for duty in missed {
@@ -83,7 +87,8 @@ pub(super) fn folded(missed: impl IntoIterator<Item = MissedDuty>) -> Vec<Missed
     records.into()
 }
 
-/// Adds a duty to the record of its kind and reason among the last `open` ones, or makes one; tells how many are open then.
+/// Merges `duty` into the record with the same kind and reason among the last `open` records, or appends it as a new record.
+/// Returns the new value of `open`.
 fn fold(missed: &mut VecDeque<MissedDuty>, open: usize, duty: MissedDuty) -> usize {
     let first = missed.len().saturating_sub(open);
     let mut of_stretch = missed.range_mut(first..);
@@ -102,7 +107,7 @@ fn fold(missed: &mut VecDeque<MissedDuty>, open: usize, duty: MissedDuty) -> usi
     open
 }
 
-/// The record of one replica.
+/// One replica's file of missed duties, with an in-memory summary of it.
 pub(super) struct Book {
     path: PathBuf,
     file: File,
@@ -112,7 +117,7 @@ pub(super) struct Book {
 }
 
 impl Book {
-    /// Reads what is there, and goes on with it.
+    /// Opens the file for appending and loads its existing records. The file is created if it is missing.
     pub(super) fn open(data_directory: &Path) -> anyhow::Result<Self> {
         let path = data_directory.join("missed.jsonl");
         fs::create_dir_all(data_directory).with_context(|| format!("making {}", data_directory.display()))?;
@@ -120,17 +125,17 @@ impl Book {
         let mut file = file.with_context(|| format!("the record of missed duties {}", path.display()))?;
         let bytes = file.metadata()?.len();
         let shown = read(&path)?;
-        // Whatever was cut ends here.
+        // End any partial line left by a crash, so that the next record starts on its own line.
         file.write_all(b"\n")?;
         Ok(Self { path, file, bytes: bytes.saturating_add(1), file_bytes: FILE_BYTES, shown })
     }
 
-    /// The last judged slot.
+    /// Returns the last slot that was evaluated.
     pub(super) fn until(&self) -> Option<Slot> {
         self.shown.until
     }
 
-    /// Writes what was missed in `slots`, of which none was recorded before.
+    /// Appends the duties missed in `slots`. None of these slots may have been recorded before.
     pub(super) fn record(&mut self, slots: RangeInclusive<Slot>, missed: Vec<MissedDuty>) -> anyhow::Result<()> {
         if self.bytes > self.file_bytes {
             fs::rename(&self.path, former(&self.path)).context("the record of missed duties")?;
@@ -146,21 +151,21 @@ impl Book {
         Ok(())
     }
 
-    /// What an operator is shown, newest first.
+    /// Returns the recent missed duties to show to an operator, newest first.
     pub(super) fn view(&self, replica: ReplicaId) -> MissedDuties {
         self.shown.view(replica)
     }
 }
 
-/// What an operator is shown of a record, newest first. Nothing is written.
+/// Reads the recent missed duties from a replica's data directory, newest first. It writes nothing.
 ///
 /// # Errors
-/// If it cannot be read; a replica that has not judged a slot yet has none, and that is no error.
+/// If the files cannot be read. A missing file is not an error, because the replica may not have evaluated any slot yet.
 pub fn read_missed(data_directory: &Path, replica: ReplicaId) -> anyhow::Result<MissedDuties> {
     Ok(read(&data_directory.join("missed.jsonl"))?.view(replica))
 }
 
-/// The lines of both files; one that is none (a process died while writing it) is passed over.
+/// Reads the rotated file and then the current file. Invalid lines, such as a line cut short by a crash, are skipped.
 fn read(path: &Path) -> anyhow::Result<Shown> {
     let mut shown = Shown::default();
     for path in [former(path), path.to_owned()] {
@@ -198,7 +203,7 @@ mod tests {
         Slot::new(slot)..=Slot::new(slot)
     }
 
-    /// The schedule: a cluster is down for a month of 36,500 slots, of which every tenth was its own.
+    /// Simulates a cluster that is down for a month, or 36,500 slots, and was the proposer in every tenth slot.
     #[test]
     fn a_long_absence_is_one_record_for_each_reason_also_after_a_restart() {
         let place = tempfile::tempdir().unwrap();
@@ -225,7 +230,7 @@ mod tests {
         assert_eq!(view.missed, [missed(36_580), away, missed(99)]);
         assert_eq!((view.since, view.until), (Some(Slot::new(99)), Some(Slot::new(36_580))));
         assert_eq!(read_missed(place.path(), ReplicaId::new(1)).unwrap(), view);
-        // Another absence is another record, whatever was well between.
+        // A second outage gets its own record, even if no duty was missed between the two.
         book.record(Slot::new(36_600)..=Slot::new(36_631), folded([missed(36_610), missed(36_620)])).unwrap();
         let again = MissedDuty { until: Slot::new(36_620), count: 2, ..missed(36_610) };
         assert_eq!(book.view(ReplicaId::new(1)).missed[0], again);

@@ -1,4 +1,4 @@
-//! What of one slot was ours, what of it was missed, and why: a plain function over what is known.
+//! Determines which of our duties in a slot were missed, and why. It is a pure function of the facts collected about the slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,38 +9,38 @@ use ollin_rpc::view::{DutyWord, MissReason, MissedDuty};
 
 use super::seen::SlotSeen;
 
-/// A slot that is over.
+/// Everything known about a finished slot that is needed to find its missed duties.
 #[derive(Clone, Debug)]
 pub(super) struct SlotFacts {
     pub(super) slot: Slot,
     pub(super) replica: ReplicaId,
-    /// Whose turn it was.
+    /// The slot's proposer.
     pub(super) proposer: Option<Address>,
-    /// Its committee.
+    /// The members of the slot's committee.
     pub(super) committee: Vec<Address>,
-    /// Attesters of this replica's keystore.
+    /// The attesters whose keys are in this replica's keystore.
     pub(super) keys: BTreeSet<Address>,
-    /// Every attester that the cluster ever signed for.
+    /// The state of every attester that was ever bound to the cluster.
     pub(super) standings: BTreeMap<Address, AttesterState>,
     pub(super) floor: Option<Slot>,
     pub(super) closed: Option<Slot>,
-    /// What the log binds in it.
+    /// The duties that the signing log has bound in this slot.
     pub(super) bound: BTreeSet<Duty>,
-    /// Who signed the checkpoint that L1 holds for it; `None` if it holds none.
+    /// The signers of the slot's checkpoint on L1, or `None` if L1 has no checkpoint for the slot.
     pub(super) signers: Option<Vec<Address>>,
-    /// What L1 holds for the slot is no longer known here: `signers` says nothing.
+    /// True if the archiver no longer has L1's history for this slot. `signers` is then meaningless.
     pub(super) is_pruned: bool,
-    /// The log has forgotten what was bound in the slot.
+    /// True if the signing log has already dropped its records of this slot.
     pub(super) is_forgotten: bool,
-    /// Whether this replica takes part in the p2p network.
+    /// True if p2p is enabled on this replica.
     pub(super) has_p2p: bool,
     pub(super) seen: SlotSeen,
 }
 
-/// Every duty of our own engines that was missed in the slot.
+/// Returns the duties that our native attesters missed in the slot.
 ///
-/// A slot without a checkpoint is its proposer's miss: there was nothing to attest to. With one, an attester of its committee has
-/// missed its attestation if neither L1 nor the log holds it.
+/// If the slot has no checkpoint, only its proposer missed a duty, because there was nothing to attest. Otherwise a committee
+/// member missed its attestation if it is neither on L1 nor bound in the log.
 pub(super) fn judge(facts: &SlotFacts) -> Vec<MissedDuty> {
     let ours = |attester: &Address| facts.is_ours(attester);
     match (&facts.signers, facts.proposer.filter(ours)) {
@@ -53,7 +53,8 @@ pub(super) fn judge(facts: &SlotFacts) -> Vec<MissedDuty> {
             let (reason, detail) = facts.why(&proposer, DutyKind::CheckpointProposal);
             vec![facts.missed(DutyWord::CheckpointProposal, vec![proposer], reason, detail)]
         }
-        // It has as many attestations as L1 takes. Which others of ours were signed, only the log knew.
+        // The checkpoint has as many attestations as L1 requires. Only the log could show whether our other attesters signed, and
+        // it has dropped this slot.
         (Some(_), Some(_)) if facts.is_forgotten => Vec::new(),
         (Some(signers), proposer) => {
             let attestation = |attester: &Address| Duty { slot: facts.slot, kind: DutyKind::Attestation, attester: *attester };
@@ -71,25 +72,26 @@ pub(super) fn judge(facts: &SlotFacts) -> Vec<MissedDuty> {
     }
 }
 
-/// The reason as JSON, metrics and texts spell it.
+/// Returns the reason's name as it appears in JSON, metrics and text output.
 pub(super) fn word(reason: MissReason) -> String {
     serde_json::to_value(reason).ok().and_then(|word| word.as_str().map(str::to_owned)).unwrap_or_default()
 }
 
 impl SlotFacts {
-    /// What it would be if L1 took the slot's checkpoint back; `None` if its proposer is not ours.
+    /// Returns the record to write if a reorg removes the slot's checkpoint, or `None` if the proposer is not our attester.
     pub(super) fn lost_to_reorg(&self) -> Option<MissedDuty> {
         let proposer = self.proposer.filter(|proposer| self.is_ours(proposer))?;
         let detail = "its checkpoint had landed, and L1 took it back after the slot".to_owned();
         Some(self.missed(DutyWord::CheckpointProposal, vec![proposer], MissReason::LostToReorg, detail))
     }
 
-    /// Ours: the cluster's engines sign for it, or its key is here and the cluster does not know it.
+    /// Checks whether Ollin itself is expected to sign for `attester`. This is true if it is bound as native, or if its key is in
+    /// the keystore but it was never bound.
     fn is_ours(&self, attester: &Address) -> bool {
         self.is_used(attester, Usage::Native) || (!self.standings.contains_key(attester) && self.keys.contains(attester))
     }
 
-    /// Whether it is bound by that way, and was not released before the slot.
+    /// Checks whether `attester` is bound with this `usage` (native or drop-in) and was not released before the slot.
     pub(super) fn is_used(&self, attester: &Address, usage: Usage) -> bool {
         self.standings
             .get(attester)
@@ -116,14 +118,15 @@ impl SlotFacts {
         self.seen.unattested.clone().or_else(|| self.surroundings()).unwrap_or_else(late)
     }
 
-    /// What the log would not grant comes first, then what the engines said, then what was seen around them.
+    /// Returns the most specific reason for a missed duty. It prefers a rule that made the log refuse the duty, then a report
+    /// from the sequencer or publisher, then the observed state of the cluster and L1.
     fn why(&self, attester: &Address, kind: DutyKind) -> (MissReason, String) {
         self.not_permitted(attester, kind).unwrap_or_else(|| self.circumstances())
     }
 
     pub(super) fn not_permitted(&self, attester: &Address, kind: DutyKind) -> Option<(MissReason, String)> {
         let Some(state) = self.standings.get(attester) else {
-            // A replica without the cluster's log knows nobody's standing.
+            // A replica that has not received the cluster's log yet cannot tell whether the attester is bound.
             if self.standings.is_empty() && self.seen.sealed > 0 {
                 return None;
             }
@@ -141,7 +144,8 @@ impl SlotFacts {
         if self.bound.contains(&Duty { slot: self.slot, kind, attester: *attester }) {
             return None;
         }
-        // Of a slot that this process did not see, it does not know whether that was so then: after an outage slots are closed.
+        // Blame the closed slot or the cluster's floor only if this process ran during the slot. Slots are closed after an
+        // outage, so the current values may not have applied then.
         let was_seen = self.seen.looks > 0;
         if let Some(closed) = self.closed.filter(|closed| self.slot <= *closed && was_seen) {
             return Some((MissReason::Closed, format!("slots up to {closed} are closed: the memory of a replica had a gap")));
@@ -150,7 +154,7 @@ impl SlotFacts {
         Some((MissReason::Floor, format!("nothing new is signed up to the floor {floor}")))
     }
 
-    /// Returns what this process saw of the cluster and of L1 that explains a miss.
+    /// Returns a reason for a missed duty based on the state of the cluster and L1 that this process observed, if there is one.
     fn surroundings(&self) -> Option<(MissReason, String)> {
         let seen = &self.seen;
         if seen.looks == 0 {
@@ -209,7 +213,8 @@ pub(super) mod tests {
     const SLOT: Slot = Slot::new(20);
     const ME: ReplicaId = ReplicaId::new(1);
 
-    /// Our slot, led by this replica all the time, with nothing signed and nothing on L1.
+    /// Returns the facts of a slot in which we were the proposer and this replica led throughout, but nothing was signed or
+    /// reached L1.
     pub(in crate::missed) fn facts() -> SlotFacts {
         SlotFacts {
             slot: SLOT,
@@ -241,7 +246,8 @@ pub(super) mod tests {
     fn a_landed_slot_with_all_our_attestations_is_not_missed() {
         let landed = SlotFacts { signers: Some(vec![OURS, ALSO_OURS]), ..facts() };
         assert_eq!(judge(&landed), []);
-        // L1 takes as many as it needs: one that was signed and left out is not missed.
+        // L1 includes only as many attestations as it needs. An attestation that was signed but left out does not count as
+        // missed.
         let left_out = SlotFacts { signers: Some(vec![OURS]), bound: [duty(DutyKind::Attestation, ALSO_OURS)].into(), ..facts() };
         assert_eq!(judge(&left_out), []);
     }
@@ -320,7 +326,7 @@ pub(super) mod tests {
         let pruned = SlotFacts { is_pruned: true, ..facts() };
         assert_eq!(reasons(&pruned), [(DutyWord::CheckpointProposal, MissReason::NotKept)]);
         assert_eq!(judge(&SlotFacts { proposer: Some(THEIRS), ..pruned }), []);
-        // L1 took one of our two attestations; the other may have been signed.
+        // L1 has one of our two attestations. The second may have been signed too, but the log no longer shows it.
         let forgotten = SlotFacts { signers: Some(vec![OURS]), is_forgotten: true, ..facts() };
         assert_eq!(judge(&forgotten), []);
         assert_eq!(reasons(&SlotFacts { is_forgotten: false, ..forgotten.clone() }), [(DutyWord::Attestation, MissReason::Late)]);

@@ -1,4 +1,5 @@
-//! What official nodes have missed in a slot: duties that none asked for, and those that one asked for and never showed a signature of. Pure.
+//! Finds the duties that official nodes missed in a slot. Either no node requested the duty, or a node requested it and never
+//! reported a signature. This module does no IO.
 
 use alloy_primitives::Address;
 use ollin_consensus::DutyRecord;
@@ -8,7 +9,7 @@ use ollin_rpc::view::{MissReason, MissedDuty};
 use super::judge::SlotFacts;
 use crate::list::words;
 
-/// The duties of `kind` that the drop-in ones of `attesters` had, and that the log does not bind.
+/// Returns a missed duty of `kind` for each drop-in attester in `attesters` whose duty is not bound in the log.
 pub(super) fn unasked(facts: &SlotFacts, kind: DutyKind, attesters: &[Address]) -> Vec<MissedDuty> {
     let is_bound = |attester| facts.bound.contains(&Duty { slot: facts.slot, kind, attester });
     let unbound = attesters.iter().filter(|attester| facts.is_used(attester, Usage::DropIn) && !is_bound(**attester));
@@ -19,10 +20,10 @@ pub(super) fn unasked(facts: &SlotFacts, kind: DutyKind, attesters: &[Address]) 
     unbound.map(missed).collect()
 }
 
-/// The bound duties of drop-in attesters that have no signature.
+/// Returns the duties of drop-in attesters that are bound in the log but have no recorded signature.
 pub(super) fn unsigned(facts: &SlotFacts, record: impl Fn(&Duty) -> Option<DutyRecord>) -> Vec<MissedDuty> {
     let missed = |duty: &Duty| {
-        // An imported root has neither signature nor holder.
+        // A duty without a holder is skipped below. It was imported, and imports carry no signature.
         let record = record(duty).filter(|record| record.signature.is_none())?;
         let outcome = if record.given_back { "its signer failed" } else { "showed no signature" };
         let detail = format!("node {} asked for it, and {outcome}", record.holder?.node);
@@ -31,7 +32,8 @@ pub(super) fn unsigned(facts: &SlotFacts, record: impl Fn(&Duty) -> Option<DutyR
     facts.bound.iter().filter(|duty| facts.is_used(&duty.attester, Usage::DropIn)).filter_map(missed).collect()
 }
 
-/// The nodes are not blamed for a slot in which they may have found no port open.
+/// Returns the reason why no official node's request is in the log. The nodes are not blamed if this replica was down or the
+/// cluster had no leader, because their requests may have failed.
 fn circumstances(SlotFacts { seen, .. }: &SlotFacts) -> (MissReason, String) {
     if seen.looks == 0 {
         (MissReason::NotRunning, "no request for it is in the log, and this replica was started after the slot".to_owned())
@@ -51,7 +53,7 @@ mod tests {
     use super::super::seen::SlotSeen;
     use super::*;
 
-    /// The proposer is drop-in, another member of the committee native.
+    /// Returns the facts of a slot whose proposer is a drop-in attester, with a native attester also on the committee.
     fn mixed() -> SlotFacts {
         let drop_in = AttesterState { usage: Usage::DropIn, ..AttesterState::default() };
         SlotFacts { standings: [(OURS, drop_in), (ALSO_OURS, AttesterState::default())].into(), ..facts() }

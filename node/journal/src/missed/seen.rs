@@ -1,4 +1,4 @@
-//! What this process saw of the latest slots while they ran.
+//! Collects this process's observations during recent slots, which later explain why a duty was missed.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,11 @@ use ollin_rpc::view::MissReason;
 use ollin_sequencer::{Hindrance, SlotReport};
 use ollin_validator::{Obstacle, Unattested};
 
-/// Slots that are remembered one by one until they are judged; what was seen of those before is added up.
+/// The maximum number of unevaluated slots whose observations are kept separately. Observations of older slots are merged into
+/// one total.
 const SLOTS: usize = 128;
 
-/// One look at the cluster and at L1.
+/// One sample of the state of the cluster and L1.
 #[derive(Clone, Debug)]
 pub(super) struct Look {
     pub(super) leader: Option<ReplicaId>,
@@ -22,36 +23,37 @@ pub(super) struct Look {
     pub(super) l1_answers: bool,
 }
 
-/// One slot as it was seen.
+/// The observations collected during one slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct SlotSeen {
-    /// Looks in it; none if this process did not run.
+    /// The number of samples taken during the slot. It is zero if this process was not running.
     pub(super) looks: u32,
-    /// Looks that found no leader.
+    /// The number of samples in which the cluster had no leader.
     pub(super) leaderless: u32,
-    /// Looks that found this replica unable to lead.
+    /// The number of samples in which this replica was unable to lead.
     pub(super) unfit: u32,
-    /// What made it so, last.
+    /// The latest reasons why this replica was unable to lead.
     pub(super) unfit_for: String,
-    /// Looks that found L1 silent.
+    /// The number of samples in which L1 was not responding.
     pub(super) l1_silent: u32,
-    /// Looks that found the cluster sealed.
+    /// The number of samples in which the cluster was sealed.
     pub(super) sealed: u32,
-    /// Who led, in that order.
+    /// The replicas that led during the slot, in order.
     pub(super) leaders: Vec<ReplicaId>,
-    /// Why this replica had stopped granting.
+    /// The reason why this replica had stopped issuing grants, if it had.
     pub(super) halted: Option<String>,
-    /// What sequencer or publisher said last.
+    /// The latest problem that the sequencer or the publisher reported for the slot.
     pub(super) hindrance: Option<(MissReason, String)>,
     /// The reason why the validator did not attest another proposer's checkpoint.
     pub(super) unattested: Option<(MissReason, String)>,
 }
 
-/// The latest slots.
+/// The observations of all slots that have not been evaluated yet.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     slots: BTreeMap<Slot, SlotSeen>,
-    /// The first and the last of the slots before those, and all that was seen of them: L1 was silent for long.
+    /// The first slot, last slot and merged observations of the slots evicted from `slots`. This is used only when a long L1
+    /// outage delays evaluation.
     earlier: Option<(Slot, Slot, SlotSeen)>,
 }
 
@@ -143,7 +145,8 @@ impl Seen {
         self.state(report.slot, reason, report.detail);
     }
 
-    /// That a slot is late follows from what kept it waiting before, whoever said that: the first cause is the one to know.
+    /// Records a reported problem for `slot`. A `Late` report does not overwrite an earlier report, because the earlier problem
+    /// is what caused the delay.
     fn state(&mut self, slot: Slot, reason: MissReason, detail: String) {
         let seen = self.slot(slot);
         if reason != MissReason::Late || seen.hindrance.is_none() {
@@ -156,7 +159,7 @@ impl Seen {
         self.slots.get(&slot).or(earlier).cloned().unwrap_or_default()
     }
 
-    /// Forgets `slot` and what lies before it.
+    /// Drops the observations of `slot` and all earlier slots.
     pub(super) fn forget(&mut self, slot: Slot) {
         self.slots.retain(|seen, _| *seen > slot);
         self.earlier = self.earlier.take().filter(|(_, last, _)| *last > slot);

@@ -1,67 +1,71 @@
-//! When leadership moves: a plain function over classes, places in the log and what was done before.
+//! Decides when the leader should hand over. The decision is a pure function of the voters' fitness classes, their replication
+//! lag and past hand-overs.
 
 use ollin_protocol::units::ReplicaId;
 
 use super::Class;
 
-/// Doublings of the pause between hand-overs stop here.
+/// The maximum number of times that the backoff between hand-overs doubles.
 const DOUBLINGS_MAX: u32 = 6;
-/// And here for a leader that can work no slot: each further one would be lost.
+/// The maximum number of backoff doublings for a leader that is unable to perform its duties. It is low because every slot spent
+/// waiting is lost.
 const DOUBLINGS_UNABLE: u32 = 2;
 
-/// The rules' numbers.
+/// The thresholds for deciding on a hand-over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// The least time between two hand-overs of the cluster: one slot. It doubles with every further one.
+    /// The minimum time between two hand-overs in the cluster, which is one slot. It doubles with each further hand-over.
     pub pause_ms: u64,
-    /// Hand-overs longer ago than this are forgotten.
+    /// The age beyond which a hand-over no longer counts towards the backoff.
     pub window_ms: u64,
-    /// A report older than this says nothing.
+    /// The age beyond which a replica's report is ignored.
     pub fresh_ms: u64,
-    /// A voter that lacks more entries is not handed leadership.
+    /// The maximum number of log entries that a voter may lack and still be given leadership.
     pub lag_max: u64,
 }
 
 impl Rules {
-    /// For slots of that length: once a slot at most, and at most eight times in the window, or [`Rules::most_in_window`] where leaders
-    /// can work no slot.
+    /// Returns the thresholds for slots of `slot_ms` milliseconds. They allow at most one hand-over per slot and eight per
+    /// window, or [`Rules::most_in_window`] per window if leaders are unable to perform their duties.
     pub fn for_slots(slot_ms: u64) -> Self {
         Self { pause_ms: slot_ms, window_ms: slot_ms.saturating_mul(1 << DOUBLINGS_MAX), fresh_ms: 3_000, lag_max: 64 }
     }
 
-    /// The most hand-overs in any span of [`Rules::window_ms`]: those of leaders that could work no slot.
+    /// Returns the maximum number of hand-overs within [`Rules::window_ms`]. It is reached only if every leader is unable to
+    /// perform its duties.
     pub const fn most_in_window() -> u32 {
         (1 << DOUBLINGS_MAX >> DOUBLINGS_UNABLE) + 3
     }
 }
 
-/// Another voter, as the leader knows it.
+/// Another voter that could take over, as seen by the current leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// Its id.
+    /// The voter's replica id.
     pub id: ReplicaId,
-    /// Its class.
+    /// The voter's fitness class.
     pub class: Class,
-    /// Age of its report in milliseconds.
+    /// The age of the voter's latest report, in milliseconds.
     pub age_ms: u64,
-    /// Entries that it lacks; `None`: unknown.
+    /// The number of log entries that the voter lacks, or `None` if unknown.
     pub lag: Option<u64>,
 }
 
-/// When the cluster handed over, by the clock of whoever decides, in milliseconds. Merged from all replicas' reports.
+/// The times of the cluster's past hand-overs, merged from all replicas' reports. They are in milliseconds on the clock of the
+/// deciding replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     hand_overs_ms: Vec<u64>,
 }
 
 impl History {
-    /// From moments in any order.
+    /// Creates a history from hand-over times in any order.
     pub fn new(mut hand_overs_ms: Vec<u64>) -> Self {
         hand_overs_ms.sort_unstable();
         Self { hand_overs_ms }
     }
 
-    /// When the next one is due at the earliest.
+    /// Returns the earliest time at which the next hand-over is allowed, for a leader of class `own`.
     fn next_ms(&self, now_ms: u64, own: Class, rules: &Rules) -> u64 {
         let recent = self.hand_overs_ms.iter().filter(|at| now_ms.saturating_sub(**at) <= rules.window_ms);
         let (count, last) = recent.fold((0_u32, None), |(count, _), at| (count.saturating_add(1), Some(*at)));
@@ -72,49 +76,51 @@ impl History {
     }
 }
 
-/// What a leader knows when it decides.
+/// The inputs to a leader's decision on whether to hand over.
 #[derive(Clone, Copy, Debug)]
 pub struct Situation<'a> {
-    /// Now, on the scale of [`History`].
+    /// The current time in milliseconds, on the same clock as [`History`].
     pub now_ms: u64,
-    /// The leader's own class.
+    /// The leader's own fitness class.
     pub own: Class,
     /// The other voters.
     pub others: &'a [Candidate],
-    /// What was done before.
+    /// The cluster's past hand-overs.
     pub history: &'a History,
 }
 
-/// What a leader does about its leadership.
+/// A leader's decision to keep leading or to hand over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// Go on leading.
+    /// The leader keeps leading.
     Stay(StayReason),
-    /// Hand over to a better voter.
+    /// The leader hands over to a fitter voter.
     HandOver {
-        /// Which.
+        /// The voter that should take over.
         to: ReplicaId,
-        /// Its class.
+        /// The fitness class of the voter that should take over.
         class: Class,
     },
 }
 
-/// Why to stay.
+/// The reason why the leader does not hand over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StayReason {
-    /// Nothing is better than being fit.
+    /// The leader is fit, so no voter can be better.
     Fit,
-    /// No other voter is known to be better, able and caught up: the best one there is leads.
+    /// No other voter is known to be fitter, able to lead and caught up with the log.
     NobodyBetter,
-    /// One is, and the last hand-over is too recent.
+    /// A fitter voter exists, but the last hand-over is too recent.
     TooSoon {
-        /// When it may be, on the scale of [`History`].
+        /// The earliest time for the next hand-over, on the same clock as [`History`].
         at_ms: u64,
     },
 }
 
-/// Decides. It hands over only to a voter that reports itself able to lead, has caught up and is better by class; all others
-/// unfit: it stays, for it never waits for itself.
+/// Decides whether the leader should hand over, and to which voter.
+///
+/// The successor must be able to lead, caught up with the log, and of a better fitness class. If no voter qualifies, the leader
+/// stays, however unfit it is.
 pub fn decide(situation: &Situation<'_>, rules: &Rules) -> Decision {
     let Situation { now_ms, own, others, history } = *situation;
     if own == Class::Fit {
@@ -124,14 +130,15 @@ pub fn decide(situation: &Situation<'_>, rules: &Rules) -> Decision {
         return Decision::Stay(StayReason::NobodyBetter);
     };
     let at_ms = history.next_ms(now_ms, own, rules);
-    // An operator's drain does not wait: it is one decision of a person, and undoing it moves nothing.
+    // A drain skips the backoff. It is a one-off decision by an operator, and undoing it does not move leadership back.
     if now_ms < at_ms && own != Class::Draining {
         return Decision::Stay(StayReason::TooSoon { at_ms });
     }
     Decision::HandOver { to: best.id, class: best.class }
 }
 
-/// The best voter that is better than `own`: by class, then by place in the log, then by id.
+/// Returns the best eligible voter whose fitness class is above `own`. Voters are ranked by class, then by replication lag, then
+/// by id.
 fn best(others: &[Candidate], own: Class, rules: &Rules) -> Option<Candidate> {
     let lag = |candidate: &Candidate| candidate.lag.unwrap_or(u64::MAX);
     let able = others.iter().filter(|other| {
@@ -140,8 +147,10 @@ fn best(others: &[Candidate], own: Class, rules: &Rules) -> Option<Candidate> {
     able.min_by_key(|other| (std::cmp::Reverse(other.class), lag(other), other.id)).copied()
 }
 
-/// Whether a follower leaves an election to others: a better voter is alive, and there has not been long enough without a leader
-/// to show that none of them wins. `leaderless_ms` is how long no leader is known.
+/// Checks whether an unable or drained follower should refrain from campaigning, so that a fitter voter wins the election.
+///
+/// `leaderless_ms` is the time since a leader was last known. Once it shows that no fitter voter is winning, the follower
+/// campaigns after all.
 pub fn stands_back(own: Class, others: &[Candidate], leaderless_ms: u64, rules: &Rules) -> bool {
     let better = others.iter().any(|other| other.class > own && other.age_ms <= rules.fresh_ms);
     own < Class::Degraded && better && leaderless_ms < rules.fresh_ms

@@ -1,28 +1,31 @@
-//! A class that does not flicker.
+//! Debounces a replica's fitness class, so that brief changes do not move leadership.
 
 use super::{Assessment, Class};
 
-/// The class of one replica as it counts: unable only after a while, another class only after a longer one. An operator's drain and a
-/// shutdown count at once, both ways.
+/// The debounced fitness class of one replica. A change to unable takes effect after a short delay, and other changes after a
+/// longer delay. Starting or undoing a drain, and a shutdown, take effect immediately.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Steady {
     settled: Option<Class>,
-    /// Another class than the settled one, and since when it or one on the same side of it is seen.
+    /// A pending change: the latest observed class, and the time since which observations have been continuously better, or
+    /// continuously worse, than `settled`.
     turning: Option<(Class, u64)>,
 }
 
-/// How long a change must last before it counts.
+/// The times for which a change of fitness class must last before it takes effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {
-    /// Of one after which a slot could not be worked, in milliseconds.
+    /// The delay for a change to the unable class, in milliseconds.
     pub unable_ms: u64,
-    /// Of any other one, in milliseconds.
+    /// The delay for a change to any other class, in milliseconds.
     pub other_ms: u64,
 }
 
 impl Steady {
-    /// Takes what is seen at `now_ms` and returns the class that counts. The first one counts at once; and so does what follows upon
-    /// an inability that was there from the beginning: a replica that starts has not read L1 yet.
+    /// Records the assessment `seen` at `now_ms` and returns the debounced class.
+    ///
+    /// Debouncing starts only with the first class other than unable. A starting replica is unable until it has read L1, and it
+    /// should count as able as soon as it has.
     pub fn observe(&mut self, now_ms: u64, seen: &Assessment, patience: Patience) -> Class {
         let class = seen.class;
         let Some(settled) = self.settled else {

@@ -201,14 +201,14 @@ fn an_unfit_follower_stands_back_for_a_better_one_and_not_for_ever() {
     assert!(!stands_back(Class::Unable, &dead, 0, &rules));
 }
 
-/// What befalls the replicas: after so many milliseconds, this one is seen in that class.
+/// A simulated fitness change: the delay in milliseconds, the affected replica, and its new class.
 type Event = (u64, u64, Class);
 
 fn events(classes: Vec<Class>) -> impl Strategy<Value = Vec<Event>> {
     proptest::collection::vec((1_u64..20_000, 1_u64..4, proptest::sample::select(classes)), 1..600)
 }
 
-/// Plays events against three replicas that decide as the real ones do; returns the moments of all hand-overs.
+/// Simulates `events` on three replicas that use the real decision logic, and returns the times of all hand-overs.
 fn played(events: &[Event]) -> Vec<u64> {
     let rules = Rules::for_slots(SLOT_MS);
     let mut seen: BTreeMap<u64, Class> = (1..=3).map(|id| (id, Class::Fit)).collect();

@@ -1,4 +1,4 @@
-//! Against several endpoints, each with its own view of L1.
+//! Tests the absence checks against several mock endpoints, each with its own view of L1.
 
 use ollin_consensus::{AttemptContent, AttemptRequest, Fees};
 use ollin_protocol::units::Slot;
@@ -30,7 +30,8 @@ fn attempt() -> RecordedAttempt {
     RecordedAttempt { number: 0, request, holds_blobs: false, root: None }
 }
 
-/// Who is found to have spent the nonce: the attempt, or how far others did.
+/// Queries the endpoints for the transaction that spent the nonce. The inner result is our attempt, or else the last nonce that
+/// other transactions spent.
 async fn spender(urls: &[&String]) -> Result<Result<RecordedAttempt, u64>, Disagreement> {
     let (open, hashes) = ([attempt()], [(attempt(), TRANSACTION)]);
     let sought = Sought { publisher: PUBLISHER, nonce: NONCE, open: &open, hashes: &hashes };

@@ -1,4 +1,4 @@
-//! What became of recorded attempts on L1: which of them was mined, and whether it is final.
+//! Tracks the outcome of recorded attempts on L1: which attempt was mined, and whether it is final.
 
 use std::time::{Duration, Instant};
 
@@ -10,12 +10,13 @@ use super::{Publisher, StepError};
 use crate::absence::{Disagreement, Dispute, Sought, Spender, confirm_gone, confirm_unspent};
 use crate::follow::{Look, Standing, follow, is_to_be_looked_up};
 
-/// Looks without a receipt of ours at a spent nonce before every endpoint is asked for it (receipts may lag the count).
+/// The number of polls that find no receipt of ours at a spent nonce before all endpoints are queried. An endpoint's receipts may
+/// lag behind its transaction count.
 const FOREIGN_AFTER_LOOKS: u32 = 30;
-/// Pause before what came to nothing is tried again, where each try costs others something: entries of the log, or requests to L1.
+/// The backoff before retrying a step that made no progress, where each try costs log entries or requests to L1.
 pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
-/// Looks at a nonce that did not tell what became of it.
+/// The count and latest time of the polls that failed to determine a nonce's outcome.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Looks {
     count: u32,
@@ -23,7 +24,8 @@ pub(super) struct Looks {
 }
 
 impl Publisher {
-    /// Finds out which attempt was mined at a spent nonce and records it; `None` if the nonce went to a foreign transaction.
+    /// Finds out which attempt was mined at the lowest open nonce, and records the outcome. Returns `None` if no nonce is open,
+    /// or if a transaction that is not ours spent it.
     pub(super) async fn resolve(
         &mut self,
         publisher: Address,
@@ -32,7 +34,8 @@ impl Publisher {
         let Some((nonce, open)) = state.lowest_open() else {
             return Ok(None);
         };
-        // A look signs every attempt again, and so writes to the log, which wakes the publisher: also one that fails.
+        // Rate-limit the polls. Even a failed poll signs every attempt again, which writes to the log and so wakes the publisher
+        // for another poll.
         if self.looked_just_now(publisher) {
             return Err(StepError::Unresolved { nonce });
         }
@@ -66,7 +69,7 @@ impl Publisher {
                 return Err(StepError::Unresolved { nonce });
             }
             Err(_) => nonce,
-            // What is recorded at a later nonce is looked up by itself.
+            // Stop before the next nonce that has recorded attempts, because that nonce is resolved separately.
             Ok(Spender::Others { up_to }) => {
                 let later = state.open.iter().map(|attempt| attempt.request.nonce).find(|later| *later > nonce);
                 later.map_or(up_to, |later| up_to.min(later.saturating_sub(1)))
@@ -78,7 +81,7 @@ impl Publisher {
         Ok(None)
     }
 
-    /// Notes a look at a publisher's nonce that told nothing `times` more; returns how many such there were.
+    /// Records the time of a poll for `publisher`, and adds `times` to its count of inconclusive polls. Returns the new count.
     fn looked(&mut self, publisher: Address, times: u32) -> u32 {
         let last = Instant::now();
         let looks = self.unresolved.entry(publisher).or_insert(Looks { count: 0, last });
@@ -86,14 +89,14 @@ impl Publisher {
         looks.count
     }
 
-    /// Opens a nonce again that the log holds for spent and L1 does not: what had been called final, or another's transaction, is gone.
-    /// Returns whether it is open now.
+    /// Reopens a nonce that the log considers spent but L1 does not. This happens if L1 loses a transaction that was reported as
+    /// final or that someone else sent. Returns true if the nonce is open now.
     pub(super) async fn close_gap(&mut self, publisher: Address, nonce: u64, state: &PublisherState) -> Result<bool, StepError> {
-        // What is not final yet is followed anyway.
+        // A mined nonce that is not final yet needs nothing here, because `settle` detects its reorg.
         if state.mined.iter().any(|mined| mined.nonce == nonce) || self.looked_just_now(publisher) {
             return Ok(false);
         }
-        // A refusal is written to the log as well, which wakes the publisher.
+        // Start the backoff now. Even a refused command is written to the log, which wakes the publisher again.
         self.looked(publisher, 0);
         if let Err(disagreement) = confirm_unspent(&self.l1, publisher, nonce).await
             && self.is_disputed(publisher, nonce, &disagreement)
@@ -102,10 +105,10 @@ impl Publisher {
         }
         match self.conclude(publisher, nonce, Outcome::Reorged { publisher, nonce }).await {
             Ok(()) => {
-                tracing::error!(%publisher, nonce, "a nonce that L1 had called spent for good is unspent: it is open again");
+                tracing::error!(%publisher, nonce, "a nonce that L1 had reported as finally spent is unspent: it is open again");
                 Ok(true)
             }
-            // It is forgotten: only the operator can fill it.
+            // The log no longer has a record of this nonce, so only the operator can fill the gap.
             Err(LogError::Refused(_)) => Ok(false),
             Err(error) => Err(error.into()),
         }
@@ -115,7 +118,7 @@ impl Publisher {
         self.unresolved.get(&publisher).is_some_and(|looks| looks.last.elapsed() < LOOK_AGAIN)
     }
 
-    /// Records what became of a nonce: what was said of it before does not matter any more.
+    /// Records a nonce's outcome in the log, and drops the dispute and cached hashes that it makes obsolete.
     async fn conclude(&mut self, publisher: Address, nonce: u64, outcome: Outcome) -> Result<(), LogError<AttemptRefusal>> {
         self.log.record_outcome(outcome, self.deadline()).await?;
         self.disputes.remove(&(publisher, nonce));
@@ -123,7 +126,8 @@ impl Publisher {
         Ok(())
     }
 
-    /// Whether nothing may be recorded of a nonce yet. Said once, with which endpoints say what.
+    /// Checks whether a disagreement between endpoints still prevents recording the nonce's outcome. Each new disagreement is
+    /// logged once, with every endpoint's response.
     fn is_disputed(&mut self, publisher: Address, nonce: u64, disagreement: &Disagreement) -> bool {
         let now = Instant::now();
         if let Some(known) = self.disputes.get(&(publisher, nonce))
@@ -131,14 +135,15 @@ impl Publisher {
         {
             return known.stands(now);
         }
-        tracing::warn!(%publisher, nonce, %disagreement, "what became of a nonce is not recorded: repair or remove the L1 endpoint that differs");
+        tracing::warn!(%publisher, nonce, %disagreement, "the L1 endpoints disagree, so the nonce's outcome is not recorded: repair or remove the L1 endpoint that differs");
         let dispute = Dispute { disagreement: disagreement.clone(), since: now };
         let stands = dispute.stands(now);
         self.disputes.insert((publisher, nonce), dispute);
         stands
     }
 
-    /// The hash of a recorded attempt's transaction: signed again, to the same bytes, if this process has not done it in this term.
+    /// Returns the hash of a recorded attempt's transaction. If the hash is not cached from this term, the attempt is signed
+    /// again, which gives the same bytes.
     async fn hash_of(&mut self, attempt: &RecordedAttempt) -> Result<B256, StepError> {
         if let Some(known) = self.hashes.get(attempt) {
             return Ok(*known);
@@ -166,12 +171,13 @@ impl Publisher {
         Ok((*attempt, receipt))
     }
 
-    /// Follows what was mined until it is final, and open nonces that no job looks after.
+    /// Tracks every publisher account's mined transactions until they are final, and resolves open nonces that the current job
+    /// does not handle.
     pub(super) async fn settle_all(&mut self) {
         let busy = self.job.as_ref().map(|job| job.publisher);
         for publisher in self.keystore.publishers() {
             if let Err(error) = self.settle(publisher, busy == Some(publisher)).await {
-                tracing::debug!(%publisher, %error, "outcomes not read");
+                tracing::debug!(%publisher, %error, "cannot read the outcomes of attempts from L1");
             }
         }
     }
@@ -200,7 +206,8 @@ impl Publisher {
         Ok(())
     }
 
-    /// One endpoint says that L1 took a transaction back. If all say so and all lag, it is found mined again.
+    /// Reopens a mined nonce after one endpoint has reported its transaction as gone, provided that the other endpoints agree. If
+    /// they all merely lag, the transaction is later found mined again.
     async fn open_again(&mut self, publisher: Address, mined: &MinedNonce) -> Result<(), StepError> {
         let nonce = mined.nonce;
         if let Err(disagreement) = confirm_gone(&self.l1, publisher, nonce, mined.at.tx_hash).await
@@ -210,7 +217,8 @@ impl Publisher {
         }
         tracing::warn!(%publisher, nonce, "a mined attempt is gone from L1: its nonce is open again");
         self.conclude(publisher, nonce, Outcome::Reorged { publisher, nonce }).await?;
-        // There may be time left in its slot, also if the archiver never read it.
+        // Allow the attempts' slot to be published again. It may still have time left, even if the archiver never saw the
+        // checkpoint.
         self.concluded = self.concluded.filter(|slot| mined.attempts.iter().all(|attempt| attempt.request.slot != *slot));
         Ok(())
     }

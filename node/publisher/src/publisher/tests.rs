@@ -1,4 +1,5 @@
-//! One look at a claimed bundle: what it records, in a real signing log of one replica, before an L1 that shows one account.
+//! Tests what a single publisher step records for a claimed bundle. The tests use a real one-replica signing log and a mock L1
+//! with one account.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
@@ -24,7 +25,7 @@ use super::*;
 use crate::endpoint::{EMPTY, PUBLISHER, View, endpoint, l1};
 
 const ATTESTER: Address = address!("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266");
-/// Well-known keys of development chains: of the attester, of the account that is empty, of one that is not.
+/// The well-known development keys of the attester, of an account without ether, and of a funded account.
 const KEYS: [&str; 3] = [
     "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80",
     "0x59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d",
@@ -33,10 +34,10 @@ const KEYS: [&str; 3] = [
 const NEXT: Address = address!("0x3C44CdDdB6a900fa2b585dd299e03d12FA4293BC");
 const NONCE: u64 = 3;
 const GAS: u64 = 1_000;
-/// With one blob, at the fee caps of a first attempt: 3 wei for gas and 2 for that of a blob.
+/// The maximum cost in wei of a first attempt with one blob, at 3 wei per gas and 2 wei per blob gas.
 const COST: u64 = 3 * GAS + 2 * DATA_GAS_PER_BLOB;
 
-/// A bundle that is bound, and nothing sent of it.
+/// A test fixture with a bundle that is bound in the log but not yet sent.
 struct Bound {
     publisher: Publisher,
     job: Job,
@@ -44,7 +45,7 @@ struct Bound {
 }
 
 impl Bound {
-    /// At a replica that holds no key: what was recorded is not sent.
+    /// Creates the fixture on a replica without keys, so that recorded attempts are never sent.
     async fn new() -> Self {
         Self::with(Keystore::without_keys()).await
     }
@@ -76,7 +77,7 @@ impl Bound {
         Self { publisher, job, _directory: directory }
     }
 
-    /// One look at an L1 that shows this.
+    /// Runs one publisher step against a mock L1 that reports `view`.
     async fn step(&mut self, view: View) -> Result<Look, StepError> {
         self.publisher.l1 = l1(&[&endpoint(view).await]).await;
         let head = L1Head {
@@ -89,7 +90,7 @@ impl Bound {
         self.publisher.step(&mut self.job, &head).await
     }
 
-    /// Records an attempt with the earlier slot's bundle, at those fee caps.
+    /// Records an attempt for the previous slot's bundle with the given `max_fee_per_gas`, and returns that slot.
     async fn record_earlier(&self, max_fee_per_gas: u128) -> Slot {
         let slot = self.job.slot.previous().unwrap();
         let fees = Fees { max_priority_fee_per_gas: 1, max_fee_per_gas, max_fee_per_blob_gas: 1 };
@@ -103,7 +104,7 @@ impl Bound {
         self.publisher.log.publisher_state(PUBLISHER).open
     }
 
-    /// Slots of the attempts that are recorded.
+    /// Returns the slots of the recorded attempts.
     fn recorded(&self) -> Vec<Slot> {
         self.attempts().into_iter().map(|attempt| attempt.request.slot).collect()
     }
@@ -146,7 +147,8 @@ fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(20)
 }
 
-/// Each recorded attempt doubles the fees of the next, whether it was sent or not.
+/// An unaffordable attempt must not be recorded, because every recorded attempt doubles the next attempt's fees even if it is
+/// never sent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_the_publisher_cannot_pay_is_not_recorded() {
     let mut bound = Bound::new().await;
@@ -183,7 +185,7 @@ async fn behind_a_gap_in_the_nonces_nothing_is_recorded_until_it_is_open_again()
     assert_eq!(bound.recorded(), [bound.job.slot, earlier], "what is open behind it is no reason to pay more");
 }
 
-/// Else the publisher would be dead for good: fees at a nonce only rise.
+/// Fees at a nonce only rise, so without a cancellation the publisher account would be stuck forever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_nonce_for_which_no_bundle_can_pay_any_more_is_cancelled() {
     let mut bound = Bound::new().await;
@@ -215,13 +217,13 @@ async fn an_attempt_of_this_slot_is_never_cancelled() {
     let newest = bound.attempts().remove(0);
     bound.job.sent(newest.request.nonce, newest.number, 0);
     assert_eq!(bound.job.gas_limit.replace((B256::ZERO, GAS)), None, "the next one is simulated again");
-    // There is no key to sign with.
+    // The step fails at signing, because this replica has no key.
     let refused = bound.step(poor).await;
     assert!(matches!(refused, Err(StepError::Sign(_))), "the same one is to be sent again: {refused:?}");
     assert_eq!(bound.attempts().len(), 1, "it may still be mined");
 }
 
-/// An attester whose first account is empty.
+/// Returns a keystore with one attester and two publisher accounts, the first of which has no ether.
 fn keystore() -> UnboundKeystore {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("keystore.json");

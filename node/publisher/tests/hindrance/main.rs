@@ -1,5 +1,6 @@
-//! What keeps a slot from landing, as sequencer and publisher state it: both at work on the real contracts, with a real signing log of
-//! one replica and a real archiver. The words that operators read for it are in `node/journal`.
+//! Tests the reasons that the sequencer and the publisher report when a checkpoint does not reach L1. Both run against the real
+//! contracts, with a real one-replica signing log and a real archiver. `ollin-duty-monitor` turns these reports into the text
+//! that operators see.
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
@@ -29,7 +30,7 @@ fn manner() -> Manner {
     Manner::default()
 }
 
-/// None of these lands a checkpoint: they share an L1, side by side.
+/// The cases run concurrently on one shared L1, which is possible because none of them publishes a checkpoint.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_stands_in_the_way_is_stated_by_whom_it_stops() {
     let dev = dev_l1().await;
@@ -61,7 +62,7 @@ async fn what_stands_in_the_way_is_stated_by_whom_it_stops() {
 async fn what_was_sent_and_not_mined_is_told_so_and_an_l1_that_stands_still_is_not_read() {
     let dev = dev_l1().await;
     let mut replica = Replica::start(&dev, manner()).await;
-    // Blocks come, and hold no transaction: to the end of the slot in which it was sent.
+    // Have L1 mine empty blocks until the end of the slot in which the transaction was sent.
     let mut stated = Box::pin(replica.publisher_states(PublishHindrance::NotMined, "was sent"));
     while tokio::time::timeout(Duration::ZERO, &mut stated).await.is_err() {
         dev.withhold_inclusion(4 * dev.info().slot_duration).await.unwrap();
@@ -73,8 +74,8 @@ async fn what_was_sent_and_not_mined_is_told_so_and_an_l1_that_stands_still_is_n
     replica.sequencer_states(|it| *it == Hindrance::L1Behind, "").await;
 }
 
-/// Fees at a nonce double with each attempt, and never fall: without a cancellation nothing would land any more, ever. An account without
-/// ether stands before the one that pays.
+/// Fees at a nonce double with each attempt and never fall, so without a cancellation no checkpoint could ever be published
+/// again. The keystore also lists an account without ether before the funded account.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_an_l1_that_forgot_all_attempts_up_to_the_caps_slots_land_again() {
     let dev = dev_l1().await;
@@ -84,7 +85,8 @@ async fn after_an_l1_that_forgot_all_attempts_up_to_the_caps_slots_land_again() 
     replica.lands_after(slot_now(&replica.l1)).await;
 }
 
-/// L1 takes a checkpoint without a look at its attestations. Whoever proposes next drops it in the same transaction, or loses the slot.
+/// L1 accepts a checkpoint without verifying its attestations. The next proposer must invalidate a bad checkpoint in the same
+/// transaction as its own proposal, or it misses its slot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slot_lands_on_top_of_what_anothers_bad_checkpoint_stood_on() {
     let dev = ollin_dev_l1::start(Options::new(Profile::Committee)).await.unwrap();

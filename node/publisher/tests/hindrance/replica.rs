@@ -1,4 +1,4 @@
-//! One replica's engines on a development L1, with something in their way.
+//! Runs one replica's sequencer and publisher against a development L1, with a configurable problem.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -29,27 +29,27 @@ use tokio_util::sync::CancellationToken;
 
 use crate::proposer::l1_config;
 
-/// Several slots, on a slow machine.
+/// The timeout for an expected event. It covers several slots on a slow machine.
 const PATIENCE: Duration = Duration::from_secs(180);
 
-/// What is in the way; nothing by default.
+/// The problems to inject into a test replica. The default has none.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Manner {
     pub(crate) build_if_empty: bool,
-    /// Every moment is too late to begin.
+    /// True if the deadline for starting a slot has always passed already.
     pub(crate) always_late: bool,
-    /// Leadership is about to go over.
+    /// True if a hand-over is pending, so that no new block may be started.
     pub(crate) handing_over: bool,
-    /// Slots from the present one to the floor.
+    /// The number of slots between the current slot and the floor.
     pub(crate) slots_to_floor: u64,
-    /// The outlet record takes no line.
+    /// True if every write to the outlet record fails.
     pub(crate) outlet_full: bool,
     pub(crate) caps: FeeCaps,
-    /// A key that is asked to pay before the development L1's publisher.
+    /// The key of a publisher account that is tried before the development L1's funded account.
     pub(crate) first_publisher: Option<&'static str>,
-    /// Whether the development L1's publisher may pay.
+    /// True if the development L1's funded account is available as a publisher.
     pub(crate) has_funds: bool,
-    /// So many of the development L1's attesters are somebody else's: the last ones.
+    /// The number of the development L1's attesters that belong to someone else, counted from the end of the list.
     pub(crate) others: usize,
 }
 
@@ -69,13 +69,13 @@ impl Default for Manner {
     }
 }
 
-/// Engines at work; they end with it.
+/// A running test replica. Its tasks stop when it is dropped.
 pub(crate) struct Replica {
     pub(crate) l1: L1,
     sequencer: mpsc::Receiver<SlotReport>,
     publisher: mpsc::Receiver<PublishReport>,
     pub(crate) archiver: ArchiverHandle,
-    /// Reports of the sequencer about it and earlier ones are of slots in which the engines began, too late for some.
+    /// The last slot whose sequencer reports are ignored. The replica may have started too late for the slots up to here.
     began: Slot,
     shutdown: CancellationToken,
     _directory: TempDir,
@@ -104,7 +104,8 @@ impl Replica {
 
         let (to_sequencer, sequencer) = mpsc::channel(64);
         let (to_publisher, publisher) = mpsc::channel(64);
-        // The official defaults are for slots of 72 s; and this machine may be slow.
+        // Use shorter deadlines, because the official defaults assume 72 s slots. Allow the whole slot for starting, because the
+        // test machine may be slow.
         let timetable = Timetable::new(&l1.schedule(), Duration::from_secs(1), Duration::ZERO, None).unwrap();
         let whole = Duration::from_secs(l1.schedule().slot_duration);
         let initialize_deadline = if manner.always_late { Duration::ZERO } else { whole };
@@ -138,7 +139,8 @@ impl Replica {
         Self { l1, sequencer, publisher, archiver: view, began, shutdown, _directory: directory }
     }
 
-    /// Waits until the sequencer states that, of a slot that it had whole.
+    /// Waits for a sequencer report that matches `is_it` and contains `words`. Only slots that the replica saw from their start
+    /// count.
     pub(crate) async fn sequencer_states(&mut self, is_it: impl Fn(&Hindrance) -> bool, words: &str) {
         stated(&mut self.sequencer, |report| {
             self.began < report.slot && is_it(&report.hindrance) && report.detail.contains(words)
@@ -146,17 +148,17 @@ impl Replica {
         .await;
     }
 
-    /// Waits until the publisher states that.
+    /// Waits for a publisher report that has this `hindrance` and contains `words`.
     pub(crate) async fn publisher_states(&mut self, hindrance: PublishHindrance, words: &str) {
         stated(&mut self.publisher, |report| report.hindrance == hindrance && report.detail.contains(words)).await;
     }
 
-    /// Passes over what the sequencer says of slots that have begun.
+    /// Ignores the sequencer's reports about all slots that have already begun.
     pub(crate) fn begin_anew(&mut self) {
         self.began = slot_now(&self.l1).saturating_add(1);
     }
 
-    /// Waits until a valid checkpoint of a later slot is on L1, and gives L1 as it is then.
+    /// Waits until L1 has a valid checkpoint for a slot after `slot`, and returns the archiver's view at that point.
     pub(crate) async fn lands_after(&self, slot: Slot) -> Arc<ArchiverView> {
         let mut view = self.archiver.view();
         let landed = view.wait_for(|view| view.tip.slot.is_some_and(|tip| tip > slot));
@@ -164,7 +166,7 @@ impl Replica {
     }
 }
 
-/// What a first attempt pays at most for gas, wei.
+/// Returns the maximum fee per gas, in wei, that a first attempt would offer now.
 pub(crate) async fn first_fee(dev: &DevL1) -> u128 {
     let asked = L1::connect(l1_config(dev)).await.unwrap().market_fees().await.unwrap();
     let market = Market {
@@ -175,7 +177,8 @@ pub(crate) async fn first_fee(dev: &DevL1) -> u128 {
     next_fees(&market, &[], &FeeCaps::default()).unwrap().max_fee_per_gas
 }
 
-/// On a busy machine some slots fail for lack of time first, which is stated too.
+/// Waits for a report that matches `is_it`. Other reports are skipped, because on a busy machine some slots first fail for lack
+/// of time.
 async fn stated<R: Debug>(reports: &mut mpsc::Receiver<R>, is_it: impl Fn(&R) -> bool) {
     let (deadline, mut others) = (tokio::time::Instant::now() + PATIENCE, Vec::new());
     loop {
@@ -211,7 +214,7 @@ fn keystore(directory: &Path, dev: &DevL1, manner: Manner) -> Keystore {
     Keystore::load(&path).unwrap().bind(ReplicaId::new(1), info.chain_id, info.rollup, outlets)
 }
 
-/// A cluster of one.
+/// Opens the signing log of a cluster with a single replica.
 async fn log(directory: &Path, dev: &DevL1, l1: &L1, manner: Manner) -> SigningLog {
     let held = TcpListener::bind("127.0.0.1:0").unwrap();
     let listen = held.local_addr().unwrap();

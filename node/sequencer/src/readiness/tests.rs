@@ -1,4 +1,4 @@
-//! Another replica could finish a slot before its checkpoint is claimed (safety rule R17).
+//! Tests that the leader waits for another replica to execute a draft before claiming it (safety rule R17).
 
 use std::net::TcpListener;
 
@@ -16,11 +16,11 @@ use tokio::task::JoinHandle;
 
 use super::*;
 
-/// Far longer than any answer here takes.
+/// A timeout far longer than any response in these tests takes.
 const WAIT: Duration = Duration::from_secs(60);
 const PROPOSER: Address = Address::repeat_byte(1);
 
-/// Three replicas on the loopback interface; the first one leads.
+/// A cluster of three replicas on the loopback interface, led by the first.
 struct Cluster {
     logs: Vec<SigningLog>,
     _directory: TempDir,
@@ -40,7 +40,8 @@ impl Cluster {
             config.campaigns = logs.is_empty();
             logs.push(SigningLog::open(config).await.unwrap());
         }
-        // One that is still calling the roll when the log begins would have slots closed, for which nobody here tells the time.
+        // Wait until every replica has finished its roll call. Otherwise the log would have to close slots, which needs a clock
+        // that these tests do not run.
         for log in &logs {
             tokio::time::timeout(WAIT, log.memory().wait_for(|memory| *memory == Memory::Whole)).await.unwrap().unwrap();
         }
@@ -53,7 +54,7 @@ impl Cluster {
         Self { logs, _directory: directory }
     }
 
-    /// The leader, and what its followers are sent.
+    /// Returns the leader's draft sender, and the queues in which its two followers receive drafts.
     fn leader_and_drafts(&self) -> (Readiness, [Receiver<Question>; 2]) {
         let open = |index: usize| Readiness::open(self.logs[index].clone());
         (open(0).0, [open(1).1, open(2).1])
@@ -64,7 +65,7 @@ impl Cluster {
     }
 }
 
-/// Begins `slot` at the leader, up to its claim.
+/// Spawns a task that sends the leader's draft for `slot`. The task ends at the point where the draft would be claimed.
 fn begin(leader: &Readiness, slot: u64) -> JoinHandle<()> {
     let (leader, (draft, own)) = (leader.clone(), drafted(slot));
     tokio::spawn(async move {
@@ -76,7 +77,7 @@ fn answer(question: Question, answer: &Result<Ready, NotReady>) {
     question.reply.send(DRAFTS.encode(answer)).unwrap();
 }
 
-/// A draft for `slot`, and what its execution comes to.
+/// Returns a draft for `slot` and the expected result of executing it.
 fn drafted(slot: u64) -> (Draft, Ready) {
     let (slot, archive, checkpoint) = (Slot::new(slot), Fr::from_u64(2), CheckpointNumber::new(3));
     let mut header = BlockHeader::default();
@@ -99,12 +100,12 @@ fn drafted(slot: u64) -> (Draft, Ready) {
     )
 }
 
-/// Two blocks of slot 9, without their checkpoint.
+/// Returns a draft with two blocks of slot 9 and no checkpoint.
 fn open_draft() -> Draft {
     Draft { proposer: PROPOSER, claims: Claims { checkpoint: None, ..several(1, 2) } }
 }
 
-/// The next draft, which must come before `begun` ends.
+/// Receives the next draft. Panics if the leader's task `begun` ends first.
 async fn asked(drafts: &mut Receiver<Question>, begun: &mut JoinHandle<()>) -> Question {
     tokio::select! {
         biased;

@@ -1,4 +1,4 @@
-//! Hostile records of missed duties: a file on disk that was cut, edited or filled up.
+//! Fuzzes the reading of missed-duty files that were truncated, edited or filled with junk.
 
 use alloy_primitives::Address;
 use ollin_fuzz::Fuzz;
