@@ -1,10 +1,11 @@
-//! The ledger of L1 transactions: what may be sent at a publisher's nonce (safety rules R20 to R23).
+//! The attempt ledger, which records the L1 transactions that may be sent at each nonce of a publisher (safety rules R20 to R23).
 //!
-//! At a (publisher, nonce) only recorded attempts are ever broadcast. Each one's tip, fee cap and blob fee cap are at least
-//! twice those of every earlier one, sent or not, and a nonce that once held blobs holds blobs. A pool replaces a pending
-//! transaction only by one that raises all three (by 100 % for blobs), so in whatever order attempts reach it, the newest wins.
+//! Only recorded attempts are ever broadcast. An attempt's tip, fee cap and blob fee cap are at least twice those of every
+//! earlier attempt at the same publisher and nonce, whether it was sent or not. Once an attempt has carried blobs, all later
+//! attempts at its nonce carry blobs too. An L1 transaction pool replaces a pending transaction only if all three fees rise (by
+//! 100 % for blobs). The newest attempt therefore wins, in whatever order the attempts reach the pool.
 //!
-//! Nonces come from here. L1's transaction count only confirms one, or reveals a [`Outcome::ForeignSpend`].
+//! The ledger also assigns the nonces. L1's transaction count only confirms a nonce, or reveals an [`Outcome::ForeignSpend`].
 
 mod ledger;
 mod outcome;
@@ -19,111 +20,116 @@ use serde::{Deserialize, Serialize};
 pub use ledger::{AttemptLedger, MAX_ATTEMPTS, MAX_NONCES, MAX_PUBLISHERS, REMEMBERED_NONCES};
 pub use outcome::Outcome;
 
-/// What a transaction carries.
+/// The content of an L1 transaction that a publisher sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AttemptContent {
-    /// The claimed bundle of a slot: a blob transaction.
+    /// The transaction is a blob transaction that publishes the claimed bundle of a slot.
     Bundle {
         /// The `AttestationsAndSigners` duty that the bundle was claimed under.
         duty: Duty,
     },
-    /// Nothing: it takes the nonce away from what was recorded before. At a nonce that once held blobs it must carry a blob
-    /// too, or pools refuse it as a replacement: see [`RecordedAttempt::holds_blobs`].
+    /// The transaction publishes nothing and only replaces the earlier attempts at its nonce. If an earlier attempt carried
+    /// blobs, the cancellation must carry a blob too, or L1 pools refuse the replacement. See [`RecordedAttempt::holds_blobs`].
     Cancellation,
 }
 
-/// What an attempt pays, in wei.
+/// The fees that an L1 transaction offers, in wei.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fees {
-    /// Tip per gas.
+    /// The maximum tip per gas.
     pub max_priority_fee_per_gas: u128,
-    /// Fee cap per gas, tip included.
+    /// The maximum fee per gas, including the tip.
     pub max_fee_per_gas: u128,
-    /// Fee cap per blob gas. Also set, and doubled, for a transaction without blobs.
+    /// The maximum fee per blob gas. It is set and doubled even for a transaction without blobs.
     pub max_fee_per_blob_gas: u128,
 }
 
-/// A transaction that the leader wants to send.
+/// A request to record an L1 transaction that the leader wants to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AttemptRequest {
-    /// The slot it is sent for; for a cancellation the present one.
+    /// The slot that the transaction is sent for. A cancellation uses the current slot.
     pub slot: Slot,
     /// The L1 account that signs and pays.
     pub publisher: Address,
-    /// Its nonce: [`PublisherState::next_nonce`], or L1's count for a publisher that the log does not know.
+    /// The transaction's nonce. It is [`PublisherState::next_nonce`], or L1's transaction count if the log has no record of the
+    /// publisher.
     pub nonce: u64,
-    /// What it carries.
+    /// The transaction's content, which is a bundle or a cancellation.
     pub content: AttemptContent,
-    /// Its gas limit.
+    /// The transaction's gas limit.
     pub gas_limit: u64,
-    /// What it pays.
+    /// The fees that the transaction offers.
     pub fees: Fees,
 }
 
-/// A transaction as the log holds it. Sent again, it is the same bytes.
+/// An L1 transaction as recorded in the signing log. Sending it again produces the same bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RecordedAttempt {
-    /// Its position at its nonce, from 0.
+    /// The position of this attempt among the attempts at its nonce, counted from 0.
     pub number: u32,
-    /// What was asked for.
+    /// The request that was recorded.
     pub request: AttemptRequest,
-    /// Whether the transaction must carry a blob: a bundle does, and so does everything after one at the same nonce.
+    /// True if the transaction must carry a blob. This applies to a bundle and to every later attempt at the same nonce.
     pub holds_blobs: bool,
-    /// The root that the bundle's duty is bound to; `None` for a cancellation.
+    /// The signing root that the bundle's duty is bound to, or `None` for a cancellation.
     pub root: Option<SigningRoot>,
 }
 
-/// Where on L1 a nonce was spent by one of our attempts.
+/// The L1 transaction and block in which one of our attempts was mined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MinedAt {
-    /// The transaction that was included.
+    /// The hash of the mined transaction.
     pub tx_hash: B256,
-    /// The L1 block that holds it.
+    /// The number of the L1 block that includes the transaction.
     pub l1_block: L1BlockNumber,
-    /// That block's hash.
+    /// The hash of the L1 block that includes the transaction.
     pub l1_block_hash: B256,
 }
 
-/// A nonce that an attempt of ours has spent, until L1 finality settles it.
+/// A nonce at which one of our attempts was mined, in an L1 block that is not final yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MinedNonce {
-    /// The nonce.
+    /// The publisher's nonce that was spent.
     pub nonce: u64,
-    /// Where it was spent.
+    /// The L1 transaction and block that spent the nonce.
     pub at: MinedAt,
-    /// What was recorded at it, oldest first; a reorg makes them live again.
+    /// The attempts recorded at this nonce, oldest first. They are kept because a reorg can reopen the nonce.
     pub attempts: Vec<RecordedAttempt>,
 }
 
-/// One publisher's part of the ledger.
+/// The nonces and attempts that the ledger holds for one publisher.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PublisherState {
-    /// The nonce for the next attempt: the lowest open one, or else the first unused one. `None` before the first attempt.
+    /// The nonce for the next attempt, or `None` before the first attempt. It is the lowest open (not yet spent) nonce, or else
+    /// the first unused nonce.
     pub next_nonce: Option<u64>,
-    /// Attempts at nonces that are not known to be spent, by nonce and number.
+    /// The attempts at nonces that are not known to be spent, sorted by nonce and attempt number.
     pub open: Vec<RecordedAttempt>,
-    /// Spent nonces that are not settled yet.
+    /// The nonces that were spent in L1 blocks that are not final yet.
     pub mined: Vec<MinedNonce>,
 }
 
 impl PublisherState {
-    /// Attempts at the next nonce, oldest first. After a reorg more nonces may be open: L1 mines them after it.
+    /// Returns the attempts at `next_nonce`, oldest first. After a reorg, higher nonces may be open too, but L1 mines this nonce
+    /// first.
     pub fn at_next_nonce(&self) -> &[RecordedAttempt] {
         self.next_nonce.map_or(&[], |nonce| at_nonce(&self.open, nonce))
     }
 
-    /// Attempts at the lowest open nonce that has any, and the nonce itself.
+    /// Returns the lowest open (not yet spent) nonce that has attempts, together with those attempts.
     pub fn lowest_open(&self) -> Option<(u64, &[RecordedAttempt])> {
         let nonce = self.open.first()?.request.nonce;
         Some((nonce, at_nonce(&self.open, nonce)))
     }
 
-    /// Whether an open nonce with attempts is spent, if L1 mines nonce `count` next.
+    /// Checks whether L1 has already spent a nonce that still has open attempts in the ledger. `count` is the publisher's
+    /// transaction count on L1.
     pub fn is_spent(&self, count: u64) -> bool {
         self.lowest_open().is_some_and(|(nonce, _)| count > nonce)
     }
 
-    /// Whether L1, which mines nonce `count` next, mines nothing at the one that is next here.
+    /// Checks whether the ledger's next nonce is above `count`, the publisher's transaction count on L1. L1 cannot mine the next
+    /// attempt while this gap exists.
     pub fn is_behind_gap(&self, count: u64) -> bool {
         self.next_nonce.is_some_and(|nonce| nonce > count)
     }
@@ -134,79 +140,41 @@ fn at_nonce(lowest: &[RecordedAttempt], nonce: u64) -> &[RecordedAttempt] {
     lowest.get(..count).unwrap_or(&[])
 }
 
-/// Why an attempt or an outcome was not recorded. The ledger is unchanged.
+/// The reason why the ledger refused to record an attempt or an outcome. The ledger is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum AttemptRefusal {
-    /// Another nonce is the one to use.
+    /// The request does not use the nonce that the ledger expects.
     #[error("nonce {requested} of {publisher}, expected {expected}")]
-    Nonce {
-        /// The publisher.
-        publisher: Address,
-        /// The nonce that was asked for.
-        requested: u64,
-        /// The nonce to use.
-        expected: u64,
-    },
-    /// A transaction of a past slot is never started.
-    #[error("attempt for slot {requested}, but slot {newest} was recorded already at this publisher")]
-    PastSlot {
-        /// The slot that was asked for.
-        requested: Slot,
-        /// The newest recorded one.
-        newest: Slot,
-    },
+    Nonce { publisher: Address, requested: u64, expected: u64 },
+    /// The publisher already has an attempt for a later slot. A transaction for a past slot is never started.
+    #[error("attempt for slot {requested}, but this publisher already has an attempt for slot {newest}")]
+    PastSlot { requested: Slot, newest: Slot },
     /// A fee is not at least twice that of every earlier attempt at this nonce.
     #[error("{fee} is {requested} wei, expected at least {least} wei")]
     FeeTooLow {
-        /// Which of the three.
+        /// The name of the field of `Fees` that is too low.
         fee: String,
-        /// What was asked for.
         requested: u128,
-        /// The least that is accepted.
         least: u128,
     },
-    /// A tip above the fee cap, or no gas: no pool takes it.
+    /// The tip is above the fee cap, or the gas limit is zero. No L1 pool would accept the transaction.
     #[error("no transaction: tip {tip} wei, fee cap {fee_cap} wei, gas limit {gas_limit}")]
-    NotATransaction {
-        /// The tip.
-        tip: u128,
-        /// The fee cap.
-        fee_cap: u128,
-        /// The gas limit.
-        gas_limit: u64,
-    },
-    /// The duty is not a bundle's, is of another slot, or is not bound.
-    #[error("{duty} is no bundle that is bound for slot {slot}")]
-    NoBundle {
-        /// The duty.
-        duty: Duty,
-        /// The attempt's slot.
-        slot: Slot,
-    },
-    /// The ledger is full: too many publishers, nonces of one publisher, or attempts at one nonce.
+    NotATransaction { tip: u128, fee_cap: u128, gas_limit: u64 },
+    /// The attempt's duty is not a bundle duty, belongs to another slot, or is not bound to a root.
+    #[error("{duty} is not a bound bundle duty of slot {slot}")]
+    NoBundle { duty: Duty, slot: Slot },
+    /// The ledger has reached its limit on publishers, on nonces per publisher, or on attempts per nonce.
     #[error("{count} {what}, expected at most {limit}")]
     Full {
-        /// What there is too much of.
+        /// The name of the limited resource: `publishers`, `nonces` or `attempts`.
         what: String,
-        /// How many.
         count: usize,
-        /// The limit.
         limit: usize,
     },
-    /// An outcome for a publisher or nonce that the log does not know.
+    /// The outcome refers to a publisher or nonce that the ledger has no record of.
     #[error("nothing is recorded for nonce {nonce} of {publisher}")]
-    Unknown {
-        /// The publisher.
-        publisher: Address,
-        /// The nonce.
-        nonce: u64,
-    },
-    /// A nonce settles only after it was mined.
+    Unknown { publisher: Address, nonce: u64 },
+    /// The nonce was reported as final before it was reported as mined.
     #[error("nonce {nonce} of {publisher} is not mined")]
-    NotMined {
-        /// The publisher.
-        publisher: Address,
-        /// The nonce.
-        nonce: u64,
-    },
+    NotMined { publisher: Address, nonce: u64 },
 }

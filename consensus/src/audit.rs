@@ -1,11 +1,13 @@
-//! The audit: what the guard has taken in, as a chain of records that anybody can recompute.
+//! The audit trail, a hash chain that records every change to the guard and that anybody can recompute.
 //!
-//! Every change of the guard makes one record; record `n + 1` has the hash `SHA-256(hash of n ‖ postcard(record))`. The chain is a
-//! part of the replicated state, so that all replicas have the same hash at the same count, and a snapshot carries it. The state
-//! keeps the latest records only ([`MAX_RECORDS`], [`MAX_DUTIES`]) and the hash before them; a replica copies them to files while
-//! they are there ([`mod@file`]).
+//! Every change to the guard produces one record. The hash of record `n + 1` is `SHA-256(hash of n ‖ postcard(record))`. The
+//! chain is part of the replicated state, so all replicas have the same hash at the same record count, and snapshots include it.
+//! The state keeps only the latest records ([`MAX_RECORDS`], [`MAX_DUTIES`]) and the hash that precedes them. Each replica copies
+//! records to files before they are dropped from the state ([`mod@file`]).
 //!
-//! - `event`: what a record says. - `trail`: the chain in the state. - [`mod@file`]: its copy on disk, and the offline check.
+//! - `event` defines the contents of a record.
+//! - `trail` holds the chain in the replicated state.
+//! - [`mod@file`] defines the file format and the offline check.
 
 mod event;
 pub mod file;

@@ -1,8 +1,8 @@
-//! Errors in words.
+//! Formatting of an error together with its chain of sources.
 
 use std::error::Error;
 
-/// An error and everything that it came from, in one line.
+/// Formats an error and all of its sources as one line, separated by colons.
 pub fn in_full(error: &dyn Error) -> String {
     let mut causes = vec![error.to_string()];
     let mut next = error.source();

@@ -1,4 +1,5 @@
-//! The hash chain through the log (safety rule R2): Raft compares ids, this compares contents.
+//! The hash chain over the log's entries (safety rule R2). Raft compares only terms and indexes, so the chain is needed to detect
+//! entries whose contents differ.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -7,16 +8,16 @@ use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// Term and index of an entry; ordered as Raft orders logs.
+/// The term and index of a log entry. The tuple's ordering matches the way Raft compares logs.
 pub(crate) type Place = (u64, u64);
 
-/// The hash of everything in the log up to and including one entry:
-/// `SHA-256(chain before ‖ term ‖ index ‖ entry body)`, numbers as eight big-endian bytes.
+/// The hash of the whole log up to and including one entry. It is `SHA-256(previous hash ‖ term ‖ index ‖ entry body)`, with each
+/// number as eight big-endian bytes.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Chain([u8; 32]);
 
-/// One entry's place and what led to it. Equal places with unequal chains are two histories.
+/// The term, index and chain hash of a log entry. Two logs with the same term and index but different hashes have diverged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub(crate) term: u64,
@@ -24,12 +25,12 @@ pub(crate) struct Position {
     pub(crate) chain: Chain,
 }
 
-/// The chain of every entry in the log and of the entry before the first.
+/// An in-memory index of the chain hashes of all log entries, and of the last purged entry.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChainIndex {
-    /// What was purged: its place, and its chain if that was known.
+    /// The last purged entry, with its chain hash if that is known.
     base: Option<Base>,
-    /// Consecutive entries; the first follows `base`, or starts the log.
+    /// The positions of consecutive entries. The first follows `base`, or is the start of the log if nothing was purged.
     entries: VecDeque<Position>,
 }
 
@@ -54,7 +55,7 @@ impl Chain {
         &self.0
     }
 
-    /// Its first eight bytes as a number.
+    /// Returns the first eight bytes of the hash as a big-endian number.
     pub(crate) fn mark(self) -> u64 {
         self.0.iter().take(8).fold(0, |mark, byte| mark << 8 | u64::from(*byte))
     }
@@ -89,7 +90,7 @@ impl ChainIndex {
         self.entries.back()
     }
 
-    /// The last entry, or else what was purged.
+    /// Returns the position of the last entry, or of the last purged entry if the log is empty.
     pub(crate) fn last_position(&self) -> Option<Position> {
         let purged = || {
             let base = self.base?;
@@ -98,13 +99,14 @@ impl ChainIndex {
         self.last().copied().or_else(purged)
     }
 
-    /// The place up to which the log was promised: the last entry or what was purged, with an empty chain where it is unknown.
+    /// Returns the last position that this replica has stored, which is its last entry or else its last purged entry. Unlike
+    /// `last_position`, it substitutes a zero hash if the purged entry's hash is unknown.
     pub(crate) fn last_promised(&self) -> Option<Position> {
         let purged = |base: Base| Position { term: base.term, index: base.index, chain: base.chain.unwrap_or_default() };
         self.last_position().or_else(|| self.base.map(purged))
     }
 
-    /// The entry at `index`, if its chain is known.
+    /// Returns the position of the entry at `index`, if its chain hash is known.
     pub(crate) fn at(&self, index: u64) -> Option<Position> {
         if let Some(base) = self.base
             && base.index == index
@@ -115,7 +117,8 @@ impl ChainIndex {
         self.entries.get(usize::try_from(offset).ok()?).copied()
     }
 
-    /// The chain that the next entry extends, and that entry's index; `None` for the index while the log is empty and unpurged.
+    /// Returns the chain hash that the next entry must extend, and the next entry's index. The index is `None` if the log is
+    /// empty and was never purged.
     pub(crate) fn tail(&self) -> (Option<Chain>, Option<u64>) {
         match (self.entries.back(), self.base) {
             (Some(last), _) => (Some(last.chain), last.index.checked_add(1)),
@@ -128,14 +131,14 @@ impl ChainIndex {
         self.entries.push_back(position);
     }
 
-    /// Forgets everything from `index` on.
+    /// Removes the entry at `index` and all later entries.
     pub(crate) fn truncate_from(&mut self, index: u64) {
         while self.entries.back().is_some_and(|last| last.index >= index) {
             self.entries.pop_back();
         }
     }
 
-    /// Forgets everything up to `base`.
+    /// Removes all entries up to and including `base`.
     pub(crate) fn purge(&mut self, base: Base) {
         while self.entries.front().is_some_and(|first| first.index <= base.index) {
             self.entries.pop_front();
@@ -143,7 +146,8 @@ impl ChainIndex {
         self.base = Some(base);
     }
 
-    /// Whether `other` is of another history: the same place, another chain. Places that are not known here say nothing.
+    /// Checks whether this log has an entry with the same term and index as `other` but a different chain hash. Returns false if
+    /// the entry is not known here.
     pub(crate) fn contradicts(&self, other: &Position) -> bool {
         self.at(other.index)
             .is_some_and(|own| own.term == other.term && own.chain != other.chain && !planted(Fault::ContentsNotCompared))

@@ -1,4 +1,4 @@
-//! What the log can be asked to do, and what it answers.
+//! The commands that the signing log replicates, and the replies that applying them produces.
 
 use ollin_guard::{Duty, GuardCommand, GuardReply};
 use ollin_protocol::official::Family;
@@ -13,140 +13,143 @@ use crate::membership::{EnlistRefusal, EnlistToken};
 use crate::rules::RulesVersion;
 use crate::sealed::{self, SealError};
 
-/// The only version that this build proposes and applies.
+/// The version of the command encoding. This build proposes and applies no other version.
 const VERSION: u8 = 4;
 
-/// A command and who proposed it.
+/// A command together with the identity of its proposal, as stored in a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
-    /// The proposal that this entry is.
+    /// The process that proposed the command, and the proposal's sequence number.
     pub origin: Origin,
-    /// What it asks for.
+    /// The command to apply.
     pub command: Command,
 }
 
-/// Names one proposal of one process. The answer carries it back, so that no process takes another's answer for its own.
+/// A unique identifier of one proposal by one process. The reply includes it, so that a process never mistakes the reply to
+/// another proposal for its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
-    /// The process that proposed.
+    /// The process that proposed the command.
     pub process: Incarnation,
-    /// The proposal's number in that process.
+    /// The proposal's sequence number within the proposing process.
     pub sequence: u64,
 }
 
-/// One command. The position of a variant is part of the log's format: append, never reorder.
+/// A command for the signing log's state machine. The position of a variant is part of the log's format, so append new variants
+/// and never reorder them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// A command of the guard: set-up, claims, floor, watermark.
+    /// The guard applies a command, such as a set-up step, a claim, or a new floor or watermark.
     Guard(GuardCommand),
-    /// An L1 transaction is about to be sent.
+    /// The ledger records an L1 transaction before it is sent.
     Attempt(AttemptRequest),
-    /// L1 showed what became of one.
+    /// The ledger records what happened to a publisher's nonce on L1.
     Outcome(Outcome),
-    /// A Raft id is needed for a replica that is about to be added.
+    /// The log reserves a new Raft id for a replica that is about to be added.
     ReserveId {
-        /// Its name.
+        /// The replica that the id is reserved for.
         replica: ReplicaId,
     },
-    /// A store takes a reserved id.
+    /// A new store takes a reserved Raft id. No other store can take the id afterwards.
     Enlist {
-        /// The id.
+        /// The reserved Raft id.
         id: RaftId,
-        /// The store.
+        /// The random token that identifies the store.
         token: EnlistToken,
     },
-    /// Closes the slots that had begun when a replica's memory may have had a gap (safety rule R7).
+    /// The guard closes the slots that have already begun, because a replica may have lost claims for them (safety rule R7).
     Close {
         /// The last closed slot.
         slot: Slot,
-        /// The processes that had demanded it.
+        /// The processes whose demand to close slots this command satisfies.
         settles: Vec<Incarnation>,
     },
-    /// The quorum of a cluster is lost for good, and one replica goes on as a new cluster (safety rule R12). Written by
-    /// `ollin cluster recover` into the log of that replica; the entry after it makes it the only member.
+    /// The surviving replica of a cluster that permanently lost its quorum starts a new cluster (safety rule R12). `ollin cluster
+    /// recover` writes this command into the survivor's log. The next entry makes the survivor the only member.
     Recover {
-        /// The cluster that is retired.
+        /// The id of the cluster that is retired.
         retired: [u8; 16],
-        /// The replica's name. It gets a new Raft id.
+        /// The surviving replica, which gets a new Raft id.
         replica: ReplicaId,
-        /// Its store.
+        /// The random token that identifies the survivor's store.
         token: EnlistToken,
     },
-    /// From the next entry on, the rules of this version hold (safety rule R13). It is one more than the version in force; another
-    /// one changes nothing.
+    /// The rules version rises, with effect from the next entry (safety rule R13). The command changes nothing unless `version`
+    /// is exactly one above the current version.
     Upgrade {
-        /// The version.
+        /// The new rules version.
         version: RulesVersion,
     },
-    /// A signer that may sign the same root differently has signed. Of all signatures of a duty the first one stays, and only that one
-    /// leaves (safety rule R18).
+    /// The log records a signature from a signer that may produce different signatures for the same root. Only the first
+    /// signature of a duty is kept, and only that signature may be released (safety rule R18).
     RecordSignature {
-        /// What was signed.
+        /// The duty that was signed.
         duty: Duty,
-        /// The root that it is bound to; for another one nothing is recorded.
+        /// The signed root. Nothing is recorded unless the duty is bound to this root.
         root: SigningRoot,
-        /// The signature.
+        /// The signature to record.
         signature: Signature,
     },
-    /// Which official nodes the cluster signs for, once and for good. This command and the next three need version 2 of the rules.
+    /// The cluster declares, permanently, which family of official nodes it signs for. This command, `Hold`, `GiveBack` and
+    /// `Update` need rules version 2.
     Family(Family),
-    /// An official node's claim together with its holder, so that one entry decides a race.
+    /// An official node claims a duty and becomes its holder. Both happen in one log entry, so that one entry decides a race
+    /// between nodes.
     Hold(Hold),
-    /// A holder could not sign. The root stays: its signer may have.
+    /// A holder gives a duty back because it could not sign. The duty stays bound to its root, because the holder's signer may
+    /// have signed anyway.
     GiveBack {
-        /// What it held.
+        /// The duty that is given back.
         duty: Duty,
-        /// Its token; another one changes nothing.
+        /// The holder's token. The command changes nothing if the current holder has another token.
         token: Token,
     },
-    /// A node has shown its signature: as `RecordSignature`, and the duty is done. What a signer has made may never have reached a node.
+    /// An official node reports its signature. The log records it as for `RecordSignature`, and also marks the duty as done.
+    /// `RecordSignature` alone cannot mark the duty as done, because a signer's response may never reach a node.
     Update {
-        /// What was signed.
+        /// The duty that was signed.
         duty: Duty,
-        /// The root that it is bound to; another one changes nothing.
+        /// The signed root. The command changes nothing unless the duty is bound to this root.
         root: SigningRoot,
-        /// The signature.
+        /// The signature that the official node reported.
         signature: Signature,
     },
 }
 
-/// What applying a command answers.
+/// The result of applying a command to the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// The guard's answer.
+    /// The guard's reply to a command.
     Guard(GuardReply),
-    /// The attempt's number at its nonce.
+    /// The recorded attempt's number at its nonce, or the reason why the ledger refused it.
     Attempt(Result<u32, AttemptRefusal>),
-    /// Whether the outcome was recorded.
+    /// The result of recording an L1 outcome in the attempt ledger.
     Outcome(Result<(), AttemptRefusal>),
-    /// The id that was reserved, or that a survivor goes on under.
+    /// The Raft id that was reserved for a new member, or assigned to the survivor of a lost quorum.
     Reserved(RaftId),
-    /// Whether the store has the id.
+    /// The result of a store's request to take a reserved Raft id.
     Enlisted(Result<(), EnlistRefusal>),
-    /// The version of the rules that is in force.
+    /// The rules version in force after an `Upgrade` command.
     Upgraded(RulesVersion),
-    /// Whether that is the cluster's family.
+    /// The result of declaring the cluster's family of official nodes.
     Family(Result<(), DropInRefusal>),
-    /// Whether the node may sign.
+    /// The result of an official node's claim. `Ok` means that the node may sign.
     Held(Result<(), HoldRefusal>),
 }
 
-/// Why bytes in the log are not a command that this build knows. It stops before applying them.
+/// An error from decoding a command in the log. The replica stops before it applies the entry.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandBytesError {
-    /// Written by another version of the state machine.
+    /// The command was written by another version of the state machine.
     #[error("command version {found}, this build applies version {VERSION}")]
-    Version {
-        /// The version byte.
-        found: u8,
-    },
-    /// An unknown command, or damage.
+    Version { found: u8 },
+    /// The command is unknown to this build, or its bytes are damaged.
     #[error("not a command that this build knows")]
     Unknown(#[from] SealError),
 }
 
 impl Envelope {
-    /// `version ‖ postcard`.
+    /// Encodes the envelope as a version byte followed by its postcard encoding.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = vec![VERSION];
         bytes.extend_from_slice(&sealed::to_bytes(self));

@@ -1,4 +1,4 @@
-//! Settings of one replica, and the rules they must keep.
+//! The settings of one replica of the signing log, and their validation.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -8,49 +8,52 @@ use ollin_protocol::units::ReplicaId;
 
 use crate::rules::Supported;
 
-/// Settings of one replica of the signing log.
+/// The settings of one replica of the signing log.
 #[derive(Clone, Debug)]
 pub struct ConsensusConfig {
-    /// Where the replica's store lives; one process at a time.
+    /// The directory of the replica's store. Only one process can use it at a time.
     pub data_directory: PathBuf,
-    /// Holds `cluster.json`, `ca.pem`, `cert.pem` and `key.pem`, as [`crate::certificates::create`] wrote them.
+    /// The directory with `cluster.json`, `ca.pem`, `cert.pem` and `key.pem`, as written by [`crate::certificates::create`].
     pub cluster_directory: PathBuf,
-    /// This replica's id; it must be in `cluster.json` with the fingerprint of `cert.pem`.
+    /// This replica's id. `cluster.json` must list it with the fingerprint of `cert.pem`.
     pub replica: ReplicaId,
-    /// Where to listen for the other replicas.
+    /// The address on which to listen for the other replicas.
     pub listen: SocketAddr,
-    /// Where the local anchor is kept (safety rule R6): a directory in a memory-backed file system that outlives the process and not
-    /// the machine. `None`: no anchor, and all other voters must answer after every start.
+    /// The directory of the local anchor, which lets a restarted process verify that its store was not rolled back (safety rule
+    /// R6). It must be on a memory-backed file system, which survives a process restart but not a reboot. If it is `None`, the
+    /// replica needs a response from all other voters after every start.
     pub anchor_directory: Option<PathBuf>,
-    /// Whether it campaigns before it is told to ([`crate::Leadership::set_campaigns`]). Default `true`.
+    /// True if the replica may start elections before [`crate::Leadership::set_campaigns`] is first called. The default is
+    /// `true`.
     pub campaigns: bool,
-    /// How often a leader shows that it lives. Default as in [`Timers::ONE_REGION`].
+    /// The interval between the leader's heartbeats. The default is that of [`Timers::ONE_REGION`].
     pub heartbeat: Duration,
-    /// Least silence after which a follower campaigns, counted from the end of the leader's lease.
+    /// The minimum time that a follower waits before it starts an election, counted from the end of the leader's lease.
     pub election_timeout_min: Duration,
-    /// Most silence; also the leader's lease.
+    /// The maximum time that a follower waits before it starts an election. It is also the length of the leader's lease.
     pub election_timeout_max: Duration,
-    /// The versions of the rules that this replica supports. Default [`Supported::RELEASED`].
+    /// The rules versions that this replica supports. The default is [`Supported::RELEASED`].
     pub rules: Supported,
-    /// A snapshot is taken after that many entries. Default 5000.
+    /// The number of log entries between snapshots. The default is 5000.
     pub snapshot_every: u64,
 }
 
-/// Raft's timers.
+/// Raft's heartbeat interval and election timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timers {
-    /// How often a leader shows that it lives.
+    /// The interval between the leader's heartbeats.
     pub heartbeat: Duration,
-    /// Least silence after which a follower campaigns, counted from the end of the leader's lease.
+    /// The minimum time that a follower waits before it starts an election, counted from the end of the leader's lease.
     pub election_timeout_min: Duration,
-    /// Most silence; also the leader's lease.
+    /// The maximum time that a follower waits before it starts an election. It is also the length of the leader's lease.
     pub election_timeout_max: Duration,
 }
 
 impl Timers {
-    /// For replicas up to 20 ms apart. Lease, timeout and what is left of a heartbeat: some 310 ms from a leader's silence to an election.
+    /// The timers for replicas that are up to 20 ms apart. An election starts about 310 ms after the leader fails, which is the
+    /// sum of the lease, the election timeout and the rest of a heartbeat interval.
     pub const ONE_REGION: Self = Self::from_millis(30, 100, 160);
-    /// For replicas up to 160 ms apart.
+    /// The timers for replicas that are up to 160 ms apart.
     pub const MULTI_REGION: Self = Self::from_millis(240, 800, 1_300);
 
     /// Returns the longest time from a leader's last heartbeat to a follower's campaign: the lease, and then the election timeout.
@@ -67,23 +70,21 @@ impl Timers {
     }
 }
 
-/// A setting that breaks a rule.
+/// An invalid setting in a [`ConsensusConfig`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// One value is outside its range.
+    /// A setting's value is outside its allowed range.
     #[error("{key} is {value}, expected {rule}")]
     Value {
-        /// Name of the setting.
         key: &'static str,
-        /// What it is.
         value: String,
-        /// What it must be.
+        /// A description of the allowed values.
         rule: String,
     },
 }
 
 impl ConsensusConfig {
-    /// Defaults for everything but the places and the id.
+    /// Creates a configuration with the given directories, replica id and address, and defaults for all other settings.
     pub fn new(data_directory: PathBuf, cluster_directory: PathBuf, replica: ReplicaId, listen: SocketAddr) -> Self {
         let timers = Timers::ONE_REGION;
         Self {
@@ -108,7 +109,7 @@ impl ConsensusConfig {
             (heartbeat, election_timeout_min, election_timeout_max);
     }
 
-    /// Checks every rule and reports all faults.
+    /// Validates the settings and returns every error found.
     pub fn validate(&self) -> Vec<ConfigError> {
         let mut faults = Vec::new();
         let mut fault = |key, value: String, rule: String| faults.push(ConfigError::Value { key, value, rule });
@@ -132,7 +133,8 @@ impl ConsensusConfig {
         faults
     }
 
-    /// How long a quorum's answer counts: openraft's leader lease is its greatest election timeout.
+    /// Returns the leader lease, which is how long a quorum's acknowledgement stays valid. openraft uses the maximum election
+    /// timeout for it.
     pub(crate) fn lease(&self) -> Duration {
         self.election_timeout_max
     }

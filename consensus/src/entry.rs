@@ -1,4 +1,4 @@
-//! A log entry in our own form: what is hashed, stored and sent. No type of openraft takes part in it.
+//! The log entry format that is hashed, stored and sent to other replicas. It uses no openraft types.
 
 use bytes::Bytes;
 use ollin_planted::{Fault, planted};
@@ -8,9 +8,9 @@ use crate::chain::{Chain, Place};
 use crate::membership::MembershipRecord;
 use crate::sealed::{self, SealError};
 
-/// Version of [`Body`]'s encoding and of a stored record.
+/// The version of [`Body`]'s encoding and of the stored entry format.
 const VERSION: u8 = 1;
-/// `version ‖ chain before ‖ chain`, in front of every stored entry.
+/// The size of the header of a stored entry, which is `version ‖ previous chain hash ‖ chain hash`.
 const HEADER_BYTES: usize = 65;
 
 /// One entry of the log.
@@ -21,27 +21,28 @@ pub(crate) struct Entry {
     pub(crate) body: Body,
 }
 
-/// What an entry holds. The position of a variant is part of the format: append, never reorder.
+/// The contents of a log entry. The position of a variant is part of the format, so append new variants and never reorder them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Body {
-    /// A new leader's first entry.
+    /// The entry is the no-op that a new leader writes first.
     Blank,
-    /// An encoded [`crate::command::Envelope`]: kept as bytes, so that it is stored and hashed as the proposer wrote it and
-    /// decoded only where it is applied.
+    /// The entry holds an encoded [`crate::command::Envelope`]. It is decoded only when applied, so that the proposer's exact
+    /// bytes are stored and hashed.
     Command(Bytes),
-    /// A change of members.
+    /// The entry changes the cluster's membership.
     Membership(MembershipRecord),
 }
 
-/// A membership and the entry that set it.
+/// A cluster membership, with the log entry that set it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredMembership {
-    /// Term and index of the entry.
+    /// The term and index of the log entry that set this membership.
     pub(crate) set_by: Option<Place>,
     pub(crate) membership: MembershipRecord,
 }
 
-/// An entry as it was read from the store: its own chain is verified, what is before it is the caller's to compare.
+/// An entry that was read from the store and matches its own chain hash. The caller must still compare `before` with the previous
+/// entry's hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredEntry {
     pub(crate) before: Chain,
@@ -49,35 +50,30 @@ pub(crate) struct StoredEntry {
     pub(crate) entry: Entry,
 }
 
-/// Why a stored entry was not believed.
+/// An error from decoding or verifying a stored log entry.
 #[derive(Debug, thiserror::Error)]
 pub enum EntryError {
-    /// Too short, of another version, or not an entry.
+    /// The record is truncated, has another version, or cannot be decoded as an entry.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// The contents are not those that the chain was made of.
+    /// The entry's contents do not match its stored chain hash.
     #[error("the contents do not match the hash chain")]
     Chain,
-    /// Another spelling of the entry than the one that we write.
+    /// The record decodes to an entry, but encoding that entry gives different bytes.
     #[error("the entry is not in canonical form")]
     NotCanonical,
-    /// The entry says it is another one.
-    #[error("the entry names itself {term}.{index}")]
-    Misplaced {
-        /// The term it names.
-        term: u64,
-        /// The index it names.
-        index: u64,
-    },
+    /// The index inside the entry differs from the index under which it is stored.
+    #[error("the entry is stored at the wrong index: it has term {term} and index {index}")]
+    Misplaced { term: u64, index: u64 },
 }
 
 impl Entry {
-    /// The chain up to this entry.
+    /// Computes this entry's chain hash from `before`, the chain hash of the previous entry.
     pub(crate) fn chain_after(&self, before: Chain) -> Chain {
         before.extend(self.term, self.index, &sealed::to_bytes(&self.body))
     }
 
-    /// The stored form: `version ‖ chain before ‖ chain ‖ postcard`.
+    /// Encodes the entry for storage as `version ‖ previous chain hash ‖ chain hash ‖ postcard(entry)`.
     pub(crate) fn to_record(&self, before: Chain, chain: Chain) -> Vec<u8> {
         let body = sealed::to_bytes(self);
         let mut record = Vec::with_capacity(HEADER_BYTES + body.len());
@@ -88,7 +84,7 @@ impl Entry {
         record
     }
 
-    /// Reads a stored entry and verifies its own chain.
+    /// Decodes the stored entry at `index` and verifies its contents against its chain hash.
     pub(crate) fn from_record(index: u64, record: &[u8]) -> Result<StoredEntry, EntryError> {
         let truncated = SealError::Truncated { bytes: record.len() };
         let Some((&version, rest)) = record.split_first() else {
@@ -108,7 +104,7 @@ impl Entry {
         if entry.index != index {
             return Err(EntryError::Misplaced { term: entry.term, index: entry.index });
         }
-        // The chain is made of the one spelling that we write: another one of the same entry would pass it.
+        // The chain hash is computed from the re-encoded entry, so the hash check alone would accept a non-canonical encoding.
         if sealed::to_bytes(&entry) != body {
             return Err(EntryError::NotCanonical);
         }

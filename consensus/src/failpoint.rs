@@ -1,16 +1,22 @@
-//! Named points at which a test build stops on demand, so that a scenario can kill or pause a replica exactly there.
+//! Failpoints, which are named places where a test build blocks on demand so that a scenario can kill or pause a replica exactly
+//! there.
 //!
-//! Without the cargo feature `failpoints` every call compiles to nothing. With it, `$OLLIN_FAILPOINTS` names a directory: the
-//! file `NAME.arm` arms a point, reaching it renames the file to `NAME.hit` and blocks until `NAME.go` exists. A point apart from any
-//! slot takes as many milliseconds as `NAME.slow` holds, each time. If `NAME.arm` holds an index, the point waits for that block.
+//! Without the cargo feature `failpoints`, every call compiles to nothing. With it, files in the directory `$OLLIN_FAILPOINTS`
+//! control each failpoint:
+//!
+//! - `NAME.arm` arms the failpoint. A replica that reaches it renames the file to `NAME.hit` and blocks until `NAME.go` exists.
+//! - If `NAME.arm` contains a block index, the failpoint triggers only for that block.
+//! - `NAME.slow` contains a delay in milliseconds, which is added on every pass. It applies only to failpoints that are not tied
+//!   to a slot.
 
 use ollin_protocol::units::{BlockIndex, Slot};
 
-/// Marks that a replica reached `point` while working for `slot`.
+/// Marks the failpoint `point` in the work for `slot`. Does nothing, because the `failpoints` feature is off.
 #[cfg(not(feature = "failpoints"))]
 pub async fn reach(_point: &'static str, _slot: Slot) {}
 
-/// Marks that a replica reached `point` while working for `slot`; blocks if a scenario armed it.
+/// Marks the failpoint `point` in the work for `slot`. If a scenario has armed the failpoint, waits until the scenario releases
+/// it.
 #[cfg(feature = "failpoints")]
 pub async fn reach(point: &'static str, slot: Slot) {
     let Some(go) = armed::hit(point, slot) else { return };
@@ -20,11 +26,12 @@ pub async fn reach(point: &'static str, slot: Slot) {
     tracing::warn!(point, %slot, "failpoint released");
 }
 
-/// The same for one block of `slot`.
+/// Marks the failpoint `point` in the work for one block of `slot`. Does nothing, because the `failpoints` feature is off.
 #[cfg(not(feature = "failpoints"))]
 pub async fn reach_in(_point: &'static str, _slot: Slot, _block: BlockIndex) {}
 
-/// The same for one block of `slot`.
+/// Marks the failpoint `point` in the work for one block of `slot`. If a scenario has armed the failpoint for this block or for
+/// any block, waits until the scenario releases it.
 #[cfg(feature = "failpoints")]
 pub async fn reach_in(point: &'static str, slot: Slot, block: BlockIndex) {
     if armed::block(point).is_none_or(|wanted| wanted == block.get()) {
@@ -32,11 +39,13 @@ pub async fn reach_in(point: &'static str, slot: Slot, block: BlockIndex) {
     }
 }
 
-/// The same on a thread of its own, apart from any slot.
+/// Marks the failpoint `point` in synchronous code that is not tied to a slot. Does nothing, because the `failpoints` feature is
+/// off.
 #[cfg(not(feature = "failpoints"))]
 pub fn hold(_point: &'static str) {}
 
-/// The same on a thread of its own, apart from any slot.
+/// Marks the failpoint `point` in synchronous code that is not tied to a slot. Blocks the calling thread if a scenario has armed
+/// or slowed the failpoint.
 #[cfg(feature = "failpoints")]
 pub fn hold(point: &'static str) {
     if let Some(each) = armed::slow(point) {
@@ -58,20 +67,20 @@ mod armed {
 
     pub(super) const LOOK: Duration = Duration::from_millis(5);
 
-    /// The index of the block that a point is armed for, if it is for one only.
+    /// Returns the block index that the failpoint is armed for, if it is armed for a single block.
     pub(super) fn block(point: &'static str) -> Option<u64> {
         let directory = std::env::var_os("OLLIN_FAILPOINTS").map(PathBuf::from)?;
         std::fs::read_to_string(directory.join(format!("{point}.arm"))).ok()?.trim().parse().ok()
     }
 
-    /// How long a point takes each time.
+    /// Returns the delay that the failpoint adds on every pass, if a scenario has set one.
     pub(super) fn slow(point: &'static str) -> Option<Duration> {
         let directory = std::env::var_os("OLLIN_FAILPOINTS").map(PathBuf::from)?;
         let each = std::fs::read_to_string(directory.join(format!("{point}.slow"))).ok()?;
         each.trim().parse().map(Duration::from_millis).ok()
     }
 
-    /// Turns an armed point into a hit one; returns the file that releases it.
+    /// Marks the failpoint as hit if it is armed, and returns the path of the file whose creation releases it.
     pub(super) fn hit(point: &'static str, slot: Slot) -> Option<PathBuf> {
         let directory = std::env::var_os("OLLIN_FAILPOINTS").map(PathBuf::from)?;
         let armed = directory.join(format!("{point}.arm"));
@@ -80,7 +89,7 @@ mod armed {
         }
         let time_ms = SystemTime::now().duration_since(UNIX_EPOCH).map(|since| since.as_millis()).unwrap_or_default();
         let line = format!("{{\"point\":\"{point}\",\"slot\":{slot},\"time_ms\":{time_ms}}}\n");
-        // The content is in place before the rename: whoever sees the `.hit` can read it.
+        // The content is written before the rename, so that a scenario never reads an incomplete `.hit` file.
         std::fs::write(&armed, line).ok()?;
         std::fs::rename(&armed, directory.join(format!("{point}.hit"))).ok()?;
         tracing::warn!(point, %slot, "failpoint reached");

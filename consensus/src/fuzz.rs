@@ -1,8 +1,9 @@
-//! Hostile bytes for what lies on disk or comes from other replicas, beyond frames (`transport/fuzz.rs`) and the store as a whole
-//! (`store/fuzz.rs`).
+//! Fuzz tests for data that is read from disk or received from other replicas. Frames (`transport/fuzz.rs`) and the store as a
+//! whole (`store/fuzz.rs`) have their own tests.
 //!
-//! Under a checksum or a chain mutants would all be refused at the door. So beside the bytes as they are, each target takes its
-//! input as the body and makes the checksum or chain right: what is behind the door must hold as well.
+//! A checksum or chain hash would reject almost every mutated input before it is decoded. Each target therefore tests its input
+//! twice, once unchanged and once as a body with a correct checksum or hash. The second form exercises the decoding and
+//! validation that follow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -57,7 +58,7 @@ fn attempt(fee: u128, content: AttemptContent) -> AttemptRequest {
     AttemptRequest { slot: SLOT, publisher: PUBLISHER, nonce: 0, content, gas_limit: 21_000, fees }
 }
 
-/// Every kind of command, in an order in which most of them do something.
+/// Returns sample commands of the various kinds, in an order in which most of them change the state.
 pub(crate) fn commands() -> Vec<Command> {
     let duty = Duty { slot: SLOT, kind: DutyKind::AttestationsAndSigners, attester: ATTESTER };
     let claim = Claim::native(vec![duty], ROOT, vec![1, 2, 3]);
@@ -92,7 +93,7 @@ pub(crate) fn commands() -> Vec<Command> {
     ]
 }
 
-/// What a log may hold.
+/// The contents of one entry in a fuzzed log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Step {
     Command(Command),
@@ -124,7 +125,7 @@ fn body_of(index: u64, step: &Step) -> Body {
     }
 }
 
-/// The log of all steps.
+/// Returns a sample log with one entry for each item of `steps()`.
 pub(crate) fn log() -> Vec<Entry> {
     (0..).zip(&steps()).map(|(index, step)| entry(index, body_of(index, step))).collect()
 }
@@ -137,7 +138,7 @@ pub(crate) fn state_after(entries: &[Entry]) -> State {
     state
 }
 
-/// `version ‖ checksum` in front of a body.
+/// Returns `body` prefixed with the version byte and a correct checksum.
 pub(crate) fn with_checksum(body: &[u8]) -> Vec<u8> {
     use sha2::{Digest, Sha256};
     let version = sealed::seal(&())[0];
@@ -145,7 +146,8 @@ pub(crate) fn with_checksum(body: &[u8]) -> Vec<u8> {
     [&[version][..], &checksum, body].concat()
 }
 
-/// Sealed values of one type: what is accepted is read again from what is written.
+/// Asserts that any `T` decoded from `bytes` survives an encode and decode round trip. Tries the bytes both unchanged and with a
+/// correct checksum in front.
 pub(crate) fn check_sealed<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) {
     for stored in [bytes, &with_checksum(bytes)] {
         if let Ok(value) = sealed::open::<T>(stored) {
@@ -196,7 +198,7 @@ fn a_stored_entry_that_is_accepted_is_spelled_as_it_was_hashed() {
         if let Ok(stored) = Entry::from_record(index, bytes) {
             assert_eq!(stored.entry.to_record(stored.before, stored.chain), bytes);
         }
-        // The same with a chain that is right for what the body says.
+        // Treat the input as an entry and give it a correct chain hash, so that the remaining checks are exercised.
         let Ok(entry) = sealed::from_bytes::<Entry>(bytes) else { return };
         let chain = entry.chain_after(before);
         let forged = [&[1][..], before.as_bytes(), chain.as_bytes(), bytes].concat();
@@ -218,7 +220,8 @@ fn a_command_that_is_accepted_is_read_as_it_is_written() {
     });
 }
 
-/// Beside the replica's own snapshots these are the leader's: what one replica takes for a state must be the same bytes on all.
+/// Checks that every accepted snapshot is in canonical form. Snapshots also arrive from the leader, and the same state must have
+/// the same bytes on all replicas.
 #[test]
 fn a_snapshot_that_is_accepted_is_spelled_as_a_replica_spells_it() {
     let log = log();
@@ -230,7 +233,7 @@ fn a_snapshot_that_is_accepted_is_spelled_as_a_replica_spells_it() {
         let stored = with_checksum(bytes);
         let Ok(mut state) = State::decode(&stored) else { return };
         assert_eq!(state.encode(), stored);
-        // No entry follows one of a later term.
+        // Continue in the snapshot's term, because terms in a log never decrease.
         let (term, first) = state.applied().map_or((1, next), |applied| (applied.term, applied.index.saturating_add(1)));
         for (index, command) in (first..).zip(commands()) {
             let _ = state.apply(&Entry { term, ..entry(index, command_body(index, command)) }, None);
@@ -239,7 +242,7 @@ fn a_snapshot_that_is_accepted_is_spelled_as_a_replica_spells_it() {
     });
 }
 
-/// Inputs are logs: whatever was agreed, applying it does not panic, and the state that it leads to can be stored.
+/// Checks that applying an arbitrary log never panics, and that the resulting state can be encoded and decoded again.
 #[test]
 fn no_log_leads_to_a_state_that_is_refused() {
     let seeds = (1..=steps().len()).map(|count| sealed::to_bytes(&steps()[..count].to_vec()));
@@ -249,7 +252,8 @@ fn no_log_leads_to_a_state_that_is_refused() {
         for (index, step) in (0..).zip(&steps) {
             let body = body_of(index, step);
             if let Body::Membership(membership) = &body {
-                // Raft takes no other; and no id is ever used again, nor made by counting so far (`membership/rule.rs`).
+                // Skip memberships that cannot occur. Raft refuses invalid memberships, and Raft ids are never reused and never
+                // grow this large (`membership/rule.rs`).
                 let reused = membership
                     .members
                     .keys()
@@ -261,7 +265,7 @@ fn no_log_leads_to_a_state_that_is_refused() {
                 ids.extend(membership.members.keys().copied());
             }
             match state.apply(&entry(index, body), None) {
-                // A replica stops in front of it.
+                // A real replica would stop before an entry that needs an unsupported rules version.
                 Err(ApplyError::Rules { .. }) => break,
                 applied => drop(applied.unwrap()),
             }
@@ -270,7 +274,8 @@ fn no_log_leads_to_a_state_that_is_refused() {
     });
 }
 
-/// The chain is made right for records that are read, so that the checks behind it are reached.
+/// Fuzzes the audit file check. Parsed records are also given correct hashes, so that the checks after the hash comparison are
+/// exercised.
 #[test]
 fn an_audit_file_is_read_as_far_as_its_chain_holds() {
     let state = state_after(&log());
@@ -304,7 +309,7 @@ fn an_audit_file_is_read_as_far_as_its_chain_holds() {
     });
 }
 
-/// Ids of members, for the targets of other modules.
+/// Returns a stored membership of replicas 1, 2 and 3, for the fuzz targets of other modules.
 pub(crate) fn stored_membership() -> StoredMembership {
     StoredMembership { set_by: Some((1, 0)), membership: membership(&[1, 2, 3]) }
 }

@@ -1,4 +1,5 @@
-//! Permissions to let something leave the process. Born only here, from this process's own applied state (safety rule R3).
+//! Grants, which permit signing a duty or sending an L1 transaction. Only this crate creates them, from this process's own
+//! applied state (safety rule R3).
 
 use std::sync::{Arc, Weak};
 
@@ -12,7 +13,8 @@ use ollin_protocol::units::SigningRoot;
 use crate::attempt::RecordedAttempt;
 use crate::writer::Writer;
 
-/// Permission to sign one root for one duty. Only a committed claim of this process yields one: see [`crate::SigningLog::claim`].
+/// A permission to sign one root for one duty. A process gets it only after its own claim is committed. See
+/// [`crate::SigningLog::claim`].
 ///
 /// It grants, it does not oblige: the holder still checks that the payload is worth sending.
 ///
@@ -40,7 +42,8 @@ pub struct Grant {
     root: SigningRoot,
     payload: Arc<DutyPayload>,
     recorded: Option<Signature>,
-    /// Where a signature of it is recorded. Weak: a grant keeps no log open.
+    /// The writer that records this grant's signature in the log. The reference is weak so that a grant does not keep the log
+    /// open.
     writer: Weak<Writer>,
 }
 
@@ -63,28 +66,29 @@ impl Grant {
         Weak::clone(&self.writer)
     }
 
-    /// The signature that the log holds for the duty. Where there is one, it leaves, and nobody signs again (safety rule R18).
+    /// Returns the signature that the log has already recorded for the duty, if any. The caller must release that signature
+    /// instead of signing again (safety rule R18).
     pub fn recorded(&self) -> Option<Signature> {
         self.recorded.or_else(|| self.writer.upgrade()?.recorded(&self.duty, &self.root))
     }
 
-    /// The duty that may be signed.
+    /// Returns the duty that may be signed.
     pub fn duty(&self) -> &Duty {
         &self.duty
     }
 
-    /// The only root that may be signed for it.
+    /// Returns the only root that may be signed for the duty.
     pub fn root(&self) -> &SigningRoot {
         &self.root
     }
 
-    /// The payload whose root it is, as the log holds it.
+    /// Returns the payload that the root was computed from, as stored in the log.
     pub fn payload(&self) -> &Arc<DutyPayload> {
         &self.payload
     }
 }
 
-/// Permission to sign and send one recorded L1 transaction: see [`crate::SigningLog::record_attempt`].
+/// A permission to sign and send one recorded L1 transaction. See [`crate::SigningLog::record_attempt`].
 ///
 /// Like a [`Grant`], it is passed on and never built elsewhere:
 ///
@@ -111,17 +115,18 @@ impl AttemptGrant {
         Self { attempt, bundle }
     }
 
-    /// The attempt as the log holds it.
+    /// Returns the attempt as recorded in the log.
     pub fn attempt(&self) -> &RecordedAttempt {
         &self.attempt
     }
 
-    /// The claimed bundle that the transaction carries; `None` for a cancellation.
+    /// Returns the claimed bundle that the transaction carries, or `None` for a cancellation.
     pub fn bundle(&self) -> Option<&Arc<BundlePayload>> {
         self.bundle.as_ref()
     }
 }
 
-// A grant is used once, by the process whose claim it is: no copy, no empty one, no bytes.
+// A grant is used once, by the process that claimed it. It must therefore be impossible to clone, default-construct or serialize
+// a grant.
 assert_not_impl_any!(Grant: Clone, Default, serde::Serialize, serde::de::DeserializeOwned);
 assert_not_impl_any!(AttemptGrant: Clone, Default, serde::Serialize, serde::de::DeserializeOwned);

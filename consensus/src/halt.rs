@@ -1,10 +1,10 @@
-//! The switch that stops a replica for good: once halted, it grants nothing and answers nobody.
+//! The switch that halts a replica permanently. A halted replica grants nothing and refuses requests from other replicas.
 
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// Why a replica stopped, seen by all its parts. The first reason stays.
+/// A shared handle for halting the replica and for reading why it halted. Only the first reason is kept.
 #[derive(Clone, Debug)]
 pub(crate) struct Halt {
     reason: Arc<watch::Sender<Option<String>>>,
@@ -15,7 +15,7 @@ impl Halt {
         Self { reason: Arc::new(watch::Sender::new(None)) }
     }
 
-    /// Stops the replica.
+    /// Halts the replica permanently, and logs `reason` unless the replica was already halted.
     pub(crate) fn halt(&self, reason: String) {
         let first = self.reason.send_if_modified(|current| {
             let first = current.is_none();
@@ -29,7 +29,7 @@ impl Halt {
         }
     }
 
-    /// Stops a replica that cannot keep its local anchor right.
+    /// Halts the replica because its local anchor file can be neither updated nor removed.
     pub(crate) fn over_anchor(&self, error: &std::io::Error) {
         self.halt(format!(
             "the local anchor can neither be written nor removed: {error}. See that its directory (OLLIN_ANCHOR_DIRECTORY) has room and can \
@@ -37,7 +37,7 @@ impl Halt {
         ));
     }
 
-    /// Why it stopped, if it did.
+    /// Returns the reason why the replica halted, or `None` if it has not halted.
     pub(crate) fn reason(&self) -> Option<String> {
         self.reason.borrow().clone()
     }

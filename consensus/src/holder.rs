@@ -1,7 +1,7 @@
-//! Which official node may sign a bound duty now, and what the log answers to one that asks.
+//! Types for the claims of official nodes. The holder of a duty is the official node that may currently sign it.
 //!
-//! The guard alone decides which root a duty has. A holder keeps two nodes from doing the same work. With nodes of 5 and 6 it also
-//! decides which of them builds a slot (safety rule R28).
+//! The guard alone decides which root a duty is bound to. Recording a holder keeps two nodes from doing the same work. With nodes
+//! of versions 5 and 6, the holder also determines which node builds a slot (safety rule R28).
 
 use std::fmt;
 
@@ -14,75 +14,82 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules::RulesVersion;
 
-/// `VALIDATOR_HA_NODE_ID`. The limits are those of the official table's columns.
+/// The name that an official node sets in `VALIDATOR_HA_NODE_ID`. The length limit matches the column in the official node's
+/// database table.
 pub type NodeId = Word<255>;
-/// What a node draws for each insert, and repeats where it got no answer.
+/// A random token that an official node generates for each claim (an SQL insert). The node reuses the token when it retries after
+/// getting no response.
 pub type Token = Word<64>;
 
-/// The official node that signs a duty.
+/// The official node that currently has the right to sign a duty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
-    /// What the node calls itself.
+    /// The name that the official node reports for itself.
     pub node: NodeId,
-    /// The insert by which it holds.
+    /// The token of the claim (an SQL insert) that made the node the holder.
     pub token: Token,
-    /// When it asked, from 1970, by the clock of the replica that it asked. No rule reads it.
+    /// The time of the claim in Unix milliseconds, by the clock of the replica that received it. No rule of the log depends on
+    /// it.
     pub since_ms: u64,
 }
 
-/// How far the last holder of a duty has come. A position is part of the snapshot's format: append, never reorder.
+/// The signing progress of a duty's latest holder. The position of a variant is part of the snapshot format, so append new
+/// variants and never reorder them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Progress {
     Signing,
     GivenBack,
-    /// It, or a holder before it, has shown a signature.
+    /// This holder or an earlier holder has reported a signature.
     Signed,
 }
 
-/// A claim of an official node.
+/// An official node's request to bind a duty to a message hash and to become the duty's holder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold {
-    /// The duty, as the node states it.
+    /// The duty, as stated by the official node.
     pub duty: Duty,
-    /// The message hash.
+    /// The message hash that the signing root is derived from.
     pub hash: B256,
-    /// Who wants to hold the duty; `None` claims a bound root again, and leaves the holder.
+    /// The node that wants to hold the duty. `None` claims an already bound root again and leaves the holder unchanged.
     pub holder: Option<Holder>,
-    /// The token of a silent holder. The duty is taken over only while that one still holds.
+    /// The token of an unresponsive holder to replace. The takeover succeeds only if no other node has become the holder in the
+    /// meantime.
     pub replaces: Option<Token>,
 }
 
-/// Why a [`Hold`] gave no grant. The position of a variant is part of the frames' format: append, never reorder.
+/// The reason why a [`Hold`] was not granted. The position of a variant is part of the wire format, so append new variants and
+/// never reorder them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum HoldRefusal {
-    /// Another node's message came first. Final.
+    /// The duty is already bound to the root of another message. Retrying cannot help.
     #[error("the duty is bound to another root")]
     OtherRoot,
-    /// Any other refusal of the guard. Final.
+    /// The guard refused the claim for a reason other than a conflicting root. Retrying cannot help.
     #[error(transparent)]
     Guard(Box<Refusal>),
-    /// One of the two contexts that were stated for the hash is wrong, or the rollup has no committee (safety rule R26). Final.
+    /// The same message hash is already bound to another duty (safety rule R26). Either a node stated the wrong duty for the
+    /// hash, or the rollup has no committee. Retrying cannot help.
     #[error("the same message hash is bound under {other}")]
     SameHash {
-        /// The duty that has it.
+        /// The duty that the hash is already bound to.
         other: Duty,
     },
-    /// Another node holds the duty or has signed it, or safety rule R28 keeps the asking node from building the slot. The asking
-    /// replica's own state tells which: see [`crate::DropIn::builder_refusal`].
+    /// Another node holds the duty or has signed it, or safety rule R28 keeps the requesting node from building the slot. The
+    /// replica that received the request can distinguish these cases with [`crate::DropIn::builder_refusal`].
     #[error("another node holds the duty")]
     Held,
-    /// Only a node's insert binds a root.
+    /// The request has no holder, and no official node has claimed the duty yet. Only a node's claim (an SQL insert) can bind a
+    /// root.
     #[error("no node has claimed the duty")]
     Unclaimed,
-    /// Nothing was logged.
+    /// The slot is beyond the leader's horizon, or the horizon is unknown. Nothing was written to the log.
     #[error("slot {slot} is beyond the leader's horizon, {}", horizon.map_or_else(|| "which its clock and L1 do not agree on".to_owned(), |slot| format!("slot {slot}")))]
     TooEarly {
-        /// The slot that was asked for.
         slot: Slot,
-        /// The latest admissible one.
+        /// The latest slot for which the leader accepts claims, if known.
         horizon: Option<Slot>,
     },
-    /// The guard refused the command whole.
+    /// The guard rejected the whole command without evaluating the duty.
     #[error(transparent)]
     Rejected(Box<CommandRejection>),
     /// The log is not ready for official nodes.
@@ -90,43 +97,35 @@ pub enum HoldRefusal {
     DropIn(#[from] DropInRefusal),
 }
 
-/// Why a log does not serve official nodes.
+/// The reason why the signing log cannot serve official nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum DropInRefusal {
-    /// Replicas of an earlier release could not apply their commands.
+    /// The cluster's rules version is too old. Replicas of an earlier release could not apply the commands for official nodes.
     #[error(
         "version {version} of the rules is in force, and official nodes need version {}: run `ollin cluster upgrade` first",
         RulesVersion::DROP_IN
     )]
-    Rules {
-        /// The version in force.
-        version: RulesVersion,
-    },
-    /// No attester was ever bound for them.
+    Rules { version: RulesVersion },
+    /// No attester has been bound for official nodes, so the cluster has no family yet.
     #[error("no attester is bound for official nodes: run `ollin attester add ADDRESS --drop-in`")]
     NoFamily,
-    /// The family is declared for good.
+    /// The cluster has already declared another family, and the declaration is permanent.
     #[error("this cluster signs for official nodes of {bound}, not {requested}: another rollup needs a cluster of its own")]
-    OtherFamily {
-        /// The cluster's.
-        bound: Family,
-        /// What was asked for.
-        requested: Family,
-    },
+    OtherFamily { bound: Family, requested: Family },
 }
 
-/// Text of a client that goes into the log and onto screens: 1 to `MAX` bytes without control characters.
+/// Text from a client that is safe to store in the log and to display. It has 1 to `MAX` bytes and no control characters.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Word<const MAX: usize>(String);
 
-/// Text that is no [`Word`].
+/// An error for text that is not a valid [`Word`], because it is empty, is too long or contains control characters.
 #[derive(Debug, thiserror::Error)]
 #[error("1 to {0} bytes without control characters")]
 pub struct NoWord(usize);
 
 impl Hold {
-    /// What the log stores for it.
+    /// Returns the payload that the log stores for this claim. It holds only the message hash, not the full message.
     pub fn payload(&self, family: Family) -> DutyPayload {
         let Duty { slot, kind, .. } = self.duty;
         DutyPayload::Opaque(OpaquePayload { slot, kind, hash: self.hash, form: family.form(kind) })
@@ -134,14 +133,15 @@ impl Hold {
 }
 
 impl From<Refusal> for HoldRefusal {
-    /// A conflict names both roots, and this refusal may end on a status page (safety rule R25).
+    /// Converts a refusal of the guard, and removes the two roots from a conflict. The result may be shown on a status page,
+    /// which must not reveal unreleased roots (safety rule R25).
     fn from(refusal: Refusal) -> Self {
         if matches!(refusal, Refusal::Conflict { .. }) { Self::OtherRoot } else { Self::Guard(Box::new(refusal)) }
     }
 }
 
 impl DropInRefusal {
-    /// For programs: the case in a word.
+    /// Returns a short machine-readable code for this refusal.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::Rules { .. } => "rules",

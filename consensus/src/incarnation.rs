@@ -1,27 +1,28 @@
-//! Who acts: a store under its Raft id, and one process over that store. Operators know neither, only the replica's name.
+//! Internal identities. A Raft id identifies a store, and an incarnation identifies one process that runs on that store.
+//! Operators use neither and refer to a replica by its name.
 
 use std::fmt;
 
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-/// The id under which one store takes part in Raft; never given twice. A replica that is healed keeps its name and gets another one.
+/// The Raft node id of one store. An id is never reused, so a healed replica keeps its name but gets a new Raft id.
 ///
-/// It is displayed as `Raft id 57`, so that no message can pass it off as a name.
+/// It is displayed as `Raft id 57`, so that it cannot be mistaken for a replica's name in a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RaftId(u64);
 
-/// One process under a Raft id, from its start to its end (safety rule R8).
+/// The identity of one process under a Raft id, from the process's start to its exit (safety rule R8).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Incarnation {
-    /// The id of its store.
+    /// The Raft id of the process's store.
     pub raft_id: RaftId,
-    /// The nonce that it drew at its start.
+    /// The boot nonce, a random number that the process generates when it starts.
     pub boot: u64,
 }
 
-/// How a message calls the holder of a Raft id: by its name, unless no known membership lists it.
+/// The way a message refers to a member. It shows the replica's name, or the Raft id if no known membership lists that id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Label {
     Member(ReplicaId),
@@ -34,12 +35,13 @@ impl RaftId {
         Self(number)
     }
 
-    /// The id of a replica with which the cluster is created: only there a name becomes an id.
+    /// Returns the Raft id of one of the cluster's initial members. Only for these members does the Raft id equal the replica's
+    /// name.
     pub const fn of_founder(name: ReplicaId) -> Self {
         Self(name.get())
     }
 
-    /// The raw number.
+    /// Returns the id as a number.
     pub const fn get(self) -> u64 {
         self.0
     }
@@ -64,7 +66,7 @@ impl fmt::Display for Label {
 pub(crate) mod tests {
     use super::*;
 
-    /// openraft's tests of a store make their own ids.
+    /// A conversion for openraft's storage test suite, which creates node ids from numbers.
     impl From<u64> for RaftId {
         fn from(number: u64) -> Self {
             Self(number)

@@ -1,13 +1,15 @@
-//! Which clusters this one came from: each was retired when it lost its quorum and one replica went on (safety rule R12).
+//! The list of retired clusters that this cluster descends from. A cluster is retired when it loses its quorum and a surviving
+//! replica starts a new cluster (safety rule R12).
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-/// Retired clusters that are remembered. A member of an earlier one is refused as from any other cluster.
+/// The maximum number of retired clusters kept. A member of an older retired cluster is refused like a member of any unrelated
+/// cluster.
 const KEPT: usize = 16;
 
-/// The retired clusters, the latest last. Part of the replicated state.
+/// The retired clusters that this cluster descends from, oldest first. The list is part of the replicated state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Lineage(VecDeque<Ancestor>);
@@ -16,12 +18,12 @@ pub(crate) struct Lineage(VecDeque<Ancestor>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Ancestor {
     cluster: [u8; 16],
-    /// The log index of the recovery that retired it; the membership of the new cluster is the entry after it.
+    /// The log index of the `Recover` command that retired the cluster. The next entry holds the new cluster's membership.
     index: u64,
 }
 
 impl Lineage {
-    /// Notes that the entry at `index` retires `cluster`.
+    /// Records that the log entry at `index` retires `cluster`.
     pub(crate) fn retire(&mut self, cluster: [u8; 16], index: u64) {
         self.0.push_back(Ancestor { cluster, index });
         if self.0.len() > KEPT {
@@ -29,17 +31,19 @@ impl Lineage {
         }
     }
 
-    /// Whether this cluster goes on in the place of `cluster`.
+    /// Checks whether `cluster` is one of the retired clusters that this cluster replaces.
     pub(crate) fn has_retired(&self, cluster: &[u8; 16]) -> bool {
         self.0.iter().any(|ancestor| ancestor.cluster == *cluster)
     }
 
-    /// Whether a membership at `index` is of a retired cluster, or the one that ended it.
+    /// Checks whether the membership entry at `index` belongs to a retired cluster, or is the entry written by the latest
+    /// recovery.
     pub(crate) fn ended_by(&self, index: u64) -> bool {
         self.0.back().is_some_and(|ancestor| index <= ancestor.index.saturating_add(1))
     }
 
-    /// Whether some sequence of recoveries up to `applied` leads here; asked of decoded ones.
+    /// Checks whether some sequence of recoveries up to log index `applied` could have produced this list. It is used to validate
+    /// a decoded snapshot.
     pub(crate) fn is_consistent(&self, applied: Option<u64>) -> bool {
         let rises = self.0.iter().zip(self.0.iter().skip(1)).all(|(one, next)| one.index < next.index);
         rises && self.0.len() <= KEPT && self.0.back().map(|ancestor| ancestor.index) <= applied

@@ -1,4 +1,4 @@
-//! The handle of the signing log.
+//! [`SigningLog`], the handle through which the rest of the program uses a replica of the signing log.
 
 mod accounted;
 mod admit;
@@ -61,16 +61,16 @@ pub use error::{AttemptError, ClaimError, ClaimRejection, CreateError, InvalidCl
 pub(crate) use open::Opened;
 pub use open::Parts;
 
-/// How long the store may take to close.
+/// The maximum time to wait for the store to close at shutdown.
 const CLOSE: Duration = Duration::from_secs(5);
 
-/// One replica of the signing log. Cheap to clone; all clones are the same replica.
+/// A handle to one replica of the signing log. It is cheap to clone, and all clones refer to the same replica.
 #[derive(Clone)]
 pub struct SigningLog {
     inner: Arc<Inner>,
 }
 
-/// Everything that the clones share.
+/// The state that all clones of a `SigningLog` share.
 struct Inner {
     config: ConsensusConfig,
     cluster: ClusterFile,
@@ -84,7 +84,7 @@ struct Inner {
     writer: Arc<Writer>,
     horizon: Arc<Horizon>,
     enlistment: Enlistment,
-    /// To the task that changes the members.
+    /// The queue of the task that handles membership changes and other requests for the leader, one at a time.
     orders: mpsc::Sender<Order>,
     admitted: channel::Receiver<bool>,
     stop: CancellationToken,
@@ -92,78 +92,86 @@ struct Inner {
     closed: channel::Receiver<()>,
 }
 
-/// What a duty is bound to in this replica's applied state.
+/// The root and payload that a duty is bound to in this replica's applied state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BoundDuty {
-    /// The root.
+    /// The only signing root that may be signed for the duty.
     pub root: SigningRoot,
-    /// The payload; `None` if it was dropped, or imported without one.
+    /// The bound payload, or `None` if it was dropped or the duty was imported without a payload.
     pub payload: Option<DutyPayload>,
 }
 
 impl SigningLog {
-    /// The levers of this replica's leadership.
+    /// Returns the handle for inspecting and controlling this replica's leadership.
     pub fn leadership(&self) -> &Leadership {
         &self.inner.leadership
     }
 
-    /// Sets the latest slot for which claims are admitted: the slot of now + one L1 slot (safety rule R7). Until it is set for the
-    /// first time every claim is [`ClaimRejection::TooEarly`]. It is set on every tick, on every replica, whether it acts or not, and
-    /// only while the clock and L1 agree: a leader that must close the slots that have begun waits for it. It need not rise.
+    /// Sets the horizon, the latest slot for which claims are accepted (safety rule R7). `latest` is the slot at the current time
+    /// plus one L1 slot, and may be lower than the previous value. Until the first call, every claim fails with
+    /// [`ClaimRejection::TooEarly`].
+    ///
+    /// Call this on every clock tick on every replica, leader or not, but only while the local clock agrees with L1. A leader
+    /// that must close the slots that have begun waits for this call.
     pub fn set_slot_horizon(&self, latest: Slot) {
         self.inner.horizon.set(latest, crate::runtime::now());
         self.inner.shared.recovery.demands().saw(latest);
     }
 
-    /// Stops claims and closings until the horizon is set again: the clock and L1 contradict each other.
+    /// Clears the horizon, for use when the local clock and L1 disagree. No claims are accepted and no slots are closed until it
+    /// is set again.
     pub fn forget_slot_horizon(&self) {
         self.inner.horizon.forget();
     }
 
-    /// The floor for an attester that comes, goes or thaws. `begun` is the last slot that our own engines may have begun anywhere;
-    /// official nodes build further ahead. `binding` is the usage of an attester that is about to be bound.
+    /// Returns the floor for an attester that is being added, released or unfrozen. `begun` is the last slot that Ollin's own
+    /// sequencer may have started on any replica. The look-ahead is added if official nodes sign, because they build further
+    /// ahead. `binding` is the usage of an attester that is about to be bound.
     pub fn with_lead(&self, begun: Slot, binding: Usage) -> Slot {
         self.inner.state.read().with_lead(begun, binding)
     }
 
-    /// Whether official nodes build that attester's duties, and our own engines must not.
+    /// Checks whether `attester` is bound to official nodes (drop-in). Ollin's own sequencer and validator must not work for such
+    /// an attester.
     pub fn is_drop_in(&self, attester: &Address) -> bool {
         self.inner.state.read().guard().attester(attester).is_some_and(|standing| standing.usage == Usage::DropIn)
     }
 
-    /// The log as official nodes use it.
+    /// Returns the interface through which official nodes use the signing log.
     pub fn drop_in(&self) -> DropIn {
         DropIn { log: self.clone() }
     }
 
-    /// What `duty` is bound to, as far as this replica has applied the log.
+    /// Returns the root and payload that `duty` is bound to in this replica's applied state.
     pub fn bound(&self, duty: &Duty) -> Option<BoundDuty> {
         self.inner.state.read().guard().bound(duty).as_ref().map(BoundDuty::from)
     }
 
-    /// The duties that are bound in `slot`, as far as this replica has applied the log.
+    /// Returns the duties of `slot` that are bound in this replica's applied state.
     pub fn duties_in_slot(&self, slot: Slot) -> Vec<Duty> {
         self.inner.state.read().guard().bound_in_slot(slot).map(|(duty, _)| *duty).collect()
     }
 
-    /// Adds an attester for the cluster's own engines; nothing is bound for it at or below `floor`.
+    /// Adds a native attester, for which Ollin itself builds the payloads. None of its duties can be bound at or below `floor`.
     ///
     /// # Errors
-    /// [`CommandError`]; the guard rejects one that is bound, or was ever released.
+    /// [`CommandError`]. The guard rejects an attester that is already bound or was ever released.
     pub async fn add_attester(&self, attester: Address, floor: Slot, deadline: Instant) -> Result<(), CommandError> {
         let usage = Usage::Native;
         self.command(GuardCommand::AddAttester { attester, usage, floor }, deadline).await
     }
 
-    /// Gives an attester up after `last_slot`, irrevocably: whoever takes the key over signs above it.
+    /// Releases an attester irrevocably after `last_slot`. The next user of its key may sign in later slots.
     ///
     /// # Errors
-    /// [`CommandError`]; the guard rejects a last slot below a bound one, and any other than that of an earlier release.
+    /// [`CommandError`]. The guard rejects a `last_slot` that is below a bound slot, or that differs from the slot of an earlier
+    /// release.
     pub async fn release_attester(&self, attester: Address, last_slot: Slot, deadline: Instant) -> Result<(), CommandError> {
         self.command(GuardCommand::ReleaseAttester { attester, last_slot }, deadline).await
     }
 
-    /// What this replica holds of its attesters, or of some, for the next holder of their keys.
+    /// Exports this replica's signing history as an interchange file for the next user of the keys. `only` limits the export to
+    /// the given attesters.
     ///
     /// # Errors
     /// [`ExportRefusal`].
@@ -171,39 +179,41 @@ impl SigningLog {
         Interchange::of(self.inner.state.read().guard(), only)
     }
 
-    /// The last slot in which nothing more is granted, since the cluster's memory had a gap.
+    /// Returns the last closed slot, if any. Nothing is granted at or below it, because the cluster may have lost claims for
+    /// those slots.
     pub fn closed(&self) -> Option<Slot> {
         self.inner.state.read().guard().closed()
     }
 
-    /// Every attester ever bound, with its standing.
+    /// Returns every attester that was ever bound, with its current state.
     pub fn attesters(&self) -> Vec<(Address, AttesterState)> {
         let state = self.inner.state.read();
         state.guard().attesters().map(|(address, standing)| (*address, *standing)).collect()
     }
 
-    /// Every bound duty with its root, as far as this replica has applied the log.
+    /// Returns every duty that is bound in this replica's applied state, with its root.
     pub fn duties(&self) -> Vec<(Duty, SigningRoot)> {
         let state = self.inner.state.read();
         state.guard().duties().map(|(duty, root)| (*duty, *root)).collect()
     }
 
-    /// The audit's head, as far as this replica has applied the log.
+    /// Returns the record count and hash of the audit trail in this replica's applied state.
     pub fn audit_head(&self) -> AuditHead {
         self.inner.state.read().audit().head()
     }
 
-    /// The audit's records after `head`, if it has ever been this audit's.
+    /// Returns the audit records after `head`, or `None` if `head` is not in the part of the audit trail that the state keeps.
     pub fn audit_since(&self, head: &AuditHead) -> Option<AuditPage> {
         self.inner.state.read().audit().since(head)
     }
 
-    /// The audit's records from `number` on, as far as the state keeps them.
+    /// Returns the audit records from `number` onwards, except for those that the state no longer keeps.
     pub fn audit_page(&self, number: u64) -> AuditPage {
         self.inner.state.read().audit().page(number)
     }
 
-    /// Forgets records at or below `slot`, and refuses every claim there; applied as far as the guard's rules allow.
+    /// Raises the watermark to `slot`, or as far as the guard's rules allow. The guard removes its records at or below the
+    /// watermark and refuses every claim there.
     ///
     /// # Errors
     /// [`CommandError`].
@@ -211,7 +221,7 @@ impl SigningLog {
         self.command(GuardCommand::RaiseWatermark { slot }, deadline).await
     }
 
-    /// Binds nothing new at or below `slot`.
+    /// Raises the floor to `slot`, so that no new duty can be bound at or below it.
     ///
     /// # Errors
     /// [`CommandError`].
@@ -219,7 +229,7 @@ impl SigningLog {
         self.command(GuardCommand::RaiseFloor { slot }, deadline).await
     }
 
-    /// Forgets payloads at or below `slot`; applied as far as the guard's rules allow.
+    /// Drops the stored payloads at or below `slot`, as far as the guard's rules allow.
     ///
     /// # Errors
     /// [`CommandError`].
@@ -231,31 +241,33 @@ impl SigningLog {
         Ok(self.inner.writer.submit(submission::guard(command), deadline).await??)
     }
 
-    /// Whether this replica acts. Being `Active` permits work; only a grant permits a signature.
+    /// Subscribes to this replica's role. An `Active` replica may work on duties, but it still needs a grant for every signature.
     pub fn role(&self) -> channel::Receiver<Role> {
         self.inner.role.clone()
     }
 
-    /// The last applied index, 0 before the first.
+    /// Subscribes to the index of the last applied log entry, which is 0 before the first entry.
     pub fn applied(&self) -> channel::Receiver<u64> {
         self.inner.progress.applied.subscribe()
     }
 
-    /// Set when this replica, whose store had no Raft id, was added: it must be opened anew to take it.
+    /// Subscribes to a flag that becomes true when this replica, whose store has no Raft id, is added to the cluster. The log
+    /// must then be reopened to take the new id.
     pub fn admitted(&self) -> channel::Receiver<bool> {
         self.inner.admitted.clone()
     }
 
-    /// How far this process's memory can be relied on: until it is [`Memory::Whole`] or [`Memory::Doubtful`] it takes no part.
+    /// Subscribes to this process's recovery status. The process does not participate in Raft until the status is
+    /// [`Memory::Whole`] or [`Memory::Doubtful`].
     pub fn memory(&self) -> channel::Receiver<Memory> {
         self.inner.shared.recovery.watch_memory()
     }
 
-    /// An operator's word that a replica that the roll call waits for, or whose newest entries this one lacks, is down, and stays so: it
-    /// is no longer waited for, and the slots that have begun are closed instead (safety rule R7).
+    /// Stops waiting for `replica`, which an operator has declared permanently down. This process may have been waiting for that
+    /// replica's roll call response or for its newest entries. The slots that have begun are closed instead (safety rule R7).
     ///
     /// # Errors
-    /// [`ProceedError`]: this process waits for nobody, or not for that one.
+    /// [`ProceedError`] if this process is not waiting for `replica`.
     pub fn proceed_without(&self, replica: ReplicaId) -> Result<(), ProceedError> {
         let recovery = &self.inner.shared.recovery;
         let missing = recovery.missing();
@@ -269,23 +281,24 @@ impl SigningLog {
         Ok(())
     }
 
-    /// The link of a service, and from now on the questions that come over it.
+    /// Opens `service` for messages between replicas. Returns a link for sending requests and a receiver for the requests that
+    /// arrive from now on.
     pub fn link(&self, service: Service) -> (Link, mpsc::Receiver<Question>) {
         let Inner { shared, client, .. } = &*self.inner;
         (Link { service, shared: shared.clone(), client: client.clone() }, shared.services.open(service))
     }
 
-    /// The cluster's id, 32 hexadecimal digits.
+    /// Returns the cluster's id as 32 hexadecimal digits.
     pub fn cluster_id(&self) -> &str {
         &self.inner.cluster.cluster_id
     }
 
-    /// This replica's stable name.
+    /// Returns this replica's name, which stays the same when its Raft id changes.
     pub fn replica(&self) -> ReplicaId {
         self.inner.config.replica
     }
 
-    /// What this replica knows of the cluster.
+    /// Returns this replica's current view of the cluster, for status reports.
     pub fn view(&self) -> ClusterView {
         let inner = &self.inner;
         let metrics = inner.raft.metrics().borrow_watched().clone();
@@ -316,15 +329,15 @@ impl SigningLog {
         }
     }
 
-    /// What the log has led to here, for those who compare replicas.
+    /// Returns a digest of the applied state, which tests use to compare replicas.
     #[cfg(any(test, feature = "simulation"))]
     pub fn digest(&self) -> Option<crate::simulation::StateDigest> {
         crate::simulation::StateDigest::of(&self.inner.state.read())
     }
 
-    /// The voters' Raft ids under each membership by which an entry that was applied a moment ago may have been committed: the last one
-    /// that this replica has applied, and the last one in its log, which counts from when it is there. Each is two sets while one
-    /// configuration gives way to another.
+    /// Returns the voters of the last applied membership and of the last membership in the log. A recently applied entry may have
+    /// been committed under either, because a membership takes effect as soon as it is in the log. Each membership has two sets
+    /// of voters during a joint change.
     #[cfg(any(test, feature = "simulation"))]
     pub fn voters(&self) -> [Vec<BTreeSet<RaftId>>; 2] {
         let applied = self.inner.state.read().membership().membership.configurations.clone();
@@ -332,7 +345,7 @@ impl SigningLog {
         [applied, in_log]
     }
 
-    /// Hands leadership over if it can, stops Raft and the listener, and closes the store. In bounded time.
+    /// Hands over leadership if possible, stops Raft and the listener, and closes the store. Finishes in bounded time.
     pub async fn shutdown(&self) {
         self.hand_over_at_shutdown().await;
         self.stop().await;
@@ -352,21 +365,21 @@ impl SigningLog {
         let inner = &self.inner;
         inner.stop.cancel();
         if let Err(error) = inner.raft.shutdown().await {
-            tracing::warn!(%error, "raft did not end in order");
+            tracing::warn!(%error, "raft did not shut down cleanly");
         }
         let tasks = std::mem::take(&mut *inner.tasks.lock());
         for task in tasks {
             if let Err(error) = task.await {
-                tracing::warn!(%error, "a task of the signing log did not end in order");
+                tracing::warn!(%error, "a task of the signing log did not shut down cleanly");
             }
         }
         wait_until_closed(inner.closed.clone()).await;
     }
 }
 
-/// Until the store is closed, and its directory free for the next process.
+/// Waits up to `CLOSE` until the store is closed and another process can use its directory.
 async fn wait_until_closed(mut closed: channel::Receiver<()>) {
-    // `changed` fails when it is; nothing is ever sent.
+    // Nothing is ever sent on this channel. `changed` returns an error once the store is closed and drops the sender.
     if runtime::timeout(CLOSE, closed.changed()).await.is_err() {
         tracing::warn!("the store is still in use after the signing log has stopped");
     }
@@ -376,7 +389,7 @@ impl From<&Bound<'_>> for BoundDuty {
     fn from(bound: &Bound<'_>) -> Self {
         let payload = bound.payload.and_then(|bytes| {
             let decoded = DutyPayload::decode(bytes);
-            // Imported or foreign records may hold bytes of another making; the root alone still binds.
+            // An imported or foreign record may hold a payload in another format. The duty is still bound to its root.
             decoded.inspect_err(|error| tracing::error!(%error, root = %bound.root, "a bound payload cannot be read")).ok()
         });
         Self { root: bound.root, payload }

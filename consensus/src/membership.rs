@@ -1,12 +1,13 @@
-//! Who belongs to the cluster: stable names, Raft ids that are never used twice, and the rules for changing members.
+//! Cluster membership, including replica names, Raft ids and the rules for changing members.
 //!
-//! A replica is called by its *name*, the number that an operator gave it in `cluster.json` (`ReplicaId`). Its *Raft id* is
-//! another thing: the first members' ids equal their names, every later one comes from the log (`Roster::reserve`), and is taken
-//! by one store, once (`Roster::enlist`). So a replica whose store was lost, rolled back or cloned comes back under the same name
-//! and a new Raft id, and whatever its old store promised is never mistaken for its own (safety rules R6 and R8).
+//! A replica's *name* (`ReplicaId`) is the number that an operator gave it in `cluster.json`. Its *Raft id* is separate and is
+//! never reused. The initial members' ids equal their names. Every later id is reserved in the log (`Roster::reserve`) and can be
+//! taken by only one store (`Roster::enlist`). A replica whose store was lost, rolled back or cloned therefore returns under the
+//! same name with a new Raft id. The votes and acknowledgements of its old store are never attributed to the new store (safety
+//! rules R6 and R8).
 //!
-//! `rule::plan` decides about every change, from what the leader knows; it is pure. The log carries the change out
-//! (`log/members.rs`), one at a time, by joint consensus.
+//! The pure function `rule::plan` decides on every change from the leader's view of the cluster. `SigningLog::change_members`
+//! then carries out one change at a time by joint consensus.
 
 mod order;
 mod roster;
@@ -24,16 +25,16 @@ pub use order::{MemberChanged, MemberOrder, MemberRefusal};
 pub(crate) use roster::Roster;
 pub use roster::{EnlistRefusal, EnlistToken, Retirement};
 
-/// Who the members are.
+/// The cluster's voters and learners, in the form that is stored and sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MembershipRecord {
-    /// Voters; two sets while one configuration gives way to another.
+    /// The sets of voters. There are two sets during a joint change, and otherwise one.
     pub(crate) configurations: Vec<BTreeSet<RaftId>>,
-    /// Everyone, voter or not.
+    /// All members, both voters and learners, by Raft id.
     pub(crate) members: BTreeMap<RaftId, Member>,
 }
 
-/// The members with which the cluster of a file is created.
+/// Returns the initial members of the cluster that `file` describes, by Raft id.
 pub(crate) fn founders(file: &ClusterFile) -> Result<BTreeMap<RaftId, Member>, ClusterFileError> {
     Ok(file.members()?.into_iter().map(|(name, member)| (RaftId::of_founder(name), member)).collect())
 }

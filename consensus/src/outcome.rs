@@ -1,4 +1,4 @@
-//! The one error of everything that is asked of the log.
+//! The error type that all requests to the signing log share.
 
 use ollin_guard::CommandRejection;
 use ollin_protocol::units::ReplicaId;
@@ -6,37 +6,32 @@ use ollin_protocol::units::ReplicaId;
 use crate::membership::MemberRefusal;
 use crate::rules::UpgradeRefusal;
 
-/// Why the log did not do what it was asked, or is not known to have. `R` is what a rule may answer to that kind of request.
+/// An error from a request to the signing log that failed or whose outcome is unknown. `R` is the type of refusal that is
+/// specific to the request.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError<R> {
-    /// Nothing was logged; another replica leads, or none, or this one is not ready to.
+    /// This replica is not the leader, or is not ready to serve as leader yet. Nothing was written to the log.
     #[error("{}", leader.map_or_else(|| "no leader is known".to_owned(), |leader| format!("not the leader (leader: replica {leader})")))]
     NotLeader {
-        /// Who leads, as far as this replica knows.
+        /// The current leader, if this replica knows of one.
         leader: Option<ReplicaId>,
     },
-    /// The request may or may not commit: let nothing leave that rests on it, and ask for the very same again.
+    /// The request may or may not commit. Do not sign or send anything that depends on it, and retry the identical request.
     #[error("no quorum answered within {waited_ms} ms")]
-    Unknown {
-        /// How long it waited.
-        waited_ms: u64,
-    },
-    /// This replica has stopped for good.
+    Unknown { waited_ms: u64 },
+    /// This replica has halted permanently.
     #[error("this replica is halted: {reason}")]
-    Halted {
-        /// Why.
-        reason: String,
-    },
-    /// A rule forbids it; nothing was changed.
+    Halted { reason: String },
+    /// The request breaks a rule and was refused. Nothing was changed.
     #[error(transparent)]
     Refused(#[from] R),
 }
 
-/// Of a command to the guard that grants nothing.
+/// An error from a guard command other than a claim.
 pub type CommandError = LogError<CommandRejection>;
-/// Of a change of the members.
+/// An error from a membership change.
 pub type MemberError = LogError<MemberRefusal>;
-/// Of raising the version of the rules.
+/// An error from raising the rules version.
 pub type UpgradeError = LogError<UpgradeRefusal>;
 
 impl<R> LogError<R> {
@@ -45,7 +40,7 @@ impl<R> LogError<R> {
     }
 }
 
-/// The end of a sentence about an election.
+/// Returns a phrase for error messages that names the leader, or states that none is known.
 pub(crate) fn who_leads(leader: Option<ReplicaId>) -> String {
     leader.map_or_else(|| "no leader is known".to_owned(), |leader| format!("replica {leader} leads"))
 }

@@ -1,23 +1,25 @@
-//! Which program a member runs.
+//! The release information that replicas report to each other.
 
 use serde::{Deserialize, Serialize};
 
 use crate::rules::Supported;
 
-/// Characters of another replica's version that are kept: it is shown on a public page.
+/// The maximum number of characters kept from another replica's version string. The string is limited because it is shown on a
+/// public status page.
 const VERSION_CHARS: usize = 32;
 
-/// What a process says of its program, once, to each other one.
+/// The release and the supported rules versions of a process. Each process reports them once to every other process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Program {
-    /// Its release; `None` for one from before replicas said so.
+    /// The release version, or `None` for an early release that does not report it.
     pub version: Option<String>,
-    /// The versions of the rules that it supports (safety rule R13).
+    /// The rules versions that the release supports (safety rule R13).
     pub rules: Supported,
 }
 
 impl Program {
-    /// A program that does not understand the question. To take a newer one for it only delays an upgrade.
+    /// The information assumed for a replica that does not understand the request for its release. Wrongly assuming this for a
+    /// newer release only delays an upgrade.
     pub(crate) const EARLY: Self = Self { version: None, rules: Supported::FIRST };
 
     pub(crate) fn own(rules: Supported) -> Self {

@@ -1,4 +1,4 @@
-//! The types that openraft works with, and the bridge between its entries and ours.
+//! The openraft type configuration, and conversions between openraft's types and this crate's own.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use crate::membership::{Member, MembershipRecord};
 use crate::state::Applied;
 
 openraft::declare_raft_types!(
-    /// Standard Raft: one leader per term. Commands stay encoded until they are applied.
+    /// The openraft type configuration. It selects standard Raft with one leader per term, and keeps commands encoded until they
+    /// are applied.
     pub(crate) Raft:
         D = CommandBytes,
         R = ApplyReply,
@@ -36,7 +37,7 @@ pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Raft
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct CommandBytes(pub(crate) Bytes);
 
-/// What applying an entry answers; `None` for entries without a command.
+/// The result of applying a log entry, or `None` for an entry without a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApplyReply(pub(crate) Option<Arc<Applied>>);
 
@@ -52,7 +53,7 @@ impl fmt::Display for CommandBytes {
     }
 }
 
-/// A vote in our own form.
+/// A Raft vote in the form that is stored and sent, independent of openraft's types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoteRecord {
     pub(crate) term: u64,
@@ -103,7 +104,7 @@ impl Entry {
     }
 }
 
-/// A membership in which a voter has no address, or a configuration has no voters.
+/// An error for an invalid membership, in which a voter has no address or a configuration has no voters.
 #[derive(Debug, thiserror::Error)]
 #[error("not a membership: {reason}")]
 pub(crate) struct BadMembership {

@@ -1,4 +1,4 @@
-//! What a replica has the leader do for an official node, which may ask any of them.
+//! The requests that a replica relays to the leader on behalf of an official node. An official node may connect to any replica.
 
 use ollin_guard::Duty;
 use ollin_protocol::signature::{Signature, recover};
@@ -9,26 +9,27 @@ use tokio::sync::{mpsc, oneshot};
 use crate::chain::Position;
 use crate::holder::{Hold, HoldRefusal, Token};
 
-/// Requests that may wait, and as many that are at work.
+/// The maximum number of relayed requests that can wait in the leader's queue. The same number can be in progress.
 pub(crate) const QUEUE: usize = 1024;
 
-/// Each may be repeated: that is how a change of leader is waited out. The position of a variant is part of the frames' format.
+/// A request that a replica relays to the leader for an official node. Every request is safe to repeat, so it can be retried
+/// across a change of leader. The position of a variant is part of the wire format.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Relayed {
-    /// Nothing: the asker wants to know how far the log has come.
+    /// The sender only wants the leader's applied log position. Nothing is written.
     Position,
     Hold(Hold),
     GiveBack {
         duty: Duty,
         token: Token,
     },
-    /// Of a node's update.
+    /// An official node has reported its signature with an SQL update.
     Update {
         duty: Duty,
         root: SigningRoot,
         signature: Signature,
     },
-    /// Of the operator's remote signer (safety rule R18).
+    /// The operator's remote signer has returned a signature, which must be recorded before it is released (safety rule R18).
     Signature {
         duty: Duty,
         root: SigningRoot,
@@ -36,26 +37,29 @@ pub(crate) enum Relayed {
     },
 }
 
-/// The leader's answer. It is a hint: whoever asked acts on its own state, once that has come as far (safety rule R3).
+/// The leader's response to a relayed request. It is only a hint. The relaying replica waits until it has applied the same entry,
+/// and then relies on its own state (safety rule R3).
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Receipt {
-    /// What the leader had applied when it answered.
+    /// The last entry that the leader had applied when it responded.
     pub(crate) applied: Position,
-    /// Of a hold.
+    /// The reason why the leader refused a `Hold` request, if it did.
     pub(crate) refusal: Option<HoldRefusal>,
 }
 
-/// A request with the place for its answer. Dropped, its outcome is unknown.
+/// A relayed request with the channel for its response. If the channel is dropped, the outcome of the request is unknown.
 pub(crate) type Errand = (Relayed, oneshot::Sender<Receipt>);
 
 impl Relayed {
-    /// Whether a signature in it is the attester's: what is recorded is never replaced.
+    /// Checks that the request's signature, if it has one, was made by the duty's attester. This matters because a recorded
+    /// signature is never replaced.
     pub(crate) fn is_verified(&self) -> bool {
         let (Self::Update { duty, root, signature } | Self::Signature { duty, root, signature }) = self else { return true };
         recover(root, signature).is_ok_and(|signer| signer == duty.attester)
     }
 
-    /// Hands it to this process as leader. `None` if the outcome is unknown.
+    /// Queues the request on this process, which must be the leader, and waits for the response. Returns `None` if the outcome is
+    /// unknown.
     pub(crate) async fn hand_to(self, errands: &mpsc::Sender<Errand>) -> Option<Receipt> {
         let (answer, answered) = oneshot::channel();
         errands.try_send((self, answer)).ok()?;

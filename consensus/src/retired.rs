@@ -1,9 +1,11 @@
-//! What a replica does that hears that its cluster was retired (safety rule R12): it stops, and stays stopped.
+//! The record that a replica keeps when it learns that its cluster was retired (safety rule R12). The replica halts, and stays
+//! halted across restarts.
 
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-/// Another cluster goes on in the place of this replica's. Kept in the store, so that a restart does not forget it.
+/// A notice that this replica's cluster was retired and replaced by a new cluster. It is saved in the store so that it survives a
+/// restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error(
     "cluster {} was retired: it lost its quorum, and goes on as cluster {} (replica {said_by} says so). This replica is of the \
@@ -13,10 +15,11 @@ use serde::{Deserialize, Serialize};
     hex::encode(.by)
 )]
 pub(crate) struct Retired {
-    /// The retired cluster: the one of this store.
+    /// The id of the retired cluster, to which this store belongs.
     pub(crate) cluster: [u8; 16],
-    /// The one that goes on.
+    /// The id of the new cluster that replaces the retired cluster.
     pub(crate) by: [u8; 16],
-    /// The member that said so. It was dialled, and showed the certificate that the membership records for it.
+    /// The member that reported the retirement. This replica opened the connection to it and verified its certificate against the
+    /// membership.
     pub(crate) said_by: ReplicaId,
 }

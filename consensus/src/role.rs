@@ -1,4 +1,4 @@
-//! Whether this replica acts for the attesters.
+//! A replica's role, which determines whether it performs the attesters' duties, and the state machine that changes the role.
 
 use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
@@ -8,58 +8,59 @@ use serde::{Deserialize, Serialize};
 #[serde(transparent)]
 pub struct Term(u64);
 
-/// A position in the log.
+/// The index of an entry in the Raft log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct LogIndex(u64);
 
-/// Whether this replica acts for the attesters.
+/// The role of this replica. Only an `Active` replica performs the attesters' duties.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
-    /// Another replica leads, or none, or this one leads without a quorum behind it.
+    /// This replica is not the leader, or is a leader without a responding quorum.
     #[default]
     Standby,
-    /// Elected, but earlier claims are still being applied: signing now could equivocate.
+    /// This replica was elected, but is still applying earlier claims. Signing now could equivocate.
     CatchingUp {
-        /// The term it was elected in.
+        /// The term in which this replica was elected.
         term: Term,
-        /// The entry that must be applied first.
+        /// The index of the entry that must be applied before this replica becomes active.
         barrier: LogIndex,
     },
-    /// Leader, a quorum answered within the lease, and an entry of its own term is applied.
+    /// This replica is the leader, a quorum has responded within the lease, and an entry of the current term is applied.
     Active {
-        /// The term it leads in.
+        /// The term in which this replica is the leader.
         term: Term,
     },
 }
 
-/// What the loop around [`Role::step`] observes.
+/// An observation of Raft's state that is fed to [`Role::step`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// This replica leads `term` and a quorum answered within the lease; its log ends at `barrier`.
+    /// This replica is the leader of `term`, and a quorum has responded within the lease. `barrier` is the last index in its log.
     Elected { term: Term, barrier: LogIndex },
     /// The entry at `index`, written in `term`, is applied.
     Applied { term: Term, index: LogIndex },
-    /// It does not lead, or its quorum has not answered within the lease, or it is halted.
+    /// This replica is not the leader, has had no response from a quorum within the lease, or has halted.
     Deposed,
 }
 
-/// What follows from a step.
+/// The action that a change of role requires from the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
-    /// Take up the attesters' duties.
+    /// The replica must start performing the attesters' duties in this term.
     StartDuties(Term),
-    /// Lay them down.
+    /// The replica must stop performing the attesters' duties.
     StopDuties,
 }
 
 impl Role {
-    /// Advances on one event. No clock and no IO: the caller feeds events and performs the action.
+    /// Updates the role for one event, and returns the action that the caller must perform, if any. Reads no clock and does no
+    /// IO.
     pub(crate) fn step(&mut self, event: Event) -> Option<Action> {
         let was_active = matches!(self, Self::Active { .. });
         match (*self, event) {
-            // A noop of the own term proves that everything committed before it is applied; the barrier covers what the leader
-            // had in its log when it was elected.
+            // Applying an entry of the leader's own term proves that all earlier committed entries are applied. The barrier also
+            // covers the entries that were in its log when it was elected.
             (Self::CatchingUp { term, barrier }, Event::Applied { term: applied, index })
                 if index >= barrier && applied == term || planted(Fault::ActsBeforeBarrier) =>
             {
@@ -76,7 +77,7 @@ impl Role {
         was_active.then_some(Action::StopDuties)
     }
 
-    /// The term it acts in, if it acts.
+    /// Returns the term in which this replica is the active leader, or `None` if it is not active.
     pub fn active_term(&self) -> Option<Term> {
         match self {
             Self::Active { term } => Some(*term),
@@ -93,7 +94,7 @@ macro_rules! number {
                 Self(number)
             }
 
-            /// The raw number.
+            /// Returns the raw number.
             pub const fn get(self) -> u64 {
                 self.0
             }

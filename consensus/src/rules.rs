@@ -1,11 +1,12 @@
-//! The version of the rules by which verdicts are made (safety rule R13).
+//! The rules version, which selects the rules that the state machine applies to log entries (safety rule R13).
 //!
-//! It is a part of the replicated state, so that all replicas judge an entry by the same rules whatever programs they run. Only an
-//! applied `Upgrade` raises it, by one, and that is proposed only when every member supports the next version ([`upgrade`]). A
-//! replica that meets a version that it does not support stops before it applies the entry, or takes the snapshot over.
+//! The version is part of the replicated state, so all replicas apply an entry by the same rules even if they run different
+//! releases. Only an applied `Upgrade` command raises it, by one. The leader proposes that command only when every member
+//! supports the next version ([`upgrade`]). A replica that encounters an unsupported version halts before it applies the entry or
+//! installs the snapshot.
 //!
-//! A program supports the newest version of its time and all before, so that the replicas of a cluster are exchanged one by one
-//! and the version is raised when all are.
+//! Each release supports its newest version and all earlier versions. Operators can therefore update the replicas one by one, and
+//! raise the version afterwards.
 
 pub(crate) mod upgrade;
 
@@ -15,28 +16,29 @@ use serde::{Deserialize, Serialize};
 
 pub use upgrade::{UpgradeRefusal, Upgraded};
 
-/// A version of the rules.
+/// A version of the rules that the replicated state machine applies to log entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RulesVersion(u16);
 
 impl RulesVersion {
-    /// Every cluster begins with it.
+    /// The version that every new cluster starts with.
     pub const FIRST: Self = Self(1);
-    /// Official nodes sign through the log: their family, and who of them holds a duty.
+    /// The version that lets official nodes sign through the log. It adds the cluster's family and the holder of each duty to the
+    /// state.
     pub const DROP_IN: Self = Self(2);
-    /// A foreign signature that was heard by gossip is evidence, and freezes its attester.
+    /// The version in which a foreign signature received by gossip counts as evidence and freezes its attester.
     pub const GOSSIP: Self = Self(3);
-    /// The next one, of which a release knows nothing: it exists to try out how a version is raised.
+    /// A test-only version that no release supports. It exists to test upgrades.
     #[cfg(any(test, feature = "next-rules"))]
     pub(crate) const NEXT: Self = Self(4);
 
-    /// The version as a number.
+    /// Returns the version as a number.
     pub const fn get(self) -> u16 {
         self.0
     }
 
-    /// The one after it, the only one that it can be raised to.
+    /// Returns the following version, which is the only version that an upgrade can move to.
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
@@ -54,7 +56,7 @@ impl fmt::Display for RulesVersion {
     }
 }
 
-/// The versions that a program supports: from the oldest to the newest, both included.
+/// The inclusive range of rules versions that a binary supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Supported {
     oldest: RulesVersion,
@@ -62,28 +64,29 @@ pub struct Supported {
 }
 
 impl Supported {
-    /// What the first release supports.
+    /// The rules versions that the first release supports.
     pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
-    /// What a release of this code supports.
+    /// The rules versions that a release build of this code supports.
     pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::GOSSIP };
-    /// What this build could support: a test build knows the next version, too. Only replicas that are told so support it.
+    /// All rules versions that this test build implements, including the test-only next version. A replica supports the next
+    /// version only if it is configured with this value.
     #[cfg(any(test, feature = "next-rules"))]
     pub const BUILD: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::NEXT };
-    /// What this build could support.
+    /// All rules versions that this build implements.
     #[cfg(not(any(test, feature = "next-rules")))]
     pub const BUILD: Self = Self::RELEASED;
 
-    /// The oldest version.
+    /// Returns the oldest supported version.
     pub const fn oldest(self) -> RulesVersion {
         self.oldest
     }
 
-    /// The newest version.
+    /// Returns the newest supported version.
     pub const fn newest(self) -> RulesVersion {
         self.newest
     }
 
-    /// Whether `version` is one of them.
+    /// Checks whether `version` is supported.
     pub const fn includes(self, version: RulesVersion) -> bool {
         self.oldest.0 <= version.0 && version.0 <= self.newest.0
     }

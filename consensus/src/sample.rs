@@ -1,9 +1,9 @@
-//! The latest measurements of one thing.
+//! A sliding window of recent duration measurements.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// So many are kept.
+/// The maximum number of measurements kept.
 const KEPT: usize = 32;
 
 /// The latest measurements, oldest first.
@@ -18,7 +18,7 @@ impl Samples {
         self.0.push_back(sample);
     }
 
-    /// `None` before the first.
+    /// Returns the median of the kept measurements, or `None` if there are none.
     pub(crate) fn median(&self) -> Option<Duration> {
         let mut sorted: Vec<_> = self.0.iter().copied().collect();
         sorted.sort_unstable();

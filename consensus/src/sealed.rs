@@ -1,4 +1,5 @@
-//! The coat of every stored value that has no chain of its own: `version (1) ‖ SHA-256 of version and body (32) ‖ body`.
+//! The checksummed encoding of every stored value that the log's hash chain does not protect. The layout is `version (1 byte) ‖
+//! SHA-256 of version and body (32 bytes) ‖ body`.
 
 use ollin_planted::{Fault, planted};
 use serde::Serialize;
@@ -8,41 +9,33 @@ use sha2::{Digest, Sha256};
 const VERSION: u8 = 5;
 const HEADER_BYTES: usize = 33;
 
-/// Why stored bytes were not believed.
+/// An error from verifying or decoding a stored value.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SealError {
-    /// Too short to hold version and checksum.
+    /// The data is too short to hold the version and the checksum.
     #[error("{bytes} bytes are too few")]
-    Truncated {
-        /// How many there are.
-        bytes: usize,
-    },
-    /// Written by another version.
+    Truncated { bytes: usize },
+    /// The data was written in another format version.
     #[error("it was written as version {found}, and this program reads version {VERSION}: use the program that wrote it")]
-    Version {
-        /// The version byte.
-        found: u8,
-    },
-    /// The bytes were damaged.
+    Version { found: u8 },
+    /// The checksum does not match, so the data is damaged.
     #[error("the checksum does not match")]
     Checksum,
-    /// The body is not what was expected.
+    /// The body cannot be decoded as the expected type.
     #[error("the body cannot be decoded")]
     Body(#[from] postcard::Error),
-    /// Something follows the body.
+    /// Extra bytes follow the encoded value.
     #[error("{bytes} bytes follow the body")]
-    Trailing {
-        /// How many.
-        bytes: usize,
-    },
+    Trailing { bytes: usize },
 }
 
-/// Encodes a value as postcard. Our types hold no sequence of unknown length, the only thing that postcard refuses to write.
+/// Encodes a value with postcard, without a checksum. This cannot fail, because postcard refuses only sequences of unknown length
+/// and our types have none.
 pub(crate) fn to_bytes(value: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(value).expect("every sequence has a known length, and a vector grows")
 }
 
-/// Decodes a value and refuses what follows it.
+/// Decodes a postcard value that has no checksum, and refuses trailing bytes.
 pub(crate) fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, SealError> {
     let (value, rest) = postcard::take_from_bytes(bytes)?;
     if !rest.is_empty() {
@@ -51,7 +44,7 @@ pub(crate) fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, SealErr
     Ok(value)
 }
 
-/// Encodes and seals a value.
+/// Encodes a value with postcard and prefixes it with the version and checksum.
 pub(crate) fn seal(value: &impl Serialize) -> Vec<u8> {
     let body = to_bytes(value);
     let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len());
@@ -61,12 +54,13 @@ pub(crate) fn seal(value: &impl Serialize) -> Vec<u8> {
     bytes
 }
 
-/// Reads what [`seal`] wrote, and nothing else.
+/// Verifies and decodes the output of [`seal`]. Refuses any other input.
 pub(crate) fn open<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, SealError> {
     from_bytes(body(bytes)?)
 }
 
-/// Reads the first field of what [`seal`] wrote: what follows may be of a form that is not known here.
+/// Verifies the output of [`seal`] and decodes only its first field. The remaining fields may be in a format that this build does
+/// not know.
 pub(crate) fn open_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, SealError> {
     Ok(postcard::take_from_bytes(body(bytes)?)?.0)
 }

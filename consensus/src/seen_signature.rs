@@ -14,27 +14,29 @@ pub struct SeenSignature {
     signature: Signature,
 }
 
-/// The reason why a signature that was heard by gossip cannot be reported.
+/// The reason why a signature that was received by gossip cannot be reported as evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotReportable {
-    /// The signature is not the attester's over that root.
+    /// The signature is not the attester's signature over the given root.
     #[error("the signature is not the attester's")]
     OtherSigner,
-    /// A replica of an earlier release could not read the entry.
+    /// The cluster's rules version is too old for evidence from gossip. A replica of an earlier release could not decode the log
+    /// entry.
     #[error("the cluster runs version {0} of the rules, and evidence by gossip needs version 3: run `ollin cluster upgrade`")]
     Rules(RulesVersion),
 }
 
 impl SeenSignature {
-    /// Takes a signature that was seen on L1; `None` if it is not the duty's attester's.
+    /// Verifies a signature that was seen on L1. Returns `None` if the duty's attester did not make it.
     ///
-    /// One that was heard by gossip is refused here: see [`crate::SigningLog::heard_by_gossip`].
+    /// Also returns `None` for a signature from gossip, which must go through [`crate::SigningLog::heard_by_gossip`].
     pub fn verified(evidence: Evidence, signature: Signature) -> Option<Self> {
         let seen = Self { evidence, signature };
         (evidence.seen != Sighting::Gossip && seen.is_verified()).then_some(seen)
     }
 
-    /// Takes a signature that was heard by gossip, if `rules` are in force that know this kind of evidence (safety rule R13).
+    /// Verifies a signature that was received by gossip. Fails if the rules version `rules` does not support this kind of
+    /// evidence (safety rule R13).
     pub(crate) fn heard(rules: RulesVersion, duty: Duty, root: SigningRoot, signature: Signature) -> Result<Self, NotReportable> {
         if rules < RulesVersion::GOSSIP {
             return Err(NotReportable::Rules(rules));
@@ -43,12 +45,13 @@ impl SeenSignature {
         if seen.is_verified() { Ok(seen) } else { Err(NotReportable::OtherSigner) }
     }
 
-    /// What was signed, and where it was seen.
+    /// Returns the signed duty and root, and the place where the signature was seen.
     pub const fn evidence(&self) -> &Evidence {
         &self.evidence
     }
 
-    /// Asked again of one that came in a frame.
+    /// Checks that the duty's attester made the signature over the root. A value received from another replica must be checked
+    /// again, because deserializing skips the check.
     pub(crate) fn is_verified(&self) -> bool {
         recover(&self.evidence.root, &self.signature).is_ok_and(|signer| signer == self.evidence.duty.attester)
     }

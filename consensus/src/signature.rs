@@ -1,7 +1,7 @@
-//! Signatures of signers that may sign one root differently each time: recorded before they leave, and the first one wins (safety rule
-//! R18).
+//! The recording of signatures from signers that may return a different signature for the same root each time (safety rule R18).
 //!
-//! Whoever is granted the duty later, in whatever process, releases the recorded signature and does not have the root signed again.
+//! Such a signature is recorded in the log before it is released, and the first record wins. Any process that is granted the duty
+//! later releases the recorded signature instead of signing again.
 
 use std::sync::Weak;
 use std::time::Instant;
@@ -19,23 +19,24 @@ use crate::relayed::Relayed;
 use crate::writer::Writer;
 use crate::{runtime, submission};
 
-/// Why what a signer answered is not the granted signature.
+/// An error for a signature that is not the attester's signature over the granted root.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SignerError {
-    /// No key has signed.
+    /// No address can be recovered from the signature.
     #[error(transparent)]
     Unrecoverable(#[from] SignatureError),
-    /// Another key than the attester's has signed, or another root.
+    /// The signature was made with another key or over another root.
     #[error("the signature recovers to {recovered}, not to {expected}")]
     Other {
-        /// The duty's attester.
+        /// The address of the duty's attester.
         expected: Address,
-        /// Whose signature of the granted root it would be.
+        /// The address recovered from the signature and the granted root.
         recovered: Address,
     },
 }
 
-/// The attester's signature over a granted root that must not leave yet. Nothing reads it but [`Self::record`]:
+/// An attester's signature over a granted root that must be recorded in the log before it is released. The only way to read it is
+/// [`Self::record`]:
 ///
 /// ```
 /// # use ollin_consensus::UnrecordedSignature;
@@ -54,25 +55,26 @@ pub struct UnrecordedSignature {
 }
 
 enum Source {
-    /// Recorded only by a replica that still leads.
+    /// The signature was requested by Ollin's own sequencer or validator. It is recorded only if this replica is still the
+    /// leader.
     OwnEngines,
     SignerPort,
     DatabasePort,
 }
 
 impl UnrecordedSignature {
-    /// Takes what a signer answered, after recovering who has signed: what is recorded is never replaced, and a wrong one would cost
-    /// the duty.
+    /// Verifies that a signer's response is the attester's signature over the granted root. A recorded signature is never
+    /// replaced, so recording a wrong signature would lose the duty.
     ///
     /// # Errors
-    /// [`SignerError`]: it is not the signature of the duty's attester over the granted root.
+    /// [`SignerError`] if the signature was made with another key or over another root.
     pub fn verified(grant: &Grant, signature: Signature) -> Result<Self, SignerError> {
         let (duty, root) = (*grant.duty(), *grant.root());
         let source = if matches!(**grant.payload(), DutyPayload::Opaque(_)) { Source::SignerPort } else { Source::OwnEngines };
         Self { duty, root, signature, source, writer: grant.writer() }.checked(Fault::OtherSignerRecorded)
     }
 
-    /// The same for a signature that an official node shows.
+    /// Verifies that a signature reported by an official node is the attester's signature over `root`.
     pub(crate) fn shown(duty: Duty, root: SigningRoot, signature: Signature, writer: Weak<Writer>) -> Result<Self, SignerError> {
         Self { duty, root, signature, source: Source::DatabasePort, writer }.checked(Fault::UpdateUnchecked)
     }
@@ -82,11 +84,12 @@ impl UnrecordedSignature {
         if recovered == expected || planted(unless) { Ok(self) } else { Err(SignerError::Other { expected, recovered }) }
     }
 
-    /// Records it in the log that gave the grant, and returns the signature that may leave: the first that was recorded for the duty,
-    /// which may be another.
+    /// Records the signature in the log that issued the grant, and returns the signature that may be released. That is the first
+    /// signature recorded for the duty, which may differ from this signature.
     ///
     /// # Errors
-    /// [`CommandError`]. After [`LogError::Unknown`] it may still be recorded: nothing leaves; claim the duty again.
+    /// [`CommandError`]. After [`LogError::Unknown`] the signature may still be recorded. Release nothing, and claim the duty
+    /// again.
     pub async fn record(self, deadline: Instant) -> Result<Signature, CommandError> {
         let (started, Self { duty, root, signature, source, writer }) = (runtime::now(), self);
         let writer = writer.upgrade().ok_or_else(|| LogError::Halted { reason: "the log is closed".to_owned() })?;
@@ -115,11 +118,11 @@ pub(crate) mod tests {
     use super::*;
     use crate::log::tests::cluster::attestation;
 
-    /// The second account of anvil's well-known phrase.
+    /// The address of the second account of anvil's default mnemonic.
     pub(crate) const ATTESTER: Address = address!("70997970C51812dc3A010C7d01b50e0d17dc79C8");
     const SECRET: &str = "59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d";
 
-    /// The attester's signature of a root: another one with each nonce.
+    /// Signs `root` with the test attester's key. Each `nonce` gives a different valid signature.
     pub(crate) fn signed(root: &SigningRoot, nonce: u8) -> Signature {
         let (digest, secret) = (Message::from_digest(root.get().0), SECRET.parse::<SecretKey>().unwrap());
         let (id, halves) = SECP256K1.sign_ecdsa_recoverable_with_noncedata(&digest, &secret, &[nonce; 32]).serialize_compact();

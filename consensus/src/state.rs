@@ -1,4 +1,5 @@
-//! The replicated state: the guard, recorded signatures, holders, the attempts, the members and their ids, and where in the log it stands.
+//! The replicated state machine. It holds the guard, the recorded signatures, the holders, the attempt ledger, the members with
+//! their Raft ids, and the last applied log position.
 
 pub(crate) mod drop_in;
 mod holder_register;
@@ -25,10 +26,11 @@ use crate::sealed::{self, SealError};
 use holder_register::HolderRegister;
 use signature_register::SignatureRegister;
 
-/// Settled demands that are remembered. One that comes up again after that costs another closing, and no more.
+/// The maximum number of satisfied demands to close slots that the state keeps. If a dropped demand is repeated, the only cost is
+/// that slots are closed once more.
 const SETTLED_KEPT: usize = 256;
 
-/// Everything that the log has led to. Applying is a pure function of the entries so far.
+/// The replicated state of the signing log. It is a pure function of the entries applied so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
     rules: RulesVersion,
@@ -45,108 +47,86 @@ pub struct State {
     holders: HolderRegister,
 }
 
-/// The answer to an applied command.
+/// The result of an applied command, with the identity of its proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// The proposal that was applied.
+    /// The process and sequence number of the proposal that was applied.
     pub origin: Origin,
-    /// The answer.
+    /// The state machine's reply to the command.
     pub reply: Reply,
 }
 
-/// Why an entry was not applied. Fatal: the replica stops before it.
+/// A fatal error from applying a log entry. The replica halts without applying the entry.
 #[derive(Debug, thiserror::Error)]
 pub enum ApplyError {
-    /// It is not newer than what is applied.
+    /// The entry's index is not above the last applied index.
     #[error("entry {index} was applied already, up to {applied}")]
-    Repeated {
-        /// The entry.
-        index: u64,
-        /// The last applied one.
-        applied: u64,
-    },
-    /// The state has come here by another history than the log holds.
-    #[error("entry {index} does not continue what was applied before it")]
-    Diverged {
-        /// The entry.
-        index: u64,
-    },
-    /// From it on the rules of a version hold that this replica does not support.
+    Repeated { index: u64, applied: u64 },
+    /// The state was built from different entries than the log holds, as the hash chain shows.
+    #[error("entry {index} does not continue the hash chain of the applied entries")]
+    Diverged { index: u64 },
+    /// The entry raises the rules to a version that this replica does not support.
     #[error("entry {index} raises the rules to version {version}, this program supports {supported}: start one that supports it")]
-    Rules {
-        /// The entry.
-        index: u64,
-        /// The version.
-        version: RulesVersion,
-        /// What is supported.
-        supported: Supported,
-    },
-    /// Its command is unknown.
+    Rules { index: u64, version: RulesVersion, supported: Supported },
+    /// The entry's command cannot be decoded by this build.
     #[error("entry {index} cannot be applied")]
     Command {
-        /// The entry.
         index: u64,
-        /// Why.
         #[source]
         source: CommandBytesError,
     },
 }
 
-/// Why bytes were not taken as a state.
+/// An error from decoding or validating a snapshot of the replicated state.
 #[derive(Debug, thiserror::Error)]
 pub enum StateBytesError {
-    /// Damaged, of another version, or not a state.
+    /// The bytes are damaged, have another format version, or do not encode a state.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// The guard refused its part.
+    /// The guard's part of the snapshot is invalid.
     #[error("the guard's state was refused")]
     Guard(#[from] SnapshotError),
-    /// The audit's records do not lead to its head.
-    #[error("the audit is no chain")]
+    /// The audit records do not hash to the stored head of the audit trail.
+    #[error("the audit records do not form a valid hash chain")]
     Audit,
-    /// A recorded signature is of no bound duty.
+    /// A signature is recorded for a duty that is not bound.
     #[error("a signature is recorded for a duty that is not bound")]
     Signatures,
-    /// A holder is of no bound duty, or a hash of two.
+    /// A holder is recorded for a duty that is not bound to its hash, or one hash is recorded for two duties.
     #[error("a holder is recorded for a root that is not bound")]
     Holders,
-    /// No sequence of commands leads to these attempts.
+    /// No sequence of commands could have produced the attempt ledger.
     #[error("the attempts break a rule of the ledger")]
     Attempts,
-    /// No sequence of reservations and memberships leads to these ids.
+    /// No sequence of reservations and membership changes could have produced the registry of Raft ids.
     #[error("the Raft ids contradict the members")]
     Roster,
-    /// It is judged by rules that this program does not know.
+    /// The snapshot uses a rules version that this binary does not support.
     #[error("a state under version {version} of the rules, this program supports {supported}: start one that supports it")]
-    Rules {
-        /// The version.
-        version: RulesVersion,
-        /// What is supported.
-        supported: Supported,
-    },
-    /// No sequence of recoveries leads to these retired clusters.
+    Rules { version: RulesVersion, supported: Supported },
+    /// No sequence of recoveries could have produced the list of retired clusters.
     #[error("the retired clusters are newer than the state")]
     Lineage,
-    /// The members were set by an entry that was not applied.
+    /// The membership was set by an entry that is newer than the last applied entry.
     #[error("the members are newer than the state")]
     Membership,
-    /// Another spelling of a state, or more than a state keeps.
+    /// The bytes are not the canonical encoding of the state, or a list exceeds its size limit.
     #[error("not in canonical form")]
     NotCanonical,
 }
 
 impl StateBytesError {
-    /// Whether another version of the program reads it.
+    /// Checks whether the snapshot was refused because it needs another release, rather than because it is damaged.
     pub(crate) fn is_of_other_version(&self) -> bool {
         matches!(self, Self::Seal(SealError::Version { .. }) | Self::Rules { .. })
     }
 }
 
-/// The stored form, without and within the seal. Family and holders follow it from version 2 of the rules on: until then replicas of
-/// the first release read what later ones write.
+/// The serialized form of the replicated state, without the checksum header. From rules version 2 on, the family and the holders
+/// follow it. They are omitted before that, so that the first release can read the snapshots of later releases.
 #[derive(Serialize, Deserialize)]
 struct Record {
-    /// First: whoever does not support it reads no further.
+    /// The rules version. It comes first so that a binary that does not support it can stop before decoding the rest.
     rules: RulesVersion,
     applied: Option<Position>,
     membership: StoredMembership,
@@ -160,16 +140,16 @@ struct Record {
 }
 
 impl State {
-    /// Applies the next entry. `None` for an entry without a command. `known` is what the log holds at its place: the state and
-    /// the log must have come to the same chain.
+    /// Applies the next log entry, and returns its reply or `None` if it has no command. `known` is the log's own position for
+    /// this entry, and its chain hash must match the hash that the state computes.
     ///
     /// # Errors
-    /// [`ApplyError`]: nothing was changed, and nothing after it may be applied.
+    /// [`ApplyError`]. The state is unchanged, and no later entry may be applied.
     pub(crate) fn apply(&mut self, entry: &Entry, known: Option<Position>) -> Result<Option<Applied>, ApplyError> {
         self.apply_as(Supported::BUILD, entry, known)
     }
 
-    /// The same by a replica that supports these versions of the rules.
+    /// Applies the next log entry like `apply`, for a replica that supports only the rules versions in `supported`.
     pub(crate) fn apply_as(
         &mut self,
         supported: Supported,
@@ -235,9 +215,10 @@ impl State {
             Command::ReserveId { replica } => Reply::Reserved(self.roster.reserve(*replica, index)),
             Command::Enlist { id, token } => Reply::Enlisted(self.roster.enlist(*id, *token)),
             Command::Close { slot, settles } => {
-                // Before the log is open nothing was ever granted: there is nothing to close.
+                // There is nothing to close before the log is open, because nothing was granted yet.
                 let open = self.guard.phase() == Phase::Open;
-                // The lead is added here: a new leader proposes a closing before it has applied its whole log, and with it the family.
+                // The look-ahead depends on the family, so it is added here and not by the proposer. A new leader may propose
+                // `Close` before it has applied the entry that declares the family.
                 let close = GuardCommand::Close { slot: self.with_lead(*slot, Usage::Native) };
                 let reply = if open { self.audit.apply(&mut self.guard, &close, index) } else { GuardReply::Done };
                 self.settled.extend(settles.iter().copied());
@@ -267,15 +248,15 @@ impl State {
             Command::Recover { retired, replica, token } => {
                 self.lineage.retire(*retired, index);
                 let id = self.roster.reserve(*replica, index);
-                // The id was made a moment ago: no other store has taken it.
+                // This cannot fail, because the id was just reserved and no other store can have taken it.
                 drop(self.roster.enlist(id, *token));
                 Reply::Reserved(id)
             }
         }
     }
 
-    /// The rule that the next version adds, in test builds alone: behind a claim the floor follows what is bound, so that every replica
-    /// shows by which rules it judges.
+    /// Raises the floor to two slots below the highest bound slot after each claim. This rule exists only in the test-only next
+    /// rules version, so that tests can see which version a replica applies.
     #[cfg(any(test, feature = "next-rules"))]
     fn follow(&mut self, command: &GuardCommand, index: u64) {
         const BEHIND: u64 = 2;
@@ -289,37 +270,37 @@ impl State {
         }
     }
 
-    /// The version of the rules in force.
+    /// Returns the current rules version.
     pub fn rules(&self) -> RulesVersion {
         self.rules
     }
 
-    /// The guard.
+    /// Returns the guard, which binds each duty to at most one signing root.
     pub fn guard(&self) -> &Guard {
         &self.guard
     }
 
-    /// The recorded signatures.
+    /// Returns the recorded signatures.
     pub(crate) fn signatures(&self) -> &SignatureRegister {
         &self.signatures
     }
 
-    /// The attempts.
+    /// Returns the ledger of L1 transaction attempts.
     pub fn attempts(&self) -> &AttemptLedger {
         &self.attempts
     }
 
-    /// The audit of what the guard took in.
+    /// Returns the audit trail of changes to the guard.
     pub fn audit(&self) -> &AuditTrail {
         &self.audit
     }
 
-    /// The processes whose demands for a closing were settled last.
+    /// Returns the processes whose demands to close slots were most recently satisfied.
     pub(crate) fn settled(&self) -> &VecDeque<Incarnation> {
         &self.settled
     }
 
-    /// The clusters that were retired for this one.
+    /// Returns the retired clusters that this cluster replaces.
     pub(crate) fn lineage(&self) -> &Lineage {
         &self.lineage
     }
@@ -336,7 +317,7 @@ impl State {
         &self.roster
     }
 
-    /// The state as bytes, with version and checksum. Equal states give equal bytes.
+    /// Encodes the state with a version and a checksum. Equal states give equal bytes.
     pub fn encode(&self) -> Vec<u8> {
         let record = Record {
             rules: self.rules,
@@ -357,18 +338,19 @@ impl State {
         }
     }
 
-    /// The version of the rules of an encoded state, whether this program supports it or not.
+    /// Reads the rules version of an encoded state, even if this binary does not support that version.
     ///
     /// # Errors
-    /// [`SealError`] for damage, or what is no state.
+    /// [`SealError`] if the bytes are damaged or do not encode a state.
     pub(crate) fn rules_of(bytes: &[u8]) -> Result<RulesVersion, SealError> {
         sealed::open_first(bytes)
     }
 
-    /// Reads what [`State::encode`] wrote.
+    /// Decodes and validates the output of [`State::encode`].
     ///
     /// # Errors
-    /// [`StateBytesError`] for damage, another version, or a state that no sequence of commands leads to.
+    /// [`StateBytesError`] if the bytes are damaged, have an unsupported version, or hold a state that no sequence of commands
+    /// could produce.
     pub fn decode(bytes: &[u8]) -> Result<Self, StateBytesError> {
         let version = Self::rules_of(bytes)?;
         if !Supported::BUILD.includes(version) {
@@ -404,7 +386,8 @@ impl State {
         }
         let state =
             Self { rules, applied, membership, guard, signatures, attempts, audit, roster, settled, lineage, family, holders };
-        // Equal states must have equal bytes on every replica, and postcard alone takes repeated keys and longer spellings of numbers.
+        // Equal states must have equal bytes on every replica. Compare with a fresh encoding, because postcard accepts repeated
+        // keys and overlong numbers.
         if state.settled.len() > SETTLED_KEPT || state.encode() != bytes {
             return Err(StateBytesError::NotCanonical);
         }

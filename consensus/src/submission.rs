@@ -1,4 +1,4 @@
-//! A command with the type of its answer: whoever submits one reads no reply of another kind.
+//! Typed wrappers that pair each command with the type of its reply, so that callers never handle a reply of the wrong kind.
 
 use ollin_guard::{Claim, CommandRejection, Duty, GuardCommand, GuardReply, Verdict};
 use ollin_protocol::official::Family;
@@ -12,10 +12,10 @@ use crate::incarnation::RaftId;
 use crate::membership::{EnlistRefusal, EnlistToken};
 use crate::rules::RulesVersion;
 
-/// A command that is answered by a `T`.
+/// A command whose reply is converted to a `T`.
 pub(crate) struct Submission<T> {
     pub(crate) command: Command,
-    /// `None` for the reply to another kind of command.
+    /// The function that extracts the typed result. It returns `None` if the reply belongs to another kind of command.
     pub(crate) read: fn(Reply) -> Option<T>,
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn claims(claims: Vec<Claim>) -> Submission<Result<Vec<Verdict>, Comm
     Submission { command: Command::Guard(GuardCommand::Claim(claims)), read }
 }
 
-/// Any command of the guard but a claim.
+/// Builds the submission for any guard command other than a claim.
 pub(crate) fn guard(command: GuardCommand) -> Submission<Result<(), CommandRejection>> {
     let read = |reply| match of_guard(reply)? {
         GuardReply::Done => Some(Ok(())),
@@ -62,7 +62,7 @@ pub(crate) fn enlistment(id: RaftId, token: EnlistToken) -> Submission<Result<()
     Submission { command: Command::Enlist { id, token }, read }
 }
 
-/// Answered by the version that is in force afterwards.
+/// Builds the submission for an `Upgrade` command. Its result is the rules version in force afterwards.
 pub(crate) fn upgrade(version: RulesVersion) -> Submission<RulesVersion> {
     let read = |reply| if let Reply::Upgraded(version) = reply { Some(version) } else { None };
     Submission { command: Command::Upgrade { version }, read }

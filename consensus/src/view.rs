@@ -1,4 +1,4 @@
-//! What this replica knows of the cluster, for status pages.
+//! This replica's view of the cluster and its members, for status pages.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,84 +17,88 @@ use crate::role::{LogIndex, Term};
 use crate::rules::{RulesVersion, Supported};
 use crate::transport::Shared;
 
-/// One replica's knowledge of the cluster at one moment. Nothing in it is secret, and no root of ours is in it.
+/// One replica's view of the cluster at one moment. It contains no secrets and none of our signing roots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterView {
     /// The cluster's id, 32 hexadecimal digits.
     pub cluster_id: String,
-    /// This replica.
+    /// This replica's name.
     pub replica: ReplicaId,
-    /// Its Raft id.
+    /// This replica's Raft id.
     pub raft_id: RaftId,
-    /// How far the cluster has been set up.
+    /// The set-up phase that the cluster has reached.
     pub phase: Phase,
-    /// The version of the rules in force.
+    /// The current rules version.
     pub rules: RulesVersion,
-    /// The versions that this replica's program supports.
+    /// The rules versions that this replica's binary supports.
     pub supported: Supported,
     /// The leader, as far as this replica knows.
     pub leader: Option<ReplicaId>,
     /// The current term.
     pub term: Term,
-    /// The last entry of the own log.
+    /// The index of the last entry in this replica's log.
     pub last_log: Option<LogIndex>,
-    /// The last entry known to be committed.
+    /// The index of the last entry known to be committed.
     pub committed: Option<LogIndex>,
-    /// The last entry applied here.
+    /// The index of the last entry that this replica has applied.
     pub applied: Option<LogIndex>,
-    /// Nothing new is bound at or below it.
+    /// The floor. No new duty is bound at or below this slot.
     pub floor: Option<Slot>,
-    /// Nothing is granted at or below it, not even what is bound: a replica's memory had a gap.
+    /// The last closed slot. Nothing is granted at or below it, not even for bound duties, because a replica may have lost
+    /// claims.
     pub closed: Option<Slot>,
-    /// How far this process's memory can be relied on.
+    /// This process's recovery status, which shows whether its store can be trusted to be complete.
     pub memory: Memory,
-    /// Whose answers this process waits for before it takes part; or, once it does, whose newest entries before it may lead.
+    /// The replicas that this one is waiting for. During recovery, they have not yet answered the roll call. Afterwards, they
+    /// hold entries that it must receive before it may lead.
     pub waits_for: Vec<ReplicaId>,
-    /// Whose log has another entry where this one's has one. They are not heard.
+    /// The replicas whose log has different contents than this replica's log at the same entry. Their messages are refused.
     pub diverged: Vec<ReplicaId>,
-    /// Records at or below it are gone.
+    /// The watermark. The guard has removed its records at or below this slot.
     pub watermark: Option<Slot>,
     /// The members, by Raft id.
     pub members: Vec<MemberView>,
-    /// The attesters whose keys have signed elsewhere: nothing is granted to them until an operator has answered.
+    /// The foreign signature that froze each frozen attester. These attesters get no grants until an operator unfreezes them.
     pub frozen: Vec<Evidence>,
-    /// Why this replica stopped granting, if it did.
+    /// The reason why this replica halted, if it has.
     pub halted: Option<String>,
-    /// What the cluster signs for.
+    /// The L1 chain, rollup and attesters that the cluster is bound to.
     pub binding: Option<Binding>,
-    /// The official nodes that it signs for, if any.
+    /// The family of official nodes that the cluster signs for, if any.
     pub family: Option<Family>,
 }
 
 /// One member of the cluster as this replica sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberView {
-    /// Its stable name. A replica that is being healed is listed twice, under two Raft ids.
+    /// The member's name. A replica that is being healed is listed twice, with the same name and two Raft ids.
     pub id: ReplicaId,
-    /// Its Raft id.
+    /// The member's Raft id.
     pub raft_id: RaftId,
-    /// What it is for.
+    /// The kind of member, full replica or witness.
     pub kind: MemberKind,
-    /// Where it listens, `host:port`.
+    /// The address at which the member is reached, as `host:port`.
     pub address: String,
-    /// Whether it votes.
+    /// True if the member is a voter, and false if it is a learner.
     pub voter: bool,
-    /// How many entries it lags behind; known by the leader only.
+    /// The number of entries that the member is behind. Only the leader knows it.
     pub lag: Option<u64>,
-    /// What it runs, if it was heard lately and has said so.
+    /// The member's release and supported rules versions, if it has reported them and was in contact recently.
     pub program: Option<Program>,
-    /// How long ago an authenticated frame of it arrived; `None` for this replica and before the first.
+    /// The time since the last authenticated message from the member. It is `None` for this replica itself, and before the first
+    /// message.
     pub last_heard: Option<Duration>,
-    /// How long ago it answered at its address; `None` for this replica and before the first time.
+    /// The time since the member last responded to a request sent to its address. It is `None` for this replica itself, and
+    /// before the first response.
     pub last_answer: Option<Duration>,
-    /// The median round trip of a small frame to it.
+    /// The median round-trip time of small messages to the member.
     pub round_trip: Option<Duration>,
-    /// The last entry on its disk, as it has said.
+    /// The index of the last entry on the member's disk, as reported by the member.
     pub stored: Option<LogIndex>,
 }
 
 impl MemberView {
-    /// A member that was silent for this long is not counted on.
+    /// The time without a response after which a member is considered unavailable.
     pub const SILENT: Duration = Duration::from_secs(3);
 
     pub(crate) fn all(metrics: &RaftMetrics<Raft>, shared: &Shared) -> Vec<Self> {
@@ -119,7 +123,7 @@ impl MemberView {
         shared.members().into_iter().map(view).collect()
     }
 
-    /// Whether it is another replica, and has answered at its address lately.
+    /// Checks whether the member has responded at its address recently. Always returns false for this replica itself.
     pub fn answers(&self) -> bool {
         self.last_answer.is_some_and(|ago| ago < Self::SILENT)
     }

@@ -1,4 +1,5 @@
-//! The messages that are signed without a claim, for no duty can have their roots (safety rule R26).
+//! Permissions to sign messages without a claim. This is safe only for messages whose signing root cannot be the root of a duty
+//! (safety rule R26).
 
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Phase, Usage};
@@ -11,22 +12,23 @@ use static_assertions::assert_not_impl_any;
 
 use crate::state::State;
 
-/// Permission to sign what is no duty.
+/// A permission to sign a message that is not a duty, and therefore needs no claim.
 ///
-/// An official node shows only a hash. It gets a waiver only in a cluster of the family 5/6, where every duty is typed data of another
-/// type; in 4.x the hash could be that of a second block. Our own node gets one for a peer's challenge, which is hashed here.
+/// An official node sends only a hash, so it gets this permission only in a cluster for versions 5 and 6. There, every duty is
+/// typed data of a different type. In 4.x, the hash could belong to a second block. Ollin's own node gets the permission for a
+/// peer's challenge, which this module hashes itself.
 #[derive(Debug)]
 pub struct Waiver {
     attester: Address,
     message: NoDuty,
 }
 
-/// What is no duty.
+/// A message that an attester can sign without a claim, because it is not a duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoDuty {
-    /// The hash of a peer's challenge, signed by EIP-191.
+    /// The hash of a peer's authentication challenge, which is signed according to EIP-191.
     Authentication(B256),
-    /// The payload hash of `SignedTxs`.
+    /// The payload hash of a `SignedTxs` message.
     Transactions(B256),
 }
 
@@ -41,19 +43,19 @@ impl Waiver {
             .then(|| Self { attester, message: NoDuty::Authentication(challenge_hash(challenge)) })
     }
 
-    /// Whose key may sign.
+    /// Returns the attester whose key may sign the message.
     pub const fn attester(&self) -> Address {
         self.attester
     }
 
-    /// What it may sign.
+    /// Returns the message that may be signed.
     pub const fn message(&self) -> NoDuty {
         self.message
     }
 }
 
 impl NoDuty {
-    /// The 32 bytes that enter ECDSA.
+    /// Returns the message's signing root, the 32 bytes that are signed with ECDSA.
     pub fn root(self, chain_id: u64, rollup: Address) -> SigningRoot {
         match self {
             Self::Authentication(hash) => HashForm::Prefixed.root(hash),
@@ -62,7 +64,7 @@ impl NoDuty {
     }
 }
 
-/// Tells whether `attester` is in service, and used in that way.
+/// Checks whether the log is open and `attester` is bound with this `usage`, and is neither released nor frozen.
 fn signs(state: &State, attester: &Address, usage: Usage) -> bool {
     let standing = state.guard().attester(attester).filter(|_| state.guard().phase() == Phase::Open);
     standing.is_some_and(|standing| standing.usage == usage && standing.released.is_none() && standing.frozen.is_none())

@@ -1,4 +1,4 @@
-//! Putting a command into the log and waiting until this process has applied it.
+//! The writer, which proposes a command to Raft and waits until this process has applied it.
 
 mod relay;
 
@@ -30,40 +30,42 @@ use crate::store::{Progress, SharedState, StateMachine};
 use crate::submission::Submission;
 use crate::transport::{Client, Shared};
 
-/// Bytes of one encoded command: the guard's limit on payloads, with room for duties.
+/// The maximum size of one encoded command, in bytes. It allows for the guard's payload limit plus the list of duties.
 pub(crate) const MAX_COMMAND_BYTES: usize = 8 << 20;
-/// A fresh leader takes no write before its first quorum answer; it is asked again after this.
+/// The pause before a write that Raft did not accept is retried. A new leader accepts no writes until a quorum has first
+/// responded to it.
 const RETRY: Duration = Duration::from_millis(5);
 
-/// This process's way into the log.
+/// The component that proposes this process's commands to Raft and waits for their replies.
 pub(crate) struct Writer {
     pub(crate) raft: openraft::Raft<Raft, StateMachine>,
     pub(crate) state: SharedState,
     pub(crate) progress: Progress,
     pub(crate) shared: Shared,
     pub(crate) client: Client,
-    /// To this process as the leader of whoever relays.
+    /// The queue of relayed requests that this process handles when it is the leader.
     pub(crate) errands: mpsc::Sender<Errand>,
     pub(crate) role: watch::Receiver<Role>,
     pub(crate) term: watch::Receiver<Term>,
-    /// A write or sync of the log does not end.
+    /// True while a write or sync of the log is stalled.
     pub(crate) stalled: watch::Receiver<bool>,
-    /// Numbers this process's proposals.
+    /// The counter that assigns sequence numbers to this process's proposals.
     pub(crate) sequence: Arc<AtomicU64>,
 }
 
-/// What became of one try.
+/// The outcome of proposing a command to Raft once.
 #[derive(Debug, PartialEq)]
 enum Tried {
     Applied(Reply),
-    /// Nothing was logged.
+    /// Raft did not accept the command, and nothing was written to the log.
     NotTaken,
-    /// It may or may not commit.
+    /// The outcome is unknown, and the command may still commit.
     Lost,
 }
 
 impl Writer {
-    /// Proposes under the term in which this replica acts, and returns the answer once this process has applied the entry.
+    /// Proposes a command in the term in which this replica is the active leader. Returns the reply once this process has applied
+    /// the entry.
     pub(crate) async fn submit<T, R>(&self, submission: Submission<T>, deadline: Instant) -> Result<T, LogError<R>> {
         let Submission { command, read } = submission;
         let started = runtime::now();
@@ -87,7 +89,8 @@ impl Writer {
         }
     }
 
-    /// The term in which this replica acts. One that is catching up is waited for; one that does not lead is not.
+    /// Returns the term in which this replica is the active leader. Waits if it was elected and is still catching up, and fails
+    /// immediately if it is not the leader.
     async fn acting_term<R>(&self, deadline: Instant) -> Result<Term, LogError<R>> {
         let mut role = self.role.clone();
         loop {
@@ -116,15 +119,15 @@ impl Writer {
         let mut halted = self.shared.halt.subscribe();
         let mut stalled = self.stalled.clone();
         let write = self.raft.write(CommandBytes(bytes.clone())).with_leader(term.get()).responder(responder);
-        // Raft's queue may stand still with its disk.
+        // Even submitting needs a timeout, because Raft's queue can block when the disk stalls.
         let Ok(written) = runtime::timeout_at(deadline, write.into_future()).await else { return Ok(Tried::Lost) };
         if let Err(error) = written {
-            // Raft has stopped; whether it took the command first cannot be told.
-            tracing::error!(%error, "raft does not take commands any more");
+            // Raft has stopped, and there is no way to know whether it accepted the command first.
+            tracing::error!(%error, "raft has stopped accepting commands");
             return Ok(Tried::Lost);
         }
-        // openraft may leave a waiter hanging: when a snapshot takes the entry's place, or when leadership is lost. So every other
-        // way out is taken here, and each of them means that nothing is known.
+        // openraft may never respond if a snapshot replaces the entry or leadership is lost. Therefore also stop waiting on every
+        // other relevant event, and treat the outcome as unknown.
         let answer = tokio::select! {
             biased;
             answer = answer => answer,
@@ -142,8 +145,8 @@ impl Writer {
             },
             Ok(Err(ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_))) => Ok(Tried::NotTaken),
             Ok(Ok(response)) => {
-                // The waiter is keyed by index alone: the answer counts only if it names this very proposal, and only once our own
-                // state has come that far.
+                // openraft matches responses by log index alone. Accept the reply only if it carries this proposal's origin, and
+                // only once this replica's state has applied that index.
                 let mut applied = self.progress.applied.subscribe();
                 let reached = applied.wait_for(|index| *index >= response.log_id.index);
                 let applied = matches!(runtime::timeout_at(deadline, reached).await, Ok(Ok(_)));
@@ -152,7 +155,8 @@ impl Writer {
         }
     }
 
-    /// From this process's own state, and only while the duty is bound to that very root.
+    /// Returns the signature recorded for `duty` in this replica's applied state, provided that the duty is still bound to
+    /// `root`.
     pub(crate) fn recorded(&self, duty: &Duty, root: &SigningRoot) -> Option<Signature> {
         let state = self.state.read();
         state.guard().bound(duty).filter(|bound| bound.root == *root)?;
@@ -168,7 +172,8 @@ impl Writer {
     }
 }
 
-/// What the entry at the proposal's place answers to it: nothing, if it is another's.
+/// Converts the reply at a proposal's log index into the proposal's outcome. The outcome is `Lost` if the entry at that index
+/// belongs to another proposal.
 fn tried(applied: Option<&Applied>, origin: Origin) -> Tried {
     match applied {
         Some(answer) if answer.origin == origin || planted(Fault::WaiterByIndex) => Tried::Applied(answer.reply.clone()),
@@ -191,7 +196,7 @@ mod tests {
         assert_eq!(tried(Some(&answer(origin)), origin), Tried::Applied(reply.clone()));
         let others = [
             Origin { process: incarnation(2, 20), ..origin },
-            // What an earlier process of this replica proposed is applied again after a restart.
+            // After a restart, the proposals of this replica's previous process are applied again.
             Origin { process: incarnation(1, 10), ..origin },
             Origin { sequence: 2, ..origin },
         ];

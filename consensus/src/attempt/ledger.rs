@@ -1,4 +1,4 @@
-//! The ledger itself: a pure state, changed by attempts and outcomes only.
+//! The state of the attempt ledger. It does no IO, and changes only when an attempt or an outcome is recorded.
 
 use std::collections::BTreeMap;
 
@@ -10,27 +10,29 @@ use serde::{Deserialize, Serialize};
 
 use super::{AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, PublisherState, RecordedAttempt};
 
-/// Publishers of one cluster.
+/// The maximum number of publishers in one cluster.
 pub const MAX_PUBLISHERS: usize = 256;
 
-/// Nonces of one publisher that were mined and are not final: ten hours of slots on mainnet. Beyond that the oldest count as final, so
-/// that an L1 that does not finalize keeps nobody from publishing. As many may be open.
+/// The maximum number of nonces per publisher that are mined but not final. It covers ten hours of slots on mainnet. Beyond the
+/// limit, the oldest nonces are treated as final, so that publishing continues even if L1 stops finalizing. The same limit
+/// applies separately to open nonces.
 pub const MAX_NONCES: usize = 512;
 
-/// A nonce that is spent for good, as far as L1's endpoints say, is forgotten when so many newer ones have been used: after more than
-/// two L1 epochs of slots. Until then a reorg may show that they were wrong.
+/// The number of most recent nonces that the ledger keeps even after L1 endpoints report them as final. It covers more than two
+/// L1 epochs of slots. During that time a reorg may still show that the endpoints were wrong.
 pub const REMEMBERED_NONCES: u64 = 32;
 
-/// Attempts at one nonce. Fees double with each, so 64 of them are beyond any account's means.
+/// The maximum number of attempts at one nonce. Fees double with each attempt, so no account can afford 64 of them.
 pub const MAX_ATTEMPTS: usize = 64;
 
-/// Every recorded attempt that may still matter, by publisher and nonce.
+/// The record of all L1 transaction attempts that may still matter, by publisher and nonce.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AttemptLedger {
     publishers: BTreeMap<Address, Publisher>,
 }
 
-/// One publisher. It stays after its nonces are forgotten: the next nonce must not be.
+/// The ledger's record of one publisher. It is kept after all entries in `nonces` are removed, because it still determines the
+/// next nonce.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Publisher {
     /// The first nonce that was never used.
@@ -40,32 +42,33 @@ struct Publisher {
     nonces: BTreeMap<u64, Nonce>,
 }
 
-/// What was recorded at one nonce.
+/// The attempts recorded at one nonce, and the nonce's status on L1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Nonce {
     attempts: Vec<RecordedAttempt>,
     fate: Fate,
 }
 
-/// What L1 made of a nonce.
+/// The status of a publisher's nonce on L1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 enum Fate {
-    /// It is not known to be spent.
+    /// The nonce is not known to be spent.
     #[default]
     Open,
-    /// An attempt of ours has spent it.
+    /// One of our attempts has spent the nonce, in a block that is not final yet.
     Mined(MinedAt),
-    /// It is spent for good, by ours or by another's. Only a reorg that L1 had called impossible opens it again.
+    /// The nonce is permanently spent, by our transaction or a foreign one. It reopens only if a reorg removes a block that L1
+    /// had reported as final.
     Closed,
 }
 
 impl AttemptLedger {
-    /// Records an attempt and returns its number. `bundle_root` is the root that the bundle's duty is bound to, if it is.
+    /// Records an attempt and returns its number. `bundle_root` is the root that the bundle's duty is bound to, if any.
     ///
-    /// The newest attempt asked for again is the same attempt: a leader that did not hear the answer may repeat the question.
+    /// Repeating the request of the newest attempt returns the same number, so a leader that missed the response can retry.
     ///
     /// # Errors
-    /// [`AttemptRefusal`] says which rule it breaks; nothing is changed then.
+    /// [`AttemptRefusal`] names the rule that the request breaks. The ledger is then unchanged.
     pub fn record(&mut self, request: &AttemptRequest, bundle_root: Option<SigningRoot>) -> Result<u32, AttemptRefusal> {
         let root = check_content(request, bundle_root)?;
         check_transaction(request)?;
@@ -106,7 +109,7 @@ impl AttemptLedger {
         Ok(number)
     }
 
-    /// What is recorded for one publisher.
+    /// Returns the nonces and attempts that are recorded for `publisher`.
     pub fn publisher(&self, publisher: Address) -> PublisherState {
         let Some(publisher) = self.publishers.get(&publisher) else {
             return PublisherState::default();
@@ -119,7 +122,8 @@ impl AttemptLedger {
         PublisherState { next_nonce: Some(publisher.next()), open, mined: mined.collect() }
     }
 
-    /// One recorded attempt at a nonce that is not known to be spent.
+    /// Returns attempt `number` at the publisher's `nonce`. Returns `None` if there is no such attempt or the nonce is known to
+    /// be spent.
     pub fn open_attempt(&self, publisher: Address, nonce: u64, number: u32) -> Option<&RecordedAttempt> {
         let entry = self.publishers.get(&publisher)?.nonces.get(&nonce)?;
         if entry.fate != Fate::Open {
@@ -128,7 +132,7 @@ impl AttemptLedger {
         entry.attempts.get(usize::try_from(number).ok()?)
     }
 
-    /// Every publisher with a record.
+    /// Returns the address of every publisher in the ledger.
     pub fn publishers(&self) -> impl Iterator<Item = Address> {
         self.publishers.keys().copied()
     }
@@ -169,7 +173,7 @@ impl AttemptLedger {
             }
             known.check_room(nonce)?;
         }
-        // Nothing is recorded at one that only a stranger had used.
+        // A nonce that only a foreign transaction has used has no entry yet, so one is created.
         known.nonces.entry(nonce).or_default().fate = Fate::Open;
         Ok(())
     }
@@ -190,7 +194,7 @@ impl AttemptLedger {
         Ok(())
     }
 
-    /// Whether a sequence of commands can have led here; asked of a decoded ledger.
+    /// Checks whether some sequence of commands could have produced this ledger. It is used to validate a decoded snapshot.
     pub(crate) fn is_consistent(&self) -> bool {
         self.publishers.len() <= MAX_PUBLISHERS && self.publishers.iter().all(|(address, known)| known.is_consistent(*address))
     }
@@ -222,7 +226,8 @@ impl Publisher {
         self.open().next().map_or(self.unused, |(nonce, _)| *nonce)
     }
 
-    /// One nonce is open at a time; more only after a reorg, and then each of them may be raised.
+    /// Checks that the request uses the next nonce or another open nonce. Several nonces are open only after a reorg, and each of
+    /// them may then get an attempt with higher fees.
     fn check_nonce(&self, request: &AttemptRequest) -> Result<(), AttemptRefusal> {
         let expected = self.next();
         if request.nonce == expected || planted(Fault::NonceFromL1) || self.open().any(|(nonce, _)| *nonce == request.nonce) {
@@ -244,7 +249,7 @@ impl Publisher {
     }
 
     fn is_consistent(&self, address: Address) -> bool {
-        // As many open ones, and as many mined.
+        // Up to `MAX_NONCES` nonces may be open, and the same number may be mined but not final.
         self.unsettled() <= 2 * MAX_NONCES
             && self.nonces.iter().all(|(number, nonce)| {
                 let is_known = *number < self.unused && (nonce.fate != Fate::Closed || self.is_remembered(*number));
@@ -273,7 +278,8 @@ impl Nonce {
     }
 }
 
-/// The root that the attempt is tied to: a bundle's must be bound, a cancellation has none.
+/// Validates the attempt's content and returns the root to record with it. A bundle's duty must be bound to a root. A
+/// cancellation has no root.
 fn check_content(request: &AttemptRequest, bundle_root: Option<SigningRoot>) -> Result<Option<SigningRoot>, AttemptRefusal> {
     match request.content {
         AttemptContent::Cancellation => Ok(None),
@@ -296,7 +302,8 @@ fn check_transaction(request: &AttemptRequest) -> Result<(), AttemptRefusal> {
     Ok(())
 }
 
-/// Each fee at least twice that of every earlier attempt, and never zero: twice nothing is no bump.
+/// Checks that each fee is at least twice the same fee of every earlier attempt. A zero fee is refused, because doubling would
+/// not raise it.
 fn check_fees(fees: &Fees, earlier: &[RecordedAttempt]) -> Result<(), AttemptRefusal> {
     for (kind, (fee, requested)) in by_kind(fees).into_iter().enumerate() {
         let highest = earlier.iter().map(|attempt| by_kind(&attempt.request.fees)[kind].1).max().unwrap_or(0);

@@ -1,4 +1,4 @@
-//! What became of a nonce on L1.
+//! Outcomes, which report to the attempt ledger what happened to a nonce on L1.
 
 use alloy_primitives::{Address, B256};
 use ollin_protocol::units::L1BlockNumber;
@@ -6,51 +6,53 @@ use serde::{Deserialize, Serialize};
 
 use super::{AttemptLedger, AttemptRefusal, MinedAt};
 
-/// What the leader has learned from L1 about a nonce. Reported again, it changes nothing.
+/// An L1 event that the leader has observed for a publisher's nonce. Recording the same outcome twice changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// One of our attempts was included. Not final: attempts are kept until [`Outcome::Settled`].
+    /// One of our attempts was included in an L1 block that is not final yet. The nonce's attempts are kept until
+    /// [`Outcome::Settled`].
     Mined {
-        /// The publisher.
+        /// The L1 account that sent the transaction.
         publisher: Address,
-        /// The nonce.
+        /// The nonce that the transaction spent.
         nonce: u64,
-        /// The included transaction.
+        /// The hash of the mined transaction.
         tx_hash: B256,
-        /// The L1 block that holds it.
+        /// The number of the L1 block that includes the transaction.
         l1_block: L1BlockNumber,
-        /// That block's hash.
+        /// The hash of the L1 block that includes the transaction.
         l1_block_hash: B256,
     },
-    /// The including block is final. The nonce's attempts are forgotten [`super::REMEMBERED_NONCES`] later.
+    /// The L1 block that spent the nonce is final. The nonce's attempts are removed [`super::REMEMBERED_NONCES`] nonces later.
     Settled {
-        /// The publisher.
+        /// The L1 account that the nonce belongs to.
         publisher: Address,
-        /// The nonce.
+        /// The nonce whose transaction is final.
         nonce: u64,
     },
-    /// The nonce is unspent again, whatever had spent it: its attempts are open again. One that was called final may be named as long
-    /// as it is remembered: L1's endpoints were wrong about that.
+    /// A reorg removed the transaction that spent the nonce, so the nonce's attempts are open again. This also applies to a nonce
+    /// that L1 endpoints wrongly reported as final, as long as the ledger still keeps it.
     Reorged {
-        /// The publisher.
+        /// The L1 account that the nonce belongs to.
         publisher: Address,
-        /// The nonce.
+        /// The nonce that is unspent again.
         nonce: u64,
     },
-    /// A transaction that is not ours has spent the nonce, and with it every open one below.
+    /// A transaction that is not ours has spent the nonce. Every open nonce below it counts as spent too.
     ForeignSpend {
-        /// The publisher.
+        /// The L1 account that the nonce belongs to.
         publisher: Address,
-        /// The highest nonce spent so.
+        /// The highest nonce that a foreign transaction has spent.
         nonce: u64,
     },
 }
 
 impl AttemptLedger {
-    /// Applies what L1 showed.
+    /// Updates the status of a nonce with an outcome that was observed on L1.
     ///
     /// # Errors
-    /// [`AttemptRefusal`] for a publisher or nonce without a record, one that is forgotten, or one that is settled before it was mined.
+    /// [`AttemptRefusal`] if the publisher or nonce is not, or no longer, in the ledger, or if the nonce is settled before it was
+    /// mined.
     pub fn conclude(&mut self, outcome: &Outcome) -> Result<(), AttemptRefusal> {
         match *outcome {
             Outcome::Mined { publisher, nonce, tx_hash, l1_block, l1_block_hash } => {

@@ -1,4 +1,5 @@
-//! The ledger's rules one by one, and the property they are for: the newest attempt wins in every pool.
+//! Tests of each rule of the attempt ledger, and of the property that the rules ensure, namely that the newest attempt wins in
+//! every L1 pool.
 
 use alloy_primitives::B256;
 use ollin_guard::DutyKind;
@@ -165,7 +166,8 @@ fn what_was_final_and_is_gone_opens_again_and_its_fees_are_still_doubled() {
     ledger.conclude(&Outcome::ForeignSpend { publisher: PUBLISHER, nonce: 43 }).unwrap();
     assert_eq!(ledger.publisher(PUBLISHER).next_nonce, Some(44));
 
-    // Ours, ours against a stranger, a stranger's alone.
+    // Reorg three nonces. Only a foreign transaction used 43, our attempt lost 41 to a foreign transaction, and our own attempt
+    // spent 40.
     for (nonce, least, number) in [(43, 1, 0), (41, 2, 1), (40, 14, 1)] {
         ledger.conclude(&Outcome::Reorged { publisher: PUBLISHER, nonce }).unwrap();
         assert_eq!(ledger.publisher(PUBLISHER).next_nonce, Some(nonce), "L1 mines nothing behind it");
@@ -233,7 +235,8 @@ fn an_l1_that_does_not_finalize_keeps_nobody_from_publishing() {
     assert_eq!((unsettled.len(), unsettled[0].nonce), (MAX_NONCES, 9), "the oldest count as final");
 }
 
-/// A pool's blob rule: a replacement must raise each of the three fees by 100 % and keep the kind of transaction.
+/// Delivers an attempt to a model of an L1 blob pool. It replaces the pending transaction only if it raises each of the three
+/// fees by 100 %.
 fn deliver(pool: &mut Option<RecordedAttempt>, attempt: &RecordedAttempt) {
     let replaces = pool.is_none_or(|held| {
         let (old, new) = (held.request.fees, attempt.request.fees);

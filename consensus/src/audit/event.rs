@@ -1,109 +1,110 @@
-//! What one record of the audit says, and how it comes out of an applied command.
+//! Audit records, and how they are derived from the commands that the guard applies.
 
 use alloy_primitives::Address;
 use ollin_guard::{Claim, Duty, DutyKind, Guard, GuardCommand, GuardReply, Sighting, Verdict};
 use ollin_protocol::units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
-/// One link of the chain.
+/// One record in the audit trail's hash chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRecord {
-    /// Its number, from 0.
+    /// The record's position in the audit trail, counted from 0.
     pub number: u64,
-    /// The entry of the log that it comes from.
+    /// The index of the Raft log entry that caused the change.
     pub log_index: u64,
-    /// What changed.
+    /// The change to the guard that this record describes.
     pub event: AuditEvent,
 }
 
-/// A change of the guard. Commands that changed nothing make none.
+/// A change to the guard's state. A command that changes nothing produces no event.
 ///
-/// The position of a variant is part of the hash: append, never reorder.
+/// The position of a variant is part of the record's hash, so append new variants and never reorder them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum AuditEvent {
-    /// Chain, rollup and first attesters were bound.
+    /// The cluster was bound to its L1 chain, its rollup and its first attesters.
     Bound {
-        /// L1 chain id.
+        /// The L1 chain id.
         chain_id: u64,
-        /// The rollup contract.
+        /// The address of the rollup contract.
         rollup: Address,
-        /// The attesters.
+        /// The addresses of the cluster's first attesters.
         attesters: Vec<Address>,
     },
-    /// An earlier signer's duties were taken over.
+    /// The duties that a previous signer had signed were imported.
     Imported {
-        /// How many.
+        /// The number of imported duties.
         duties: u64,
-        /// The last slot that it may have signed in.
+        /// The last slot in which the previous signer may have signed.
         stop_line: Slot,
     },
-    /// The set-up ended.
+    /// The cluster's set-up finished, and the guard began to grant claims.
     Opened {
         /// The first floor.
         floor: Slot,
     },
-    /// Duties of one slot and kind were bound to one root.
+    /// Duties of the same slot and kind were bound to a signing root.
     Duties {
-        /// The slot.
+        /// The slot of the duties.
         slot: Slot,
-        /// The kind.
+        /// The kind of the duties.
         kind: DutyKind,
-        /// Whose duties.
+        /// The attesters whose duties were newly bound.
         attesters: Vec<Address>,
-        /// The only root that may be signed for them.
+        /// The only root that may be signed for these duties.
         root: SigningRoot,
     },
-    /// The floor rose.
+    /// The floor was raised.
     Floor {
         /// The new floor.
         slot: Slot,
     },
-    /// The watermark rose: records at or below it are gone from the state.
+    /// The watermark was raised, and the guard removed its records at or below it.
     Watermark {
         /// The new watermark.
         slot: Slot,
     },
-    /// Slots were closed after a gap in memory.
+    /// Slots were closed to all grants, because a replica may have lost claims for them.
     Closed {
         /// The last closed slot.
         slot: Slot,
     },
-    /// An attester came.
+    /// An attester was added to the cluster.
     Added {
-        /// Its address.
+        /// The address of the new attester.
         attester: Address,
-        /// Its own floor.
+        /// The attester's own floor. None of its duties can be bound at or below this slot.
         floor: Slot,
     },
-    /// An attester was given up.
+    /// An attester was released, so that its key can be used outside this cluster.
     Released {
-        /// Its address.
+        /// The address of the released attester.
         attester: Address,
-        /// The last slot in which it may be granted duties.
+        /// The last slot in which the attester may be granted duties.
         last_slot: Slot,
     },
-    /// An attester was frozen: its key has signed elsewhere.
+    /// An attester was frozen because its key signed something outside this cluster.
     Frozen {
-        /// What was signed elsewhere.
+        /// The duty that was signed outside this cluster.
         duty: Duty,
-        /// The root under that signature.
+        /// The signing root of the foreign signature.
         root: SigningRoot,
-        /// Where it was seen.
+        /// The place where the foreign signature was seen, on L1 or in gossip.
         seen: Sighting,
     },
-    /// An operator has answered the evidence that froze an attester.
+    /// An operator unfroze an attester.
     Unfrozen {
-        /// Its address.
+        /// The address of the unfrozen attester.
         attester: Address,
-        /// Nothing more is granted to it at or below this slot.
+        /// The slot at or below which the attester gets no more grants.
         floor: Slot,
-        /// What the operator said.
+        /// The reason that the operator gave.
         reason: String,
     },
 }
 
-/// What an applied command changed; `before` is the guard as it was, `after` as it is.
+/// Returns the audit events for a command that the guard has just applied. `before` summarizes the guard's state before the
+/// command, and `after` is the guard now.
 pub(super) fn events(command: &GuardCommand, reply: &GuardReply, before: &Lines, after: &Guard) -> Vec<AuditEvent> {
     let mut events = match (command, reply) {
         (_, GuardReply::Rejected(_)) => return Vec::new(),
@@ -111,7 +112,7 @@ pub(super) fn events(command: &GuardCommand, reply: &GuardReply, before: &Lines,
         (command, GuardReply::Verdicts(_) | GuardReply::Done) => set_up(command, before, after).into_iter().collect(),
     };
     let raised = |before: Option<Slot>, after: Option<Slot>| after.filter(|_| after > before);
-    // The first floor belongs to the import or the opening that set it.
+    // The first floor gets no event of its own, because the `Imported` or `Opened` event already covers it.
     if before.open {
         events.extend(raised(before.floor, after.floor()).map(|slot| AuditEvent::Floor { slot }));
         events.extend(raised(before.watermark, after.watermark()).map(|slot| AuditEvent::Watermark { slot }));
@@ -120,20 +121,21 @@ pub(super) fn events(command: &GuardCommand, reply: &GuardReply, before: &Lines,
     events
 }
 
-/// What of the guard must be known from before a command to tell what it changed.
+/// The parts of the guard's state that are saved before a command is applied, in order to detect what the command changed.
 pub(super) struct Lines {
     open: bool,
     floor: Option<Slot>,
     watermark: Option<Slot>,
     closed: Option<Slot>,
-    /// The attester that the command names was released already.
+    /// True if the attester named in the command is released.
     released: bool,
-    /// The slot of the last proof against it.
+    /// The slot of the latest foreign signature of the attester named in the command, if that attester is frozen.
     frozen: Option<Slot>,
 }
 
 impl Lines {
-    /// Asked before each command, with hundreds of attesters: it looks at the one that matters.
+    /// Captures the parts of the guard's state that `command` can change. Reads only the attester named in the command, because
+    /// this runs before every command and a cluster may have hundreds of attesters.
     pub(super) fn of(guard: &Guard, command: &GuardCommand) -> Self {
         let named = match command {
             GuardCommand::ReleaseAttester { attester, .. } => Some(attester),
@@ -192,7 +194,7 @@ fn set_up(command: &GuardCommand, before: &Lines, after: &Guard) -> Option<Audit
     }
 }
 
-/// One event for each claim that bound something new.
+/// Returns one event for each claim that bound at least one new duty.
 fn duties(claims: &[Claim], verdicts: &[Verdict]) -> Vec<AuditEvent> {
     let mut verdicts = verdicts.iter();
     let mut events = Vec::new();

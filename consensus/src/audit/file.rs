@@ -1,9 +1,9 @@
-//! The audit on disk: segments of JSON lines, and the check of them that needs nothing else.
+//! The file format of the audit trail, and an offline check that needs only the files.
 //!
-//! A segment is a file. Its first line is a [`Header`] with the head before its first record; every other line is a record and the
-//! hash of the chain after it. Segments follow each other; old ones leave as whole files, and then the next header's head stands
-//! for what is gone. A segment whose base lies beyond the end of the one before marks a gap: that replica got a snapshot instead of
-//! the entries.
+//! The trail is stored as a sequence of segments, each a file of JSON lines. A segment's first line is a [`Header`] with the
+//! chain's head before the first record. Every other line holds a record and the chain's hash after it. Old segments are deleted
+//! as whole files, and the head in the next header then stands in for the deleted records. If a segment starts beyond the end of
+//! the previous segment, the trail has a gap. This happens when the replica received a snapshot instead of the log entries.
 
 mod check;
 #[cfg(test)]
@@ -15,12 +15,12 @@ use super::{AuditHead, AuditRecord};
 
 pub use check::{AuditCheck, AuditFault, AuditSummary, Gap};
 
-/// What the field `format` says.
+/// The value of the `format` field in a segment's header.
 pub const FORMAT: &str = "ollin-audit";
-/// The only version that is written and read.
+/// The version of the audit file format. No other version is written or read.
 pub const VERSION: u64 = 1;
 
-/// First line of a segment.
+/// The first line of a segment, which is one file of the audit trail.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Header {
@@ -28,13 +28,13 @@ pub struct Header {
     version: u64,
     /// The cluster's id.
     pub cluster: String,
-    /// The replica that wrote it.
+    /// The number of the replica that wrote the segment.
     pub replica: u64,
-    /// The head before the first record of this segment.
+    /// The record count and hash of the audit trail before this segment's first record.
     pub base: AuditHead,
 }
 
-/// Any other line.
+/// A line of an audit file after the header. It holds a record and the chain's hash after that record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Line {
@@ -43,20 +43,20 @@ struct Line {
 }
 
 impl Header {
-    /// A header of this version.
+    /// Creates a header with the current format version.
     pub fn new(cluster: String, replica: u64, base: AuditHead) -> Self {
         Self { format: FORMAT.to_owned(), version: VERSION, cluster, replica, base }
     }
 
-    /// The line, with its end.
+    /// Encodes the header as a line of JSON, including the final newline.
     pub fn to_line(&self) -> String {
         line(self)
     }
 
-    /// Reads a first line.
+    /// Parses the first line of an audit file.
     ///
     /// # Errors
-    /// [`AuditFault`] without a place: not a header, or one of another format or version.
+    /// [`AuditFault`] if the text is not a header, or has another format or version. The error includes no line number.
     pub fn parse(text: &str) -> Result<Self, AuditFault> {
         #[derive(Deserialize)]
         struct Head {
@@ -75,16 +75,16 @@ impl Header {
     }
 }
 
-/// The line of the record that leads to `head`, with its end.
+/// Encodes a record as a line of JSON, including the final newline. `head` is the head of the audit trail after this record.
 pub fn record_line(record: &AuditRecord, head: &AuditHead) -> String {
     line(&Line { record: record.clone(), hash: hex::encode(head.hash) })
 }
 
-/// Where a segment ends: its head after the last whole line, and how many bytes lead there. A writer that was killed leaves a last
-/// line without its end; that line counts for nothing.
+/// Validates an audit file and returns the trail's head after its last complete line, with the length in bytes up to that point.
+/// A last line without a newline, which a killed writer can leave behind, is ignored.
 ///
 /// # Errors
-/// [`AuditFault`], as for the whole check.
+/// [`AuditFault`] if the file fails any check of [`AuditCheck::segment`].
 pub fn end(text: &str) -> Result<(AuditHead, usize), AuditFault> {
     let mut check = AuditCheck::default();
     let whole = text.rfind('\n').map_or(0, |end| end + 1);

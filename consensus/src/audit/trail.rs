@@ -1,4 +1,4 @@
-//! The chain of records in the replicated state: its head, and the latest records.
+//! The part of the audit trail that the replicated state keeps, which is the head of the hash chain and the latest records.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -10,42 +10,43 @@ use sha2::{Digest, Sha256};
 use super::event::{self, AuditEvent, AuditRecord, Lines};
 use crate::sealed;
 
-/// Records that the state keeps: some hours of a busy cluster.
+/// The maximum number of audit records kept in the replicated state. It covers a few hours on a busy cluster.
 pub const MAX_RECORDS: usize = 1_024;
-/// Duties in them, so that batches of hundreds of attesters stay small in a snapshot.
+/// The maximum total number of duties in the kept audit records. It keeps snapshots small when each record lists hundreds of
+/// attesters.
 pub const MAX_DUTIES: u64 = 16_384;
 
-/// How long the chain is, and the hash of its last record.
+/// The end of an audit trail, identified by its record count and the hash of its last record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditHead {
-    /// Records so far; the number of the next one.
+    /// The number of records so far, which is also the number of the next record.
     pub count: u64,
-    /// Hash of the last record; zeros before the first.
+    /// The hash of the last record, or all zeros if there is no record yet.
     #[serde(with = "hex_or_bytes")]
     pub hash: [u8; 32],
 }
 
-/// The chain, as far as the state keeps it.
+/// The audit trail in the replicated state, which keeps only the latest records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditTrail {
     base: AuditHead,
     records: VecDeque<AuditRecord>,
-    /// Duties in them.
+    /// The total number of duties in `records`.
     duties: u64,
     head: AuditHead,
 }
 
-/// A part of the chain: consecutive records, and the head before the first of them.
+/// A run of consecutive audit records, with the head of the trail before the first of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditPage {
-    /// The head before the first record.
+    /// The head of the audit trail before the first record of this page.
     pub base: AuditHead,
-    /// The records.
+    /// The records, oldest first.
     pub records: Vec<AuditRecord>,
 }
 
 impl AuditHead {
-    /// The head after `record`, which must be the next one.
+    /// Returns the head after appending `record`, which must be the next record in the trail.
     pub fn after(&self, record: &AuditRecord) -> Self {
         let hash = Sha256::new().chain_update(self.hash).chain_update(sealed::to_bytes(record)).finalize().into();
         Self { count: self.count.saturating_add(1), hash }
@@ -59,7 +60,7 @@ impl fmt::Display for AuditHead {
 }
 
 impl AuditTrail {
-    /// Applies a command to the guard and takes down what it changed.
+    /// Applies a command to the guard and appends an audit record for each change.
     pub(crate) fn apply(&mut self, guard: &mut Guard, command: &GuardCommand, log_index: u64) -> GuardReply {
         let before = Lines::of(guard, command);
         let reply = guard.apply(command);
@@ -81,12 +82,12 @@ impl AuditTrail {
         }
     }
 
-    /// The head: equal on all replicas that have applied as much.
+    /// Returns the head of the audit trail. It is equal on all replicas that have applied the same log entries.
     pub fn head(&self) -> AuditHead {
         self.head
     }
 
-    /// What is kept of the records from `number` on; it begins later if they are gone.
+    /// Returns the records from `number` onwards. The page starts later if the oldest of them are no longer kept.
     pub fn page(&self, number: u64) -> AuditPage {
         let mut base = self.base;
         let mut records = Vec::new();
@@ -100,7 +101,8 @@ impl AuditTrail {
         AuditPage { base, records }
     }
 
-    /// What follows `head`, if that is a head that this trail has had. Takes as long as there is of it.
+    /// Returns the records after `head`, or `None` if `head` is not in the kept part of this trail. The cost is proportional to
+    /// the number of records returned.
     pub fn since(&self, head: &AuditHead) -> Option<AuditPage> {
         let missing = usize::try_from(self.head.count.checked_sub(head.count)?).ok()?;
         let known = self.records.len().checked_sub(missing)?;
@@ -109,7 +111,7 @@ impl AuditTrail {
         is_ours.then_some(AuditPage { base: *head, records })
     }
 
-    /// Whether some sequence of commands can have led here; asked of a decoded state.
+    /// Checks whether some sequence of commands could have produced this audit trail. It is used to validate a decoded snapshot.
     pub(crate) fn is_consistent(&self) -> bool {
         let mut head = self.base;
         for record in &self.records {
@@ -144,7 +146,7 @@ impl AuditRecord {
     }
 }
 
-/// Hashes are hexadecimal in JSON and bytes in the state.
+/// Serde functions that encode a hash as hexadecimal text in JSON and as raw bytes in the replicated state.
 mod hex_or_bytes {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -1,4 +1,5 @@
-//! The check before a signature is gossiped: this replica's own applied state must bind it (safety rule R4).
+//! The check that runs before a signature is gossiped. This replica's own applied state must bind the duty to the signed root
+//! (safety rule R4).
 
 use std::time::Duration;
 
@@ -30,10 +31,11 @@ pub enum Unaccounted {
     /// This replica has not applied a claim of the duty. It may be behind the leader.
     #[error("this replica's log does not bind the duty")]
     Unbound,
-    /// The signature is over another root than the bound one, or by another key.
+    /// The signature is over a different root than the bound root, or was made with another key.
     #[error("the signature is not the attester's over the root that the log binds")]
     OtherRoot,
-    /// Of a signer that varies, only the first signature leaves (safety rule R18).
+    /// The log has recorded a different signature for the duty. Only the first recorded signature may be released (safety rule
+    /// R18).
     #[error("the log has recorded another signature of the duty")]
     OtherSignature,
     /// The duty would not be granted again, because another root may have been signed for it.
@@ -45,7 +47,7 @@ pub enum Unaccounted {
 }
 
 impl SigningLog {
-    /// Checks a signature of `duty` against this replica's applied state as it is now.
+    /// Checks that a signature of `duty` may be gossiped, according to this replica's current applied state.
     ///
     /// # Errors
     /// [`Unaccounted`].
@@ -88,13 +90,15 @@ impl SigningLog {
         runtime::timeout(patience, claim_applied).await.unwrap_or(Err(Unaccounted::Unbound))
     }
 
-    /// Tells whether the cluster answers for what `attester` signs in `slot`: it is bound, and was not released before the slot.
+    /// Checks whether this cluster is responsible for `attester`'s signatures in `slot`. This is true if the attester is bound
+    /// and was not released before that slot.
     pub fn answers_for(&self, attester: &Address, slot: Slot) -> bool {
         let state = self.inner.state.read();
         state.guard().attester(attester).is_some_and(|attester| attester.released.is_none_or(|last_slot| slot <= last_slot))
     }
 
-    /// Permits `attester` to sign a peer's challenge. `None` unless the cluster's own engines sign for that attester.
+    /// Returns a permission for `attester` to sign a peer's authentication challenge. Returns `None` unless the attester is
+    /// native and is neither released nor frozen.
     pub fn waive_challenge(&self, attester: Address, challenge: Fr) -> Option<Waiver> {
         Waiver::of_challenge(&self.inner.state.read(), attester, challenge)
     }
@@ -111,16 +115,17 @@ impl Accounted {
         &self.root
     }
 
-    /// Returns the attester's signature over that root.
+    /// Returns the attester's signature over the bound root.
     pub const fn signature(&self) -> Signature {
         self.signature
     }
 
-    /// Returns the bound payload. `None` if the root was imported, or its payload dropped.
+    /// Returns the bound payload, or `None` if the root was imported or the payload was dropped.
     pub const fn payload(&self) -> Option<&DutyPayload> {
         self.payload.as_ref()
     }
 }
 
-// Nobody can make one from another replica's word.
+// An `Accounted` proves a check against this replica's own state, so it must be impossible to build one from data that another
+// replica sends.
 assert_not_impl_any!(Accounted: Clone, Default, serde::de::DeserializeOwned);

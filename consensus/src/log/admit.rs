@@ -1,4 +1,5 @@
-//! Which Raft id this process has: its store's, or one that the log gives to a new store.
+//! Determines this process's Raft id at start-up. An existing store already has an id, and a new store takes the id that the log
+//! has reserved for it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,26 +22,27 @@ use crate::runtime;
 use crate::store::{Database, Identity};
 use crate::transport::{Client, Request, Response, testimony};
 
-/// How long a replica has to say what it knows of our certificate.
+/// The timeout for one request to another replica during admission, such as asking what it knows about our certificate.
 const WAIT: Duration = Duration::from_secs(2);
-/// How long the log has to let a new store take its id.
+/// The total time allowed for a new store to take its reserved Raft id.
 const ENLIST: Duration = Duration::from_secs(20);
-/// Pause between two rounds of asking.
+/// The pause between two rounds of admission requests to the other replicas.
 const EVERY: Duration = Duration::from_millis(500);
 
-/// Who this process is, and whom it knows before its own log says so.
+/// The identity of this process, and the members that it starts with until its own log provides a membership.
 pub(super) struct Admitted {
     pub(super) identity: Identity,
     /// The members by Raft id.
     pub(super) members: BTreeMap<RaftId, Member>,
-    /// The entry that made them the members, as a member says who has applied it: the own log has to come as far.
+    /// The log entry that set `members`, if another replica reported them. This replica's log has yet to reach that entry.
     pub(super) set_by: Option<Place>,
-    /// Whether the store knows its id; until it does the process takes no part.
+    /// True if the store has a Raft id. The process does not participate in Raft without one.
     pub(super) has_id: bool,
     pub(super) refusal: Option<AdmissionRefusal>,
 }
 
-/// Finds out which id the store has or may take. `listed`: the members of `cluster.json`.
+/// Determines the Raft id that the store already has or may take, querying the other replicas if necessary. `listed` holds the
+/// members from `cluster.json`.
 pub(super) async fn admit(
     database: &Database,
     wire: &dyn Wire,
@@ -79,7 +81,8 @@ async fn ask(wire: &dyn Wire, name: ReplicaId, listed: &BTreeMap<RaftId, Member>
     answers.into_iter().flatten().collect()
 }
 
-/// Has the log say that the id is this store's, once. A crash before the answer is made good at the next start.
+/// Records in the log that this store has taken its reserved Raft id, unless that is already done. If the process crashes before
+/// the response, the next start repeats the request.
 pub(super) async fn enlist(
     database: &Arc<Database>,
     client: &Client,
@@ -104,7 +107,7 @@ pub(super) async fn enlist(
                 Ok(Response::Enlist(Err(EnlistRefusal::Rules { version, supported }))) => {
                     return Ok(Some(AdmissionRefusal::Rules { replica: name, version, supported }));
                 }
-                Ok(_) => reason = format!("an answer of another kind from {peer}"),
+                Ok(_) => reason = format!("an unexpected response from {peer}"),
                 Err(error) => reason = error.to_string(),
             }
         }
@@ -113,7 +116,8 @@ pub(super) async fn enlist(
     Err(OpenError::NotEnlisted { replica: name, id, reason })
 }
 
-/// Goes on asking for a store without an id: it may be added, or others may turn out to hold the cluster's log.
+/// A task that polls the other replicas while this store has no Raft id. It detects when this replica is added, or when the
+/// cluster already exists and refuses it.
 pub(super) struct Applicant {
     pub(super) wire: Arc<dyn Wire>,
     pub(super) cluster: [u8; 16],
@@ -121,7 +125,7 @@ pub(super) struct Applicant {
     pub(super) listed: BTreeMap<RaftId, Member>,
     pub(super) enlistment: Enlistment,
     pub(super) halt: Halt,
-    /// Set when there is an id to take: the process must start anew for it.
+    /// A flag that is set once a Raft id is reserved for this store. The process must restart to take the id.
     pub(super) admitted: watch::Sender<bool>,
     pub(super) stop: CancellationToken,
 }
@@ -135,12 +139,13 @@ impl Applicant {
                 () = runtime::sleep(EVERY) => {}
             }
             match admission::decide((self.cluster, self.name), &ask(self.wire.as_ref(), self.name, &self.listed).await) {
-                // In the creation of a cluster the others have a log a moment earlier.
+                // The cluster may have been created during the request. The other replicas then have a log slightly before this
+                // replica, which is no reason to halt.
                 _ if self.enlistment.is_done() => return,
                 Admission::Fresh => {}
                 Admission::Refused(refusal) => self.halt.halt(refusal.to_string()),
                 Admission::Join { id } => {
-                    tracing::info!(raft_id = id.get(), "this replica was added: it starts anew under its Raft id");
+                    tracing::info!(raft_id = id.get(), "this replica was added: it restarts to take its new Raft id");
                     self.admitted.send_replace(true);
                     return;
                 }

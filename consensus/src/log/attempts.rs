@@ -1,4 +1,4 @@
-//! L1 transactions: recorded before they are sent.
+//! The methods of `SigningLog` that record L1 transactions before they are sent, and their outcomes afterwards.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,10 +16,11 @@ use crate::state::State;
 use crate::{runtime, submission};
 
 impl SigningLog {
-    /// Records an attempt and permits its sending. Asked for again while it is the newest at its nonce, it is the same attempt.
+    /// Records an L1 transaction attempt and returns the grant to send it. Repeating the request of the newest attempt at a nonce
+    /// grants the same attempt again.
     ///
     /// # Errors
-    /// [`AttemptError`]. After [`LogError::Unknown`] it may still be recorded: send nothing, ask for the same again.
+    /// [`AttemptError`]. After [`LogError::Unknown`] the attempt may still be recorded. Send nothing, and retry the same request.
     pub async fn record_attempt(&self, request: AttemptRequest, deadline: Instant) -> Result<AttemptGrant, AttemptError> {
         let started = runtime::now();
         let unknown = || LogError::unknown(started);
@@ -31,7 +32,8 @@ impl SigningLog {
         grant(&state, recorded)
     }
 
-    /// Permits a recorded attempt to be sent again: the same bytes. Only where this replica acts, only at a nonce that is open.
+    /// Returns a new grant for a recorded attempt, so that the same transaction can be sent again. This replica must be the
+    /// active leader, and the nonce must not be spent.
     ///
     /// # Errors
     /// [`LogError::NotLeader`], [`SendRefusal::NotOpen`], [`SendRefusal::PayloadGone`] or [`LogError::Halted`].
@@ -50,7 +52,7 @@ impl SigningLog {
         grant(&state, recorded.ok_or(SendRefusal::NotOpen { nonce, number })?)
     }
 
-    /// Records what L1 showed of a nonce.
+    /// Records what happened to a publisher's nonce on L1.
     ///
     /// # Errors
     /// [`LogError`].
@@ -58,12 +60,12 @@ impl SigningLog {
         Ok(self.inner.writer.submit(submission::outcome(outcome), deadline).await??)
     }
 
-    /// What is recorded for a publisher, as far as this replica has applied the log.
+    /// Returns the nonces and attempts of `publisher` in this replica's applied state.
     pub fn publisher_state(&self, publisher: Address) -> PublisherState {
         self.inner.state.read().attempts().publisher(publisher)
     }
 
-    /// Every publisher with a record, as far as this replica has applied the log.
+    /// Returns every publisher that has a record in this replica's applied state.
     pub fn publishers(&self) -> Vec<Address> {
         self.inner.state.read().attempts().publishers().collect()
     }
@@ -73,7 +75,8 @@ fn grant(state: &State, recorded: &RecordedAttempt) -> Result<AttemptGrant, Atte
     Ok(AttemptGrant::new(*recorded, bundle(state, recorded)?))
 }
 
-/// The claimed bundle, from the own state, and only if its duty is still bound to the root that the attempt was recorded with.
+/// Returns the attempt's bundle from this replica's applied state, or `None` for a cancellation. Fails if the payload was
+/// dropped, or if the duty is no longer bound to the root recorded with the attempt.
 fn bundle(state: &State, recorded: &RecordedAttempt) -> Result<Option<Arc<BundlePayload>>, AttemptError> {
     let AttemptContent::Bundle { duty } = recorded.request.content else {
         return Ok(None);

@@ -1,4 +1,5 @@
-//! The leader's answer to demands for a closing: nothing is granted until the slots that had begun are closed (safety rule R7).
+//! The closing of slots by the leader (safety rule R7). A replica that may have lost claims demands that the slots that have
+//! begun are closed, and the leader grants nothing until they are.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -21,42 +22,44 @@ use crate::state::State;
 use crate::store::{SharedState, StateMachine};
 use crate::transport::Shared;
 
-/// How long a closing may take before it is proposed anew.
+/// The time to wait for a `Close` command to be applied before it is proposed again.
 const WAIT: Duration = Duration::from_secs(2);
 
-/// Pause between two tries.
+/// The pause before a `Close` command is retried.
 const PAUSE: Duration = Duration::from_millis(50);
 
 impl SigningLog {
-    /// Whether a process that takes part is in doubt about its memory, and no closing has settled that yet.
+    /// Checks whether some process may have lost claims and has demanded that slots are closed, and no applied `Close` command
+    /// has satisfied the demand yet.
     pub(super) fn closing_is_demanded(&self, state: &State) -> bool {
         !self.inner.shared.recovery.demands().open(state.settled()).is_empty()
     }
 }
 
-/// Proposes closings, one at a time.
+/// The component that proposes `Close` commands, one at a time, when a replica may have lost claims.
 pub(super) struct Closer {
     pub(super) raft: openraft::Raft<Raft, StateMachine>,
     pub(super) state: SharedState,
     pub(super) shared: Shared,
     pub(super) horizon: Arc<Horizon>,
-    /// Numbers this process's proposals.
+    /// The counter that assigns sequence numbers to this process's proposals.
     pub(super) sequence: Arc<AtomicU64>,
-    /// Whether it was said that the present is not known.
+    /// True once the warning that the current slot is unknown has been logged. It keeps the warning from repeating.
     pub(super) waits: AtomicBool,
 }
 
 impl Closer {
-    /// The demands that are open: while there are any, this replica acts for nobody.
+    /// Returns the processes whose demand to close slots is not satisfied yet. This replica does not become the active leader
+    /// while there are any.
     pub(super) fn demands(&self) -> Vec<Incarnation> {
         self.shared.recovery.demands().open(self.state.read().settled())
     }
 
-    /// Proposes under `term` what settles `demands`, and waits until it is applied here or comes to nothing; then whoever asked
-    /// looks again. Nothing is proposed while the present is not known.
+    /// Proposes a `Close` command for `demands` in `term`, and waits until it is applied, fails or times out. The caller must
+    /// check the demands again afterwards. Nothing is proposed while the current slot is unknown.
     pub(super) async fn close(&self, term: Term, demands: Vec<Incarnation>) {
         self.propose(term, demands).await;
-        // What came of it is seen in the state; where nothing did, it is tried again, and not at once.
+        // Demands that remain in the state make the caller retry, so pause to avoid a busy loop.
         if !self.demands().is_empty() {
             runtime::sleep(PAUSE).await;
         }
@@ -64,7 +67,8 @@ impl Closer {
 
     async fn propose(&self, term: Term, demands: Vec<Incarnation>) {
         let highest = {
-            // The lead is added when the closing is applied: what was claimed ahead must not count twice.
+            // Applying the `Close` command adds the look-ahead of official nodes. Subtract it from the highest bound slot here,
+            // so that it is not counted twice.
             let state = self.state.read();
             state.guard().highest_slot().map(|slot| slot.saturating_sub(state.family().map_or(0, Family::slots_ahead)))
         };
@@ -72,22 +76,22 @@ impl Closer {
         let Some(slot) = self.horizon.closing(highest, begun, runtime::now()) else {
             if !self.waits.swap(true, Ordering::Relaxed) {
                 let own = self.horizon.latest().map(Slot::get);
-                tracing::warn!(?demands, own, %begun, "a closing is demanded, but clock, L1 and the others do not agree on the slot: waiting");
+                tracing::warn!(?demands, own, %begun, "waiting to close slots: the clock, L1 and the other replicas do not agree on the current slot");
             }
             return;
         };
         let me = self.shared.me;
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
         let origin = Origin { process: me.incarnation(), sequence };
-        tracing::warn!(%slot, %term, ?demands, "closing the slots that have begun: a replica's memory may have a gap");
+        tracing::warn!(%slot, %term, ?demands, "closing the slots that have begun: a replica may have lost claims");
         let bytes = Envelope { origin, command: Command::Close { slot, settles: demands } }.encode();
         let (responder, answer) = ProgressResponder::<Raft, ClientWriteResult<Raft>>::complete_only();
         let write = self.raft.write(CommandBytes(Bytes::from(bytes))).with_leader(term.get()).responder(responder);
         if let Err(error) = write.await {
-            tracing::error!(%error, "raft does not take commands any more");
+            tracing::error!(%error, "raft has stopped accepting commands");
             return;
         }
-        // However it ends, and if it does not: what counts is the state.
+        // The result is ignored, because the caller reads the applied state to see whether the slots were closed.
         drop(runtime::timeout(WAIT, answer).await);
     }
 }

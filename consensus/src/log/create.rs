@@ -1,4 +1,4 @@
-//! Creating a cluster: explicit, once, with all replicas there (safety rule R9).
+//! Cluster creation. An operator requests it explicitly and only once, while all replicas are running (safety rule R9).
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -19,16 +19,17 @@ use crate::role::Role;
 use crate::runtime;
 use crate::transport::{Request, Response};
 
-/// How long creation may take.
+/// The total time allowed for creating a cluster.
 pub(super) const DEADLINE: Duration = Duration::from_secs(30);
-/// How long a replica has to answer.
+/// The timeout for one request to another replica during cluster creation.
 const GREETING: Duration = Duration::from_secs(2);
-/// How often another leader is asked to hand over, and a step of the creation is asked for again.
+/// The interval between retries during cluster creation, both of a failed step and of a request that another leader hand over.
 const POLL: Duration = Duration::from_millis(200);
 
 impl SigningLog {
-    /// Creates the cluster of `cluster.json`: makes its replicas the members, binds chain, rollup and attesters, and opens the log
-    /// above `floor`. Asked of one replica, while all are running; a creation that was cut short can be asked for again there.
+    /// Creates the cluster that `cluster.json` describes. Makes its replicas the members, binds the chain, rollup and attesters,
+    /// and opens the log for claims above `floor`. Call it on one replica while all replicas are running. An interrupted creation
+    /// can be repeated on the same replica.
     ///
     /// # Errors
     /// [`CreateError`].
@@ -41,11 +42,12 @@ impl SigningLog {
         Ok(())
     }
 
-    /// Makes the replicas of `cluster.json` the members, binds chain, rollup and attesters, and takes over what an earlier cluster
-    /// has signed. The log stays sealed: [`SigningLog::create_cluster`] opens it, above the file's stop line at least.
+    /// Imports the duties that a previous cluster has signed. First makes the replicas of `cluster.json` the members, and binds
+    /// the chain, rollup and attesters. The log stays sealed until [`SigningLog::create_cluster`] opens it, with a floor no lower
+    /// than the file's stop line.
     ///
     /// # Errors
-    /// [`CreateError`]; [`CreateError::Import`] before anything is written.
+    /// [`CreateError`]. If it is [`CreateError::Import`], nothing was written.
     pub async fn import_duties(
         &self,
         binding: Binding,
@@ -60,7 +62,8 @@ impl SigningLog {
         Ok(())
     }
 
-    /// Makes the replicas of `cluster.json` the members unless they are, and this one their leader.
+    /// Initializes Raft with the replicas of `cluster.json` as members, unless that is already done, and makes this replica the
+    /// leader.
     pub(super) async fn assemble(&self, deadline: Instant) -> Result<(), CreateError> {
         let started = runtime::now();
         let own = self.inner.config.replica;
@@ -77,12 +80,13 @@ impl SigningLog {
             initialised.map_err(|error| CreateError::Raft { reason: error.to_string() })?;
             tracing::info!("members initialised");
         }
-        // Also where an earlier creation was cut short: a store of before may have promised more since (safety rule R6).
+        // Also wait when an interrupted creation is resumed. The store may be an older copy that lacks votes or entries that this
+        // replica has acknowledged since (safety rule R6).
         self.require_recovered(deadline).await?;
         self.become_leader(started, deadline).await
     }
 
-    /// Walks the way in as far as the binding.
+    /// Performs the first steps of cluster creation, up to and including binding the chain, rollup and attesters.
     pub(super) async fn bind(&self, binding: Binding, deadline: Instant) -> Result<(), CreateError> {
         let own = self.inner.config.replica;
         if binding.attesters.values().any(|usage| *usage == Usage::DropIn) {
@@ -96,13 +100,14 @@ impl SigningLog {
         match phase {
             Phase::Open => Err(CreateError::Exists { replica: own }),
             Phase::Bound | Phase::Imported if bound.as_ref() == Some(&binding) => Ok(()),
-            // The guard refuses a second binding; its answer says so.
+            // If a different binding already exists, the guard rejects this command and its error explains why.
             Phase::Unbound | Phase::Bound | Phase::Imported => self.settle(GuardCommand::Bind(binding), deadline).await,
         }
     }
 
-    /// Has a step of the creation applied. A term that ends under it leaves open whether it was: then the state tells, and the step
-    /// is asked for again if it was not. Nothing else changes a log that is not open, so the state that the step makes is known.
+    /// Submits one step of cluster creation and retries until it is applied. If the term ends during the request, compares the
+    /// guard with the expected result to see whether the step was applied. The result is predictable because nothing else changes
+    /// a log that is not open yet.
     async fn settle(&self, command: GuardCommand, deadline: Instant) -> Result<(), CreateError> {
         let started = runtime::now();
         let mut made = self.inner.state.read().guard().clone();
@@ -116,19 +121,22 @@ impl SigningLog {
             if let Some(settled) = self.settled(&made) {
                 return settled;
             }
-            // It may act and get no answer, as while its disk stands still: each try leaves an entry.
+            // Pause before retrying, because each try adds a log entry. An active leader can keep failing, for example while its
+            // disk is stalled.
             runtime::sleep(POLL).await;
         }
     }
 
-    /// Whether the step that makes `made` was applied; `None` if it was not.
+    /// Returns the result of a creation step by comparing the guard with `made`, the state that the step should produce. Returns
+    /// `None` if the step was not applied.
     fn settled(&self, made: &Guard) -> Option<Result<(), CreateError>> {
         let state = self.inner.state.read();
         let guard = state.guard();
         if guard.phase() != Phase::Open {
             return (guard == made).then_some(Ok(()));
         }
-        // An open log goes on at once, by whoever leads; its binding and its floor stay.
+        // Once the log is open, any leader may change the guard immediately. Compare only the binding and the floor, which stay
+        // the same.
         let opened = made.phase() == Phase::Open && guard.binding() == made.binding() && guard.floor() == made.floor();
         Some(if opened { Ok(()) } else { Err(CreateError::Exists { replica: self.inner.config.replica }) })
     }
@@ -143,7 +151,7 @@ impl SigningLog {
         Ok(())
     }
 
-    /// Every other replica must answer, and none may hold a log: a cluster is created once.
+    /// Checks that every other replica responds and that none of them has a log. This prevents creating a cluster twice.
     async fn require_fresh_members(&self) -> Result<(), CreateError> {
         let own = self.inner.shared.me.raft_id;
         let others = self.inner.shared.members().into_iter().filter(|(id, _)| *id != own);
@@ -162,7 +170,8 @@ impl SigningLog {
         Ok(())
     }
 
-    /// Every store's Raft id becomes its own: from here on an emptied one is known by having none (safety rule R6).
+    /// Makes every initial member record its Raft id in its store. From then on, a wiped store can be recognized by its missing
+    /// id (safety rule R6).
     async fn found(&self) -> Result<(), CreateError> {
         let own = self.inner.shared.me.raft_id;
         let others = self.inner.shared.members().into_iter().filter(|(id, _)| *id != own);
@@ -173,7 +182,7 @@ impl SigningLog {
             let unreachable = |reason| CreateError::Unreachable { replica, address: address.clone(), reason };
             match answer {
                 Ok(Response::Found) => {}
-                Ok(_) => return Err(unreachable("an answer of another kind".to_owned())),
+                Ok(_) => return Err(unreachable("an unexpected response".to_owned())),
                 Err(_) if planted(Fault::CreationOfSome) => {}
                 Err(error) => return Err(unreachable(error.to_string())),
             }
@@ -181,8 +190,8 @@ impl SigningLog {
         self.inner.enlistment.found().map_err(|error| CreateError::Raft { reason: error.to_string() })
     }
 
-    /// Waits until this replica acts. If another one was elected, it is asked to hand over while the log is still sealed; once it is
-    /// open there is nothing left to lead.
+    /// Waits until this replica is the active leader, and requests a hand-over if another replica was elected. Also returns once
+    /// the log is open, because the creation is then finished.
     async fn become_leader(&self, started: Instant, deadline: Instant) -> Result<(), CreateError> {
         let mut role = self.inner.role.clone();
         let stopped = |error: String| CreateError::Raft { reason: error };
@@ -199,7 +208,7 @@ impl SigningLog {
                 return Err(CreateError::NotElected { waited_ms: runtime::elapsed_ms(started), leader });
             }
             match leader {
-                // Before the cluster exists, Raft ids are names.
+                // During cluster creation, every replica's Raft id equals its name.
                 Some(leader) if leader != self.inner.config.replica => {
                     let asked =
                         self.inner.client.call(RaftId::of_founder(leader), Lane::Heartbeat, Request::Yield, GREETING).await;
@@ -212,7 +221,7 @@ impl SigningLog {
                 }
                 Some(_) | None => {}
             }
-            // Either it changes, or it is looked at again.
+            // Check again when the role changes, or after the poll interval at the latest.
             drop(runtime::timeout(POLL, role.changed()).await);
         }
     }

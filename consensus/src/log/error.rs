@@ -1,4 +1,4 @@
-//! What opening and creating a log, claims and attempts are refused for.
+//! The errors from opening the signing log, creating a cluster, claiming duties and recording attempts.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -19,240 +19,176 @@ use crate::recovery::StartRefusal;
 use crate::rules::{RulesVersion, Supported};
 use crate::store::StoreError;
 
-/// Why a replica could not be opened.
+/// An error from opening a replica of the signing log.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Settings break their rules.
+    /// One or more settings are invalid.
     #[error("{}", faults.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
-    Config {
-        /// Every fault.
-        faults: Vec<ConfigError>,
-    },
-    /// `cluster.json` was refused.
+    Config { faults: Vec<ConfigError> },
+    /// `cluster.json` could not be read or is invalid.
     #[error(transparent)]
     ClusterFile(#[from] ClusterFileError),
     /// This replica is not in `cluster.json`.
     #[error("replica {replica} is not in cluster.json")]
-    NotInCluster {
-        /// Its id.
-        replica: ReplicaId,
-    },
+    NotInCluster { replica: ReplicaId },
     /// `cert.pem` is not the certificate that `cluster.json` names for this replica.
     #[error("cert.pem of replica {replica} has fingerprint {found}, cluster.json says {expected}")]
     OtherCertificate {
-        /// Its id.
         replica: ReplicaId,
-        /// SHA-256 of `cert.pem`.
+        /// The SHA-256 fingerprint of `cert.pem`.
         found: String,
-        /// What `cluster.json` says.
         expected: String,
     },
     /// The data directory is in use or cannot be used.
     #[error(transparent)]
     Directory(#[from] DirectoryError),
-    /// The store is of another replica, or cannot be opened.
+    /// The store belongs to another replica or cannot be opened.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The store is damaged.
     #[error(
-        "the store of replica {replica} is damaged. Lay it aside (`ollin cluster discard --data-directory DIRECTORY --confirm \
+        "the store of replica {replica} is damaged. Discard it (`ollin cluster discard --data-directory DIRECTORY --confirm \
          {replica}`), start the replica, and bring it back as a new member (`ollin cluster heal {replica}`)"
     )]
     Damaged {
-        /// Whose it is.
         replica: ReplicaId,
-        /// Where.
         #[source]
         source: StoreError,
     },
-    /// Certificates or key cannot be used.
+    /// The TLS certificates or the private key cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The store is not the one that this replica left.
+    /// The store is not the one that this replica last used, for example because it was rolled back or copied.
     #[error(transparent)]
     Start(#[from] StartRefusal),
     /// The directory for the local anchor cannot be used.
     #[error("cannot use the anchor directory {directory}")]
     Anchor {
-        /// The directory.
         directory: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// It would outlive the machine's memory, and prove what is not so after a restore.
+    /// The anchor directory is on a disk instead of in memory. A restore from backup would bring back an old anchor, which would
+    /// make a rolled-back store look current.
     #[error(
         "the anchor directory {directory} is on a disk, expected a memory-backed file system (tmpfs, such as /run or /dev/shm)"
     )]
-    AnchorOnDisk {
-        /// The directory.
-        directory: PathBuf,
-    },
-    /// Another process acts under this replica's id.
+    AnchorOnDisk { directory: PathBuf },
+    /// Another process is already running under this replica's id.
     #[error(
-        "another process with replica id {replica} is alive at {address}, and a replica runs once. Leave it to that one, or stop that one \
-         there (`systemctl stop ollin`, `docker compose stop`) and start this one again; without that one's data directory it comes back as \
+        "another process with replica id {replica} is alive at {address}, but a replica may run only once. Keep that process, or stop that one \
+         there (`systemctl stop ollin`, `docker compose stop`) and start this one again. Without that process's data directory, this one must rejoin as \
          a new member: `ollin cluster heal {replica}`"
     )]
-    DuplicateReplica {
-        /// The id.
-        replica: ReplicaId,
-        /// Where it answers.
-        address: String,
-    },
-    /// The log could not be asked to let this store take its Raft id. The next start asks again.
+    DuplicateReplica { replica: ReplicaId, address: String },
+    /// No leader could be reached to record that this store takes its reserved Raft id. The next start retries.
     #[error(
-        "replica {replica} was added as {id}, but no leader could be asked for it: {reason}. Start it again when a leader is known"
+        "replica {replica} was added as {id}, but no leader could be reached to confirm the id: {reason}. Start it again when a leader is known"
     )]
-    NotEnlisted {
-        /// Its name.
-        replica: ReplicaId,
-        /// The id.
-        id: RaftId,
-        /// What happened.
-        reason: String,
-    },
-    /// The store's rules are of a version that this program does not support.
+    NotEnlisted { replica: ReplicaId, id: RaftId, reason: String },
+    /// The store uses a rules version that this binary does not support.
     #[error("the log is under version {version} of the rules, this program supports {supported}: start one that supports it")]
-    Rules {
-        /// The version.
-        version: RulesVersion,
-        /// What is supported.
-        supported: Supported,
-    },
-    /// A committed entry of the own log cannot be applied.
+    Rules { version: RulesVersion, supported: Supported },
+    /// A committed entry in this replica's log cannot be applied.
     #[error("the log cannot be applied: {reason}")]
-    Apply {
-        /// Why, and what to do.
-        reason: String,
-    },
-    /// The listening address cannot be taken.
+    Apply { reason: String },
+    /// The listening address cannot be bound.
     #[error("cannot listen on {address}")]
     Listen {
-        /// The address.
         address: SocketAddr,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// Raft could not be started over the store.
+    /// Raft could not be started on the store.
     #[error("raft cannot start: {reason}")]
-    Raft {
-        /// What it says.
-        reason: String,
-    },
+    Raft { reason: String },
 }
 
 impl OpenError {
-    /// Says of a damaged store whose it is, and what heals it.
+    /// Converts a store error that indicates damage into `Damaged`, whose message names `replica` and explains how to heal it.
+    /// Returns other errors unchanged.
     pub(super) fn of(self, replica: ReplicaId) -> Self {
         let Self::Store(source) = self else { return self };
         if source.is_damage() { Self::Damaged { replica, source } } else { Self::Store(source) }
     }
 }
 
-/// Why a claim did not return verdicts.
+/// An error from a claim that returned no verdicts.
 pub type ClaimError = LogError<ClaimRejection>;
 
-/// Why no duty of a claim was judged.
+/// The reason why a claim was rejected as a whole, without a verdict for any of its duties.
 #[derive(Debug, thiserror::Error)]
 pub enum ClaimRejection {
-    /// Nothing was logged: the request contradicts itself.
+    /// The request is malformed. Nothing was written to the log.
     #[error(transparent)]
     Invalid(#[from] InvalidClaim),
-    /// Nothing was logged: the slot lies too far ahead, or no horizon was set yet.
+    /// The slot is beyond the horizon, or no horizon is set. Nothing was written to the log.
     #[error("slot {slot} is beyond the horizon {}", horizon.map_or_else(|| "(not set)".to_owned(), |slot| slot.to_string()))]
     TooEarly {
-        /// The slot that was asked for.
         slot: Slot,
-        /// The latest admissible one: see [`crate::SigningLog::set_slot_horizon`].
+        /// The latest slot for which claims are accepted. See [`crate::SigningLog::set_slot_horizon`].
         horizon: Option<Slot>,
     },
-    /// The guard refused the command whole; nothing was bound.
+    /// The guard rejected the whole command, and no duty was bound.
     #[error(transparent)]
     Guard(#[from] CommandRejection),
 }
 
-/// A claim that contradicts itself.
+/// The reason why a claim request is malformed.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidClaim {
-    /// No request, or one without duties.
+    /// The claim has no requests, or a request has no duties.
     #[error("a claim without duties")]
     Empty,
-    /// A hash is claimed for official nodes only: our own engines show what they sign.
-    #[error("an opaque payload for the cluster's own engines")]
+    /// The payload is only a message hash. Only official nodes may claim a hash, and native claims must include the full payload.
+    #[error("a native claim needs the full payload, not only a message hash")]
     Opaque,
-    /// The payload holds what the protocol cannot carry.
+    /// The payload contains a value that the Aztec protocol cannot encode.
     #[error(transparent)]
     Payload(#[from] PayloadError),
-    /// The payload is of another slot or kind than the duty.
+    /// The payload's slot or kind differs from the duty's.
     #[error("{duty} cannot be claimed with a payload for {kind} in slot {slot}")]
-    Mismatch {
-        /// The duty.
-        duty: Duty,
-        /// The payload's kind.
-        kind: DutyKind,
-        /// The payload's slot.
-        slot: Slot,
-    },
-    /// Several attesters for a payload that only one can sign.
+    Mismatch { duty: Duty, kind: DutyKind, slot: Slot },
+    /// The request lists several attesters for a payload that only one attester can sign.
     #[error("{count} attesters for a {kind}, expected one")]
-    ManyAttesters {
-        /// How many.
-        count: usize,
-        /// The payload's kind.
-        kind: DutyKind,
-    },
+    ManyAttesters { count: usize, kind: DutyKind },
     /// The command would be too large for the log.
     #[error("a command of {bytes} bytes, expected at most {limit}")]
-    TooLarge {
-        /// Its size.
-        bytes: usize,
-        /// The limit.
-        limit: usize,
-    },
+    TooLarge { bytes: usize, limit: usize },
 }
 
-/// Why an attempt was not granted.
+/// An error from requesting the grant to send an L1 transaction.
 pub type AttemptError = LogError<SendRefusal>;
 
-/// Why an attempt may not be sent.
+/// The reason why an L1 transaction attempt may not be sent.
 #[derive(Debug, thiserror::Error)]
 pub enum SendRefusal {
-    /// It breaks a rule of the ledger; nothing was recorded.
+    /// The attempt breaks a rule of the attempt ledger and was not recorded.
     #[error(transparent)]
     Ledger(#[from] AttemptRefusal),
-    /// No such attempt is recorded at a nonce that is still open.
+    /// The attempt is not recorded, or its nonce is already spent.
     #[error("attempt {number} at nonce {nonce} is not recorded or no longer open")]
-    NotOpen {
-        /// The nonce.
-        nonce: u64,
-        /// The attempt's number.
-        number: u32,
-    },
-    /// The bundle's payload was dropped already: its slot is final.
+    NotOpen { nonce: u64, number: u32 },
+    /// The bundle's payload was already dropped from the log, because its slot is final.
     #[error("the payload of {duty} is gone")]
-    PayloadGone {
-        /// The bundle's duty.
-        duty: Duty,
-    },
+    PayloadGone { duty: Duty },
 }
 
-/// Why an operator's word was not taken that a replica is down.
+/// The reason why a replica refused an operator's request to stop waiting for another replica.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProceedError {
-    /// There is no need for it.
-    #[error("replica {replica} takes part: it waits for nobody")]
+    /// This replica has finished recovery and is not waiting for any replica.
+    #[error("replica {replica} has finished recovery: it waits for nobody")]
     NotRecovering {
-        /// The replica that was asked.
+        /// The replica that received the request.
         replica: ReplicaId,
     },
-    /// That one has answered, or is no voter.
+    /// This replica is not waiting for the named replica, which has already responded or is not a voter.
     #[error("this replica does not wait for replica {replica}; it waits for {}", names(missing))]
     NotMissing {
-        /// Whom it was to go on without.
+        /// The replica that the operator declared down.
         replica: ReplicaId,
-        /// Whom it waits for.
+        /// The replicas that this replica is still waiting for.
         missing: Vec<ReplicaId>,
     },
 }
@@ -264,52 +200,39 @@ fn names(missing: &[ReplicaId]) -> String {
     missing.iter().map(|replica| format!("replica {replica}")).collect::<Vec<_>>().join(", ")
 }
 
-/// Why a cluster was not created.
+/// An error from creating a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum CreateError {
-    /// It exists: this replica or another one holds its log.
+    /// The cluster already exists, because this replica or another replica has its log.
     #[error("the cluster exists already: replica {replica} holds its log")]
-    Exists {
-        /// Who holds it.
-        replica: ReplicaId,
-    },
-    /// Every replica must be running: one that does not answer may hold the log of an existing cluster.
+    Exists { replica: ReplicaId },
+    /// A replica did not respond. All replicas must be running, because an unreachable replica may hold the log of an existing
+    /// cluster.
     #[error("replica {replica} at {address} does not answer: {reason}")]
-    Unreachable {
-        /// Which.
-        replica: ReplicaId,
-        /// Where it should listen.
-        address: String,
-        /// What happened.
-        reason: String,
-    },
-    /// This process does not know yet whether it has forgotten something.
+    Unreachable { replica: ReplicaId, address: String, reason: String },
+    /// This replica is still recovering, so it does not know yet whether its store has lost data.
     #[error("this replica is recovering: it waits for the answer of {}", names(missing))]
     Recovering {
-        /// Who has not answered since it started.
+        /// The replicas that have not responded since this process started.
         missing: Vec<ReplicaId>,
     },
-    /// The members could not agree on this replica as leader in time. Creation can be asked for again here.
-    #[error("not elected within {waited_ms} ms, and {}: the creation is half done. Give the command again here", who_leads(*leader))]
+    /// This replica was not elected leader in time. The creation can be repeated on this replica.
+    #[error("not elected within {waited_ms} ms, and {}: the creation is half done. Run the command again on this replica", who_leads(*leader))]
     NotElected {
-        /// How long it waited.
         waited_ms: u64,
-        /// Who leads, as far as this replica knows.
+        /// The current leader, if this replica knows of one.
         leader: Option<ReplicaId>,
     },
-    /// The file with an earlier cluster's duties was refused; nothing was written.
+    /// The interchange file with a previous cluster's duties was refused. Nothing was written.
     #[error(transparent)]
     Import(#[from] ImportRefusal),
-    /// The log is not ready for official nodes; nothing was bound.
+    /// The log is not ready for official nodes. Nothing was bound.
     #[error(transparent)]
     DropIn(#[from] DropInRefusal),
-    /// The first commands failed.
+    /// A set-up command (bind, import or open) failed.
     #[error(transparent)]
     Command(#[from] CommandError),
-    /// Raft refused the membership.
-    #[error("the creation may be half done: {reason}. Give the command again here")]
-    Raft {
-        /// What it says.
-        reason: String,
-    },
+    /// Raft could not be initialized with the members, or failed during the creation.
+    #[error("the creation may be half done: {reason}. Run the command again on this replica")]
+    Raft { reason: String },
 }

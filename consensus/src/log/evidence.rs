@@ -1,4 +1,5 @@
-//! Signatures of our attesters that are not ours: the attester is frozen until an operator has answered (safety rule R10).
+//! The reporting of foreign signatures, which were made with an attester's key outside this cluster. A report freezes the
+//! attester until an operator unfreezes it (safety rule R10).
 
 use std::time::{Duration, Instant};
 
@@ -13,19 +14,20 @@ use crate::runtime;
 use crate::seen_signature::{NotReportable, SeenSignature};
 use crate::transport::{Request, Response};
 
-/// How long the log may take to take evidence in.
+/// The timeout for committing and applying a report of a foreign signature.
 const DEADLINE: Duration = Duration::from_secs(5);
-/// How long the leader has to answer.
+/// The timeout for the leader's response to a forwarded report.
 const PASSED_ON: Duration = Duration::from_secs(8);
 
 impl SigningLog {
-    /// Why a signature proves nothing about a second holder of a key, as far as this replica has applied the log: it is ours, or
-    /// older than the cluster's memory. `None` if it is foreign, or this replica is behind.
+    /// Returns the reason why a signature is not evidence that the key is used elsewhere, according to this replica's applied
+    /// state. For example, the signature is ours or is older than the log's records. Returns `None` if the signature is foreign,
+    /// or only appears so because this replica lags.
     pub fn no_evidence(&self, evidence: &Evidence) -> Option<CommandRejection> {
         self.inner.state.read().guard().no_evidence(evidence)
     }
 
-    /// Turns a signature that was heard by gossip into a report for [`Self::report_signature`].
+    /// Verifies a signature that was received by gossip and turns it into a report for [`Self::report_signature`].
     ///
     /// # Errors
     /// [`NotReportable`].
@@ -33,11 +35,11 @@ impl SigningLog {
         SeenSignature::heard(self.rules(), duty, root, signature)
     }
 
-    /// Has the log take a foreign signature as evidence, which freezes its attester. Any replica may be asked: one that does not lead
-    /// passes it on to the leader, which compares it with its own state first. The guard decides once more when it is applied.
+    /// Records a foreign signature in the log, which freezes its attester. A follower forwards the report to the leader. The
+    /// leader checks it against its own state, and the guard checks it again when the entry is applied.
     ///
     /// # Errors
-    /// [`LogError::Refused`] if it is no evidence; with every other error it is to be reported again.
+    /// [`LogError::Refused`] if the signature is not evidence of a foreign signer. After any other error, report it again.
     pub async fn report_signature(&self, seen: SeenSignature) -> Result<(), CommandError> {
         match self.take_evidence(seen).await {
             Err(LogError::NotLeader { .. }) => {}
@@ -47,7 +49,8 @@ impl SigningLog {
         self.pass_on(Request::Evidence(seen), PASSED_ON, read, None).await
     }
 
-    /// Compares a report with this replica's state, and puts it into the log if it leads.
+    /// Checks a report of a foreign signature against this replica's state, and submits it to the log if this replica is the
+    /// leader.
     pub(super) async fn take_evidence(&self, seen: SeenSignature) -> Result<(), CommandError> {
         if let Some(rejection) = self.no_evidence(seen.evidence()) {
             return Err(rejection.into());
@@ -56,11 +59,13 @@ impl SigningLog {
         self.command(GuardCommand::Foreign { duty, root, seen }, runtime::now() + DEADLINE).await
     }
 
-    /// An operator's answer to the evidence that froze an attester: it signs again above `floor`, and at or below it is granted
-    /// nothing more, not even what is bound. `last_seen` is the slot of the last signature elsewhere that the operator knows of.
+    /// Unfreezes an attester at an operator's request. The attester signs again above `floor`. At or below `floor` it gets no
+    /// more grants, not even for duties that are already bound. `last_seen` is the slot of the latest foreign signature that the
+    /// operator knows of.
     ///
     /// # Errors
-    /// [`CommandError`]; the guard rejects an attester that is not frozen or has signed elsewhere since, and a reason of no or too many bytes.
+    /// [`CommandError`]. The guard rejects the request if the attester is not frozen, if it has a foreign signature after
+    /// `last_seen`, or if `reason` is empty or too long.
     pub async fn unfreeze(
         &self,
         attester: Address,

@@ -1,4 +1,4 @@
-//! The latest slot for which claims are admitted, and how fresh that knowledge is (safety rule R7).
+//! The horizon, which is the latest slot for which claims are accepted, and the time at which it was last set (safety rule R7).
 
 use std::time::{Duration, Instant};
 
@@ -6,16 +6,19 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use parking_lot::{Mutex, RwLock};
 
-/// A horizon that was set longer ago says nothing of the present.
+/// The maximum age of a horizon that may be used to close slots. An older horizon may no longer reflect the current slot.
 const FRESH: Duration = Duration::from_secs(5);
-/// So many slots may lie between what two replicas take for the latest one.
+/// The maximum number of slots by which another replica's latest slot may exceed this replica's horizon. Beyond that, this
+/// replica does not close slots.
 const APART: u64 = 2;
 
-/// Set on every tick by whoever reads the clock; read by claims and closings. A lock is held for one read or write.
+/// The latest slot for which claims are accepted. The clock task sets it on every tick, and it is read to accept claims and to
+/// close slots. Each lock is held only for a single read or write.
 #[derive(Debug, Default)]
 pub(super) struct Horizon {
     set: RwLock<Option<(Slot, Instant)>>,
-    /// The first claim just beyond the horizon that nobody was told of yet, and when it came.
+    /// The slot and arrival time of the first unreported claim that was one slot beyond the horizon. Such a claim suggests that
+    /// clocks disagree.
     early: Mutex<Option<(Slot, Instant)>>,
 }
 
@@ -36,14 +39,16 @@ impl Horizon {
         self.early.lock().take()
     }
 
-    /// The latest admissible slot, as it was last set.
+    /// Returns the latest slot for which claims are accepted, however long ago it was set.
     pub(super) fn latest(&self) -> Option<Slot> {
         self.set.read().map(|(latest, _)| latest)
     }
 
-    /// The slot up to which everything must be closed that may have begun: the latest admissible one, the highest that anything is bound
-    /// in, or `begun`, which another replica knows; with a slot's margin for clocks. `None` while the horizon is not known, or old, or far
-    /// behind `begun`: one of the two replicas is wrong then, and what is closed is closed for good.
+    /// Returns the last slot to close so that every slot that may have begun is covered. It is the maximum of the horizon,
+    /// `highest_bound` and `begun` (the latest slot known to any replica), plus one slot for clock skew.
+    ///
+    /// Returns `None` if the horizon is unset, stale or far behind `begun`. In the last case one of two replicas has the wrong
+    /// time, and closing slots cannot be undone.
     pub(super) fn closing(&self, highest_bound: Option<Slot>, begun: Slot, now: Instant) -> Option<Slot> {
         let (latest, at) = (*self.set.read())?;
         let is_fresh = now.saturating_duration_since(at) <= FRESH || planted(Fault::ClosesByOldClock);

@@ -1,4 +1,5 @@
-//! Changing the members, one change at a time; decided by [`crate::membership::rule`], carried out by joint consensus.
+//! The execution of membership changes. [`crate::membership::rule`] plans each change, and this module carries the changes out
+//! one at a time by joint consensus.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -23,23 +24,24 @@ use crate::rules::Supported;
 use crate::transport::{Answered, CallError, Order, Refused, Request, Response};
 use crate::{failpoint, runtime, submission};
 
-/// How long one change may take: two entries and their quorums.
+/// The timeout for one membership change, which commits up to two log entries.
 const DEADLINE: Duration = Duration::from_secs(15);
-/// How long this replica may take to apply what the leader has.
+/// The maximum time to wait for this replica to apply a membership change that the leader has committed.
 const APPLIED: Duration = Duration::from_secs(2);
-/// How long the leader has to answer an order that was passed on to it.
+/// The timeout for the leader's response to a forwarded membership request.
 const PASSED_ON: Duration = Duration::from_secs(20);
-/// How long a member has to say that it runs, over a new connection: three round trips, which may be 160 ms each.
+/// The timeout for probing whether a member is running. It allows for a new connection, which takes three round trips of up to
+/// 160 ms each.
 const GREETING: Duration = Duration::from_secs(1);
-/// How often a leader looks for a joint change that the leader before it has left.
+/// The interval at which the leader checks for a joint membership change that the previous leader left unfinished.
 const LOOK: Duration = Duration::from_secs(1);
 
 impl SigningLog {
-    /// Changes the members. Any replica may be asked: one that does not lead passes the order on to the leader. Returns once the change
-    /// is committed; a new learner is not caught up then.
+    /// Changes the cluster's membership. A follower forwards the request to the leader. Returns once the change is committed,
+    /// without waiting for a new learner to catch up.
     ///
     /// # Errors
-    /// [`MemberError`]. After [`LogError::Unknown`] the change may have been made: look at the members before asking again.
+    /// [`MemberError`]. After [`LogError::Unknown`] the change may have been made, so check the membership before retrying.
     pub async fn change_members(&self, order: MemberOrder) -> Result<MemberChanged, MemberError> {
         match self.queue(|answer| Order::Members { order: order.clone(), answer }, MemberRefusal::UnderWay).await {
             Err(LogError::NotLeader { .. }) => {}
@@ -56,18 +58,21 @@ impl SigningLog {
         Ok(changed)
     }
 
-    /// So that whoever asked here sees what was done (safety rule R3). One that lags says so by itself.
+    /// Waits briefly until this replica has applied `index`, so that the caller sees its own change here (safety rule R3). A
+    /// timeout is ignored, because a lagging replica shows its lag in its status.
     async fn wait_until_applied(&self, index: u64) {
         let mut applied = self.applied();
         drop(runtime::timeout(APPLIED, applied.wait_for(|applied| *applied >= index)).await);
     }
 
-    /// Serves orders, one after the other, and finishes what an earlier leader has left; until the log stops.
+    /// Handles the queued requests for the leader one at a time, until the log stops. Also finishes any joint membership change
+    /// that a previous leader left.
     pub(super) async fn serve_orders(&self, mut orders: mpsc::Receiver<Order>) {
         let stop = self.inner.stop.clone();
         let mut looked = runtime::now();
         loop {
-            // Orders that are given again and again must not keep it from what they wait for.
+            // Check by elapsed time rather than only when idle. Otherwise a stream of retried requests could delay the very
+            // change that they are waiting for.
             if runtime::elapsed(looked) >= LOOK {
                 self.finish_joint().await;
                 looked = runtime::now();
@@ -76,7 +81,7 @@ impl SigningLog {
                 biased;
                 () = stop.cancelled() => return,
                 order = orders.recv() => match order {
-                    // Whoever asked may have gone; the outcome is in the log.
+                    // A failed send is ignored. The caller may have gone away, and the outcome is in the log.
                     Some(Order::Enlist { id, token, rules, answer }) => drop(answer.send(self.enlist((id, token), rules).await)),
                     Some(Order::Upgrade { answer }) => drop(answer.send(self.raise_rules().await)),
                     Some(Order::Evidence { seen, answer }) => drop(answer.send(self.take_evidence(seen).await)),
@@ -98,7 +103,8 @@ impl SigningLog {
         }
     }
 
-    /// Who does not support the rules in force would stop at once, and might count as a voter until it is noticed (safety rule R13).
+    /// Lets a new store take its reserved Raft id, if its binary supports the current rules version. A replica without that
+    /// support would halt immediately, yet might count as a voter until somebody notices (safety rule R13).
     async fn enlist(&self, (id, token): (RaftId, EnlistToken), rules: Supported) -> Result<(), LogError<EnlistRefusal>> {
         let started = runtime::now();
         if self.inner.role.borrow().active_term().is_none() {
@@ -158,7 +164,8 @@ impl SigningLog {
                 return Ok(MemberChanged { replica, raft_id, index, voters, already: true, warnings });
             }
         };
-        // Decided on this membership: if another one came between, nothing is changed.
+        // The plan is valid only for the membership that it was made from. The precondition makes Raft refuse it if the
+        // membership has changed since.
         let request = ChangeMembershipRequest::new(ChangeMembers::Batch(change), keep);
         let request = request.with_preconditions([Precondition::LastMembershipLogId { last_membership_log_id: set_by }]);
         let index = self.change(request, deadline).await?;
@@ -169,7 +176,7 @@ impl SigningLog {
         Ok(MemberChanged { replica, raft_id, index, voters, already: false, warnings })
     }
 
-    /// Has Raft make a change, in one or two steps, and returns the index of the last one.
+    /// Submits a membership change to Raft, which commits it in one or two log entries. Returns the index of the last entry.
     async fn change(&self, request: ChangeMembershipRequest<Raft>, deadline: Instant) -> Result<u64, MemberError> {
         let started = runtime::now();
         let changed = self.inner.raft.change_membership_with_payload(request);
@@ -184,17 +191,19 @@ impl SigningLog {
         Err(match error {
             ClientWriteError::PreconditionFailed(_)
             | ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => MemberRefusal::UnderWay.into(),
-            // The first of two steps may have been made: whoever leads next finishes it.
+            // The outcome is unknown, because the joint configuration may already be in the log. The next leader then finishes
+            // the change.
             ClientWriteError::ForwardToLeader(_)
             | ClientWriteError::ChangeMembershipError(_)
             | ClientWriteError::LogEntryDiscarded(_) => {
-                tracing::warn!(%error, "a change of the members did not end");
+                tracing::warn!(%error, "a change of the members did not complete");
                 LogError::unknown(started)
             }
         })
     }
 
-    /// A leader that finds a joint membership, left by the one before it, finishes it. Its removed voters stay as learners.
+    /// Finishes a joint membership change that the previous leader left, if this replica is the active leader. The voters that
+    /// the change removes stay as learners.
     async fn finish_joint(&self) {
         let (situation, set_by) = self.situation();
         let acts = self.inner.role.borrow().active_term().is_some();
@@ -212,7 +221,7 @@ impl SigningLog {
         }
     }
 
-    /// A leader that the change it has finished leaves without a vote hands over.
+    /// Hands over leadership if this replica is no longer a voter after the membership change that it has just finished.
     async fn leave_to_a_voter(&self) {
         let own = self.inner.shared.me.raft_id;
         let is_voter = self.inner.raft.metrics().borrow_watched().membership_config.voter_ids().any(|id| id == own);
@@ -220,11 +229,12 @@ impl SigningLog {
             && let Some(successor) = self.leadership().best_successor()
             && let Err(error) = self.leadership().hand_over(successor).await
         {
-            tracing::warn!(%error, "this replica has no vote any more, and leads on");
+            tracing::warn!(%error, "this replica is no longer a voter, but could not hand over leadership");
         }
     }
 
-    /// What this replica knows as leader, and the entry that set the membership.
+    /// Collects the leader's view of the members for planning a membership change. Also returns the id of the log entry that set
+    /// the current membership.
     pub(super) fn situation(&self) -> (Situation, Option<LogId>) {
         let inner = &self.inner;
         let metrics = inner.raft.metrics().borrow_watched().clone();
@@ -255,8 +265,9 @@ impl SigningLog {
         (situation, set_by)
     }
 
-    /// Who answers now: at the address of a replica that is to come back, whose silence alone does not say what runs there, and before a
-    /// change of the voters at all addresses.
+    /// Probes the members that matter for a membership request, and returns the status of each member that responds. A change of
+    /// voters probes all other members. A `Renew` request probes the replica to be healed, because its silence alone does not
+    /// show whether a process is running at its address.
     pub(super) async fn answers_of(&self, order: &MemberOrder) -> BTreeMap<RaftId, Answering> {
         let is_to_return = |member: &Member| matches!(order, MemberOrder::Renew { replica } if member.name == *replica);
         let is_asked = |member: &Member| order.changes_voters() || is_to_return(member);
@@ -279,7 +290,8 @@ impl SigningLog {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Who answers at the old and at the new address of a member that is to move.
+    /// Probes the old and the new address of a member that is being moved. Returns the boot nonce of the process that responds at
+    /// each address.
     async fn occupants(&self, order: &MemberOrder) -> BTreeMap<String, u64> {
         let MemberOrder::Move { replica, address } = order else { return BTreeMap::new() };
         let newest = self.inner.shared.members().into_iter().rfind(|(_, member)| member.name == *replica);

@@ -1,4 +1,4 @@
-//! Orders that any replica takes and only the leader carries out.
+//! The queueing and forwarding of requests that any replica accepts but only the leader executes.
 
 use std::time::Duration;
 
@@ -11,14 +11,16 @@ use crate::runtime;
 use crate::transport::{CallError, Order, OrderAnswer, Refused, Request, Response};
 
 impl SigningLog {
-    /// Queues an order behind those of other replicas. `busy` is the refusal where too many wait.
+    /// Queues a request on this replica, behind any forwarded requests, and waits for the result. Returns the refusal `busy` if
+    /// the queue is full.
     pub(super) async fn queue<T, R>(&self, order: impl FnOnce(OrderAnswer<T, R>) -> Order, busy: R) -> Result<T, LogError<R>> {
         let (started, (answer, answered)) = (runtime::now(), oneshot::channel());
         self.inner.orders.try_send(order(answer)).map_err(|_| busy)?;
         answered.await.unwrap_or_else(|_| Err(LogError::unknown(started)))
     }
 
-    /// Passes an order on to the leader. `as_witness` is the refusal where this replica may not give it.
+    /// Forwards a request to the leader and decodes the response with `read`. `as_witness` is the refusal to return if the leader
+    /// does not permit the request because this replica is a witness.
     pub(super) async fn pass_on<T, R>(
         &self,
         request: Request,

@@ -1,4 +1,5 @@
-//! The way from a start to taking part: the roll call, and what is owed after it.
+//! The recovery of a replica after it starts. It runs the roll call, joins Raft, and catches up with the entries that the other
+//! replicas reported.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,14 +20,14 @@ use crate::runtime;
 use crate::store::{Database, Progress, SharedState, StateMachine, SyncQueue};
 use crate::transport::{Client, Request, Response, Shared};
 
-/// How long one replica has to answer.
+/// The timeout for one replica's response to the roll call.
 const WAIT: Duration = Duration::from_millis(500);
-/// How often those are asked again that have not answered.
+/// The pause between two rounds of the roll call while responses are missing.
 const POLL: Duration = Duration::from_millis(100);
-/// How often the log says whom it waits for.
+/// The interval between log messages that list the replicas that recovery is waiting for.
 const SAY: Duration = Duration::from_secs(10);
 
-/// The way to recovery, and what it needs.
+/// The task that takes a newly started process through recovery, with the handles that it needs.
 pub(super) struct Recovering {
     pub(super) recovery: Recovery,
     pub(super) raft: openraft::Raft<Raft, StateMachine>,
@@ -36,17 +37,18 @@ pub(super) struct Recovering {
     pub(super) progress: Progress,
     /// The membership that the store holds.
     pub(super) membership: StoredMembership,
-    /// The processes that it names.
+    /// The boot nonces of the processes that have used this store.
     pub(super) descent: Descent,
-    /// Whether it has its Raft id.
+    /// The handle that tracks whether this store has taken its Raft id.
     pub(super) enlistment: Enlistment,
-    /// The store, and the way to its next sync.
+    /// The store, and the queue used to wait for its next sync to disk.
     pub(super) store: (Arc<Database>, SyncQueue),
     pub(super) stop: CancellationToken,
 }
 
 impl Recovering {
-    /// Calls the roll, takes part under what it concluded, and waits for the closing if one is demanded.
+    /// Runs the roll call and joins Raft under the conditions that follow from it. If this replica demands that slots are closed,
+    /// waits until they are. Returns early on shutdown.
     pub(super) async fn recover(mut self) {
         let stop = self.stop.clone();
         tokio::select! {
@@ -60,7 +62,8 @@ impl Recovering {
         if self.shared.halt.is_halted() {
             return;
         }
-        // A replica that applies nothing any more may have named a demand since the start that was settled long ago.
+        // Drop the demands to close slots that the stored state has already satisfied. A replica that no longer applies entries
+        // may have been advertising such a demand since it started.
         if let Err(error) = self.recovery.settle(self.state.read().settled()) {
             return self.shared.halt.over_anchor(&error);
         }
@@ -79,8 +82,8 @@ impl Recovering {
         }
     }
 
-    /// Calls the roll, and then tells those that answered that it takes part: a process that stood still under this Raft id meanwhile
-    /// is heard by none of them any more, and by no quorum without them (safety rule R8).
+    /// Runs the roll call, and then announces to the replicas that responded that this process is joining. They then refuse any
+    /// paused process with the same Raft id, which cannot form a quorum without them (safety rule R8).
     async fn call_and_announce(&mut self) -> Result<Terms, String> {
         let terms = self.call(|| Request::RollCall).await.map_err(|refusal| refusal.to_string())?;
         self.name_in_store().await?;
@@ -90,7 +93,8 @@ impl Recovering {
         self.call(|| Request::TakePart).await.map_err(|refusal| refusal.to_string())
     }
 
-    /// Before anybody hears that it takes part: whoever starts without that knowledge on its disk has another one.
+    /// Durably records this process's boot nonce in the store. This must happen before the process announces itself, so that a
+    /// store without the nonce can later be recognized as an older copy.
     async fn name_in_store(&mut self) -> Result<(), String> {
         self.descent.pass_to(self.shared.me.boot);
         let (database, sync) = &self.store;
@@ -98,7 +102,8 @@ impl Recovering {
         sync.barrier().await.map_err(|error| error.to_string())
     }
 
-    /// Asks until enough have answered; while some have not, for as long as something may be on its way to them.
+    /// Sends `request` to the other members repeatedly until enough of them have responded. If some have still not responded,
+    /// continues for `LINGER`, because messages to them may still be in flight.
     async fn call(&self, request: fn() -> Request) -> Result<Terms, StartRefusal> {
         let mut answers = BTreeMap::new();
         let mut excused = self.recovery.excused().subscribe();
@@ -107,7 +112,7 @@ impl Recovering {
         loop {
             let refusals = self.ask(request, &mut answers).await;
             if self.shared.halt.is_halted() {
-                // It has been refused meanwhile.
+                // The replica was refused and halted during the requests, so recovery must not continue.
                 return std::future::pending().await;
             }
             let excuses = excused.borrow_and_update().clone();
@@ -116,8 +121,8 @@ impl Recovering {
             let call = RollCall { own, name, promise: &promise, descent, membership, answers: &answers, excused: &excuses };
             match call.conclude() {
                 Standing::Refused(refusal) => return Err(refusal),
-                // A store that was never used, among others with a log: whether it may take the id is found out elsewhere. It may have
-                // been mounted by mistake.
+                // This store was never used, but other replicas have a log, so keep waiting. The admission task decides whether
+                // the store may take a Raft id. An empty volume may have been mounted by mistake.
                 Standing::Ready(_) if !self.enlistment.is_done() && answers.values().any(|answer| !answer.promise.is_empty()) => {
                 }
                 Standing::Ready(terms) => {
@@ -147,7 +152,8 @@ impl Recovering {
         }
     }
 
-    /// Gives why some did not answer: one whose place another one has taken never will.
+    /// Sends `request` to every other known member and adds the responses to `answers`. Returns the errors of the failed requests
+    /// for logging, because some are permanent, as when another process has replaced this one.
     async fn ask(&self, request: fn() -> Request, answers: &mut BTreeMap<RaftId, Seen>) -> Vec<String> {
         let own = self.shared.me.raft_id;
         let known = answers.values().map(|answer: &Seen| &answer.membership).chain([&self.membership]);
@@ -157,7 +163,7 @@ impl Recovering {
         let asked = listed.into_iter().filter(|(id, _)| *id != own).map(|(id, name)| async move {
             match self.client.call(id, Lane::Heartbeat, request(), WAIT).await {
                 Ok(Response::RollCall(answer)) => Ok((id, answer)),
-                Ok(_) => Err(format!("replica {name} answers something else")),
+                Ok(_) => Err(format!("replica {name} sent an unexpected response")),
                 Err(error) => Err(error.to_string()),
             }
         });
@@ -176,9 +182,10 @@ impl Recovering {
         let Terms { term, awaited, doubtful, unheard } = terms;
         let recovery = &self.recovery;
         recovery.raise_vote(&self.raft, *term).await?;
-        // Before it votes: a vote for a shorter log could not be taken back.
+        // Set the log position to catch up to before this replica can vote. A vote for a candidate with a shorter log could not
+        // be taken back.
         recovery.set_target(terms.ahead_of(recovery.promise().place()).into_values().max());
-        // Who has answered all the same is not down.
+        // A replica that has responded is not down, even if an operator declared it so.
         recovery.excused().send_modify(|excused| excused.retain(|id| unheard.contains(id)));
         if *doubtful {
             self.recovery.doubt(self.shared.me.incarnation());
@@ -186,11 +193,11 @@ impl Recovering {
                 term,
                 ?awaited,
                 ?unheard,
-                "this replica takes part, and demands that the slots that have begun are closed"
+                "this replica has rejoined, and demands that the slots that have begun are closed"
             );
         } else {
             recovery.become_whole().map_err(|error| error.to_string())?;
-            tracing::info!(term, ?awaited, "this replica takes part: all other voters were heard");
+            tracing::info!(term, ?awaited, "this replica has rejoined: all other voters answered the roll call");
         }
         let gave_up = !planted(Fault::CampaignWhileBehind) && self.catch_up(terms).await;
         recovery.set_target(None);
@@ -200,13 +207,14 @@ impl Recovering {
             let mut applied = self.progress.applied.subscribe();
             drop(applied.wait_for(|_| self.state.read().settled().contains(&me.incarnation())).await);
             recovery.become_whole().map_err(|error| error.to_string())?;
-            tracing::info!("the closing that this replica demanded is applied");
+            tracing::info!("the slots that this replica demanded to close are now closed");
         }
         Ok(())
     }
 
-    /// Waits until the own log has come as far as the others' had. Whether some of that was given up, since an operator says that whoever
-    /// held it is down: a closing is demanded then.
+    /// Waits until this replica's log has caught up with the logs that the other replicas reported in the roll call. Returns true
+    /// if it gave up on some entries because an operator declared their replica down. In that case it also demands that the slots
+    /// that have begun are closed.
     async fn catch_up(&self, terms: &Terms) -> bool {
         let recovery = &self.recovery;
         let (mut own, mut excused) = (recovery.watch_promise(), recovery.excused().subscribe());
@@ -223,7 +231,7 @@ impl Recovering {
                 self.recovery.doubt(self.shared.me.incarnation());
                 tracing::warn!(
                     ?target,
-                    "the newest entries that others held are given up: the slots that have begun are to be closed"
+                    "no longer waiting for entries from replicas declared down: the slots that have begun will be closed"
                 );
             }
             recovery.set_target(target);
@@ -231,7 +239,7 @@ impl Recovering {
             if target.is_none() {
                 return gave_up;
             }
-            // Both senders live as long as `self`.
+            // The results can be ignored, because both senders live as long as `self`.
             tokio::select! {
                 biased;
                 _ = own.changed() => {}

@@ -1,4 +1,4 @@
-//! The leader's part in what official nodes ask of any replica.
+//! The leader's handling of requests from official nodes, which any replica may receive and relay to it.
 
 use std::time::{Duration, Instant};
 
@@ -13,11 +13,12 @@ use crate::outcome::LogError;
 use crate::relayed::{self, Errand, Receipt, Relayed};
 use crate::{runtime, submission};
 
-/// No official node waits longer.
+/// The timeout for one relayed request. No official node waits longer than this.
 const DEADLINE: Duration = Duration::from_secs(3);
 
 impl SigningLog {
-    /// Serves errands side by side, so that one sync takes the claims of a whole committee; until the log stops.
+    /// Handles relayed requests until the log stops. Runs them concurrently, so that one disk sync can cover the claims of a
+    /// whole committee.
     pub(super) async fn serve_errands(&self, mut errands: mpsc::Receiver<Errand>) {
         let mut at_work = FuturesUnordered::new();
         loop {
@@ -32,7 +33,7 @@ impl SigningLog {
 
     async fn serve_errand(&self, (relayed, answer): Errand) {
         if let Some(receipt) = self.receipt(relayed).await {
-            // Whoever asked may have gone; the outcome is in the log.
+            // A failed send is ignored. The caller may have gone away, and the outcome is in the log.
             drop(answer.send(receipt));
         }
     }
@@ -44,14 +45,15 @@ impl SigningLog {
             Err(LogError::Refused(refusal)) => Some(refusal),
             Err(LogError::NotLeader { .. } | LogError::Unknown { .. } | LogError::Halted { .. }) => return None,
         };
-        // Both under one lock: a closing is either still demanded, or lies before the position that the asker waits for (R7).
+        // Read the applied position and the demands to close slots under one lock. A `Close` command is then either still
+        // pending, or comes before the position that the requesting replica waits for (R7).
         let state = self.inner.state.read();
         let applied = state.applied().filter(|_| !self.closing_is_demanded(&state))?;
         Some(Receipt { applied, refusal })
     }
 
     async fn run_errand(&self, relayed: Relayed, deadline: Instant) -> Result<(), HoldError> {
-        // Without a family, a member may run a program that stops in front of these commands (R13).
+        // If no family is declared, some member may still run a release that halts on these commands (R13).
         let family = self.inner.state.read().require_family().map_err(HoldRefusal::from)?;
         let writer = &self.inner.writer;
         match relayed {
@@ -69,7 +71,8 @@ impl SigningLog {
         }
     }
 
-    /// Asks a quorum whether this replica still leads. A leader that wakes from a pause would answer from an outdated state.
+    /// Confirms with a quorum that this replica is still the leader. Without this check, a leader that resumes after a pause
+    /// would respond from an outdated state.
     async fn confirm_leadership(&self, deadline: Instant) -> Result<(), HoldError> {
         let confirmed = runtime::timeout_at(deadline, self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
         if matches!(confirmed, Ok(Ok(_))) { Ok(()) } else { Err(self.inner.writer.not_leader()) }
@@ -83,7 +86,7 @@ impl SigningLog {
         if is_allowed() {
             return Ok(());
         }
-        // A refusal costs the node its slot, so it must not rest on an outdated state.
+        // A refusal costs the official node its slot, so confirm that the state is current and check again.
         self.confirm_leadership(deadline).await?;
         if is_allowed() { Ok(()) } else { Err(HoldRefusal::Held.into()) }
     }
@@ -93,7 +96,7 @@ impl SigningLog {
         if Some(slot) <= horizon {
             return Ok(());
         }
-        // A slot further on says nothing of clocks.
+        // Only a claim exactly one slot too early suggests clock skew, so claims further ahead are not noted.
         if slot.previous() == horizon {
             self.inner.horizon.note_early(slot, runtime::now());
         }

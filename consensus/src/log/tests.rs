@@ -1,4 +1,5 @@
-//! Whole clusters in one process: real TLS on the loopback interface, real stores in temporary directories.
+//! Tests that run whole clusters in one process, with real TLS on the loopback interface and real stores in temporary
+//! directories.
 
 mod accounted;
 pub(crate) mod cluster;
@@ -111,7 +112,7 @@ async fn a_cluster_that_imports_signs_nothing_at_or_below_the_stop_line_of_the_o
     cluster::claim_one(&leader, &attestation(21, 7)).await.unwrap();
     let late = leader.import_duties(cluster::binding(), &file, &BTreeSet::new()).await;
     assert!(matches!(late, Err(CreateError::Exists { .. })), "and never into an open log: {late:?}");
-    // A key that comes later has a floor of its own; one that is bound is not added again.
+    // An attester that is added later has its own floor. An attester that is already bound cannot be added again.
     let newcomer = alloy_primitives::Address::repeat_byte(0xa9);
     leader.add_attester(newcomer, Slot::new(40), deadline()).await.unwrap();
     let bound = leader.add_attester(attester, Slot::new(0), deadline()).await;
@@ -122,7 +123,7 @@ async fn a_cluster_that_imports_signs_nothing_at_or_below_the_stop_line_of_the_o
         let answers = leader.claim(vec![ClaimRequest { duties, payload }], deadline()).await.unwrap();
         assert_eq!(answers[0].is_ok(), granted, "slot {slot}: {answers:?}");
     }
-    // Every replica has come to the same audit.
+    // All replicas reach the same audit head.
     for log in new.logs() {
         cluster::until(|| log.audit_head() == leader.audit_head()).await;
     }
@@ -130,8 +131,8 @@ async fn a_cluster_that_imports_signs_nothing_at_or_below_the_stop_line_of_the_o
     new.shutdown().await;
 }
 
-/// The schedule: a creation stops half way, the machines restart, and the creation is asked for again at one that has not called the
-/// roll: it would vote for itself in a term in which it may have voted already.
+/// Checks that a resumed creation waits for the roll call. The creation stops halfway, the machines reboot, and the creation is
+/// requested again. Without the roll call, the replica would vote for itself in a term in which it may already have voted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_creation_that_goes_on_after_a_restart_waits_for_the_roll_call() {
     let mut cluster = Cluster::started().await;
@@ -146,7 +147,7 @@ async fn a_creation_that_goes_on_after_a_restart_waits_for_the_roll_call() {
         cluster.forget_anchor(replica);
     }
     let first = cluster.start(ReplicaId::new(1)).await.unwrap();
-    // What the closing goes by that the gap in the memory demands.
+    // The reboot makes the cluster close slots, and the leader needs a horizon for that.
     first.set_slot_horizon(Slot::new(5));
     let before = first.inner.shared.recovery.promise().term();
     let creation = first.create_cluster(cluster::binding(), Slot::new(FLOOR));
@@ -177,7 +178,8 @@ async fn elections_under_a_creation_only_delay_it() {
         first.import_duties(cluster::binding(), &file, &BTreeSet::new()).await.unwrap();
         first.create_cluster(cluster::binding(), Slot::new(30)).await.unwrap();
     };
-    // Every term of the replica that is asked is cut short as soon as it may have proposed something, and a little later each time.
+    // Force an election whenever the creating replica becomes active and may have proposed a step. Wait slightly longer each
+    // time, to interrupt it at different points.
     let rivalry = async {
         let mut role = first.inner.role.clone();
         for wait in 0..12 {
@@ -288,7 +290,7 @@ async fn nothing_is_left_of_a_log_that_was_shut_down() {
     let leader = cluster.leader().await;
     cluster::claim_one(&leader, &attestation(10, 1)).await.unwrap();
     let (replica, inner) = (leader.replica(), Arc::downgrade(&leader.inner));
-    // Client, server and Raft's store hold these.
+    // The client, the server and Raft's store hold references to these two values, so a leak in any of them shows here.
     let (state, chain) = (Arc::downgrade(&leader.inner.state), Arc::downgrade(&leader.inner.shared.chain));
     drop(leader);
     cluster.stop(replica).await;
@@ -340,7 +342,7 @@ async fn a_replica_that_lags_far_behind_is_caught_up_by_a_snapshot() {
     assert_eq!(caught_up.inner.state.read().encode().len(), leader.inner.state.read().encode().len());
     drop((leader, caught_up));
 
-    // And what came by snapshot is there after a restart, and goes on.
+    // The state received by snapshot survives a restart, and replication continues from it.
     cluster.stop(lagging).await;
     let restarted = cluster.start(lagging).await.unwrap();
     cluster::until(|| restarted.bound(&duty_of(last)).is_some()).await;
@@ -489,9 +491,9 @@ async fn a_member_with_another_history_halts_and_the_others_close_the_slots_that
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();
-    // An append under way would halt it for another reason.
+    // Wait until replication is idle, because an append in flight would halt the follower for a different reason.
     cluster::until(|| follower.view().phase == Phase::Open && follower.view().last_log == leader.view().last_log).await;
-    // The follower's memory of entry 1 is changed: from here on it says that it holds another history.
+    // Corrupt the follower's in-memory chain hash of its last entry, so that it reports a diverged log from now on.
     {
         let mut index = follower.inner.shared.chain.write();
         let last = index.last_position().unwrap();
@@ -504,11 +506,11 @@ async fn a_member_with_another_history_halts_and_the_others_close_the_slots_that
     assert!(reason.ends_with(&format!("`ollin cluster heal {}`", follower.replica())), "{reason}");
     let refused = follower.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
     assert!(matches!(refused, Err(ClaimError::Halted { .. })));
-    // What it had signed under its history is not known.
+    // The other replicas cannot know what the diverged follower signed, so they close the slots that have begun.
     let others: Vec<SigningLog> = cluster.logs().into_iter().filter(|log| log.replica() != follower.replica()).collect();
     cluster::eventually("a claim above what was closed", async || {
         let after = others.iter().filter_map(|log| log.view().closed).max().and_then(Slot::next);
-        // As the node does on every tick: a leader that has to close slots waits for it.
+        // Set the horizon as a real node does on every tick. A leader needs it before it can close slots.
         others.iter().for_each(|log| log.set_slot_horizon(after.unwrap_or(Slot::new(1000))));
         let acts = others.iter().find(|log| log.role().borrow().active_term().is_some())?;
         let answers = acts.claim(vec![request(&attestation(after?.get(), 1))], Instant::now() + SECOND).await.ok()?;

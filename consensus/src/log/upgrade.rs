@@ -1,4 +1,4 @@
-//! Raising the version of the rules (safety rule R13); decided by [`crate::rules::upgrade`].
+//! The execution of a rules version upgrade (safety rule R13). [`crate::rules::upgrade`] decides whether the upgrade is allowed.
 
 use std::time::Duration;
 
@@ -10,24 +10,24 @@ use crate::rules::{RulesVersion, UpgradeRefusal, Upgraded};
 use crate::transport::{Order, Request, Response};
 use crate::{runtime, submission};
 
-/// How long one entry and its quorum may take.
+/// The timeout for committing the `Upgrade` command.
 const DEADLINE: Duration = Duration::from_secs(15);
-/// How long the leader has to answer when the order was passed on to it.
+/// The timeout for the leader's response to a forwarded upgrade request.
 const PASSED_ON: Duration = Duration::from_secs(20);
-/// Pause between two looks at what the members have reported.
+/// The interval between checks of whether all members have reported the rules versions that they support.
 const POLL: Duration = Duration::from_millis(50);
 
 impl SigningLog {
-    /// The version of the rules in this replica's applied state.
+    /// Returns the rules version in this replica's applied state.
     pub fn rules(&self) -> RulesVersion {
         self.inner.state.read().rules()
     }
 
-    /// Raises the version of the rules by one, if every member supports the next one. Any replica may be asked: one that does not lead
-    /// passes the order on. Before the cluster is created, this makes the replicas of `cluster.json` its members, and leaves it sealed.
+    /// Raises the rules version by one, if every member supports the next version. A follower forwards the request to the leader.
+    /// If the cluster is not created yet, this first makes the replicas of `cluster.json` its members, and leaves it sealed.
     ///
     /// # Errors
-    /// [`UpgradeError`]. After [`LogError::Unknown`] it may have been raised; to ask again is safe.
+    /// [`UpgradeError`]. After [`LogError::Unknown`] the version may have been raised. Retrying is safe.
     pub async fn upgrade(&self) -> Result<Upgraded, UpgradeError> {
         if self.inner.shared.chain.read().last_position().is_none() {
             self.assemble_for_upgrade().await.map_err(|error| UpgradeRefusal::NoMembers { reason: error.to_string() })?;
@@ -40,7 +40,8 @@ impl SigningLog {
         self.pass_on(Request::Upgrade, PASSED_ON, read, Some(UpgradeRefusal::FromWitness { replica: self.replica() })).await
     }
 
-    /// Replicas that were started a moment ago have yet to tell each other what they run.
+    /// Initializes the members of a cluster that is not created yet, and waits briefly for them to report their supported rules
+    /// versions. Replicas that have just started have not exchanged these reports yet.
     async fn assemble_for_upgrade(&self) -> Result<(), CreateError> {
         self.assemble(runtime::now() + DEADLINE).await?;
         let started = runtime::now();
@@ -51,7 +52,8 @@ impl SigningLog {
         Ok(())
     }
 
-    /// Carries the order out, as leader. Changes of the members and enlistments come one at a time with it.
+    /// Executes an upgrade request on the leader. It runs on the same queue as membership changes and Raft id assignments, so it
+    /// never overlaps with them.
     pub(super) async fn raise_rules(&self) -> Result<Upgraded, UpgradeError> {
         let started = runtime::now();
         if self.inner.role.borrow().active_term().is_none() {

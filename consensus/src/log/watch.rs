@@ -1,4 +1,4 @@
-//! The loop that derives the role from what Raft reports, and keeps the members known.
+//! The loop that derives this replica's role from Raft's metrics and keeps the shared list of members up to date.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::runtime::{self, JoinHandle};
 use crate::store::{Progress, SharedState, StateMachine};
 use crate::transport::{SetBy, Shared};
 
-/// What the loop reads and what it publishes.
+/// The task that derives this replica's role and term from Raft's metrics and publishes them.
 pub(super) struct RoleLoop {
     pub(super) raft: openraft::Raft<Raft, StateMachine>,
     pub(super) state: SharedState,
@@ -27,9 +27,10 @@ pub(super) struct RoleLoop {
     pub(super) shared: Shared,
     pub(super) closer: Arc<Closer>,
     pub(super) lease: Duration,
-    /// What the cluster file says that this process is for.
+    /// The kind of this replica (full or witness) according to `cluster.json`.
     pub(super) kind: MemberKind,
-    /// The disk hangs: what is granted meanwhile may be nowhere but in memory here.
+    /// True while a disk write or sync is stalled. The replica must not grant then, because its copy of the claim might exist
+    /// only in memory.
     pub(super) stalled: watch::Receiver<bool>,
     pub(super) role: watch::Sender<Role>,
     pub(super) term: watch::Sender<Term>,
@@ -37,14 +38,14 @@ pub(super) struct RoleLoop {
 }
 
 impl RoleLoop {
-    /// Runs until `stop` or until the replica is halted.
+    /// Updates the role until `stop` is cancelled. If the replica halts, shuts Raft down and only waits for `stop`.
     pub(super) async fn run(self) {
         let mut metrics = self.raft.metrics();
         let mut applied = self.progress.applied.subscribe();
         let mut halted = self.shared.halt.subscribe();
         let mut stalled = self.stalled.clone();
         let mut stopped = pin!(self.stop.cancelled());
-        // A lease ends without any event: it is looked at a few times in its length.
+        // No event signals that the leader lease has expired, so check it four times per lease.
         let tick = self.lease / 4;
         let mut ticked = pin!(runtime::sleep(tick));
         let mut closing: Option<JoinHandle<()>> = None;
@@ -58,13 +59,14 @@ impl RoleLoop {
                 closing = Some(runtime::spawn(async move { closer.close(term, demands).await }));
             }
             if self.shared.halt.is_halted() {
-                // It may have been halted since it was last observed.
+                // The replica may have halted after `observe` ran, so step down explicitly.
                 self.step(Event::Deposed);
-                // A doubtful state neither votes nor acknowledges.
+                // Stop Raft, because a replica with an untrustworthy state must neither vote nor acknowledge entries.
                 if let Err(error) = self.raft.shutdown().await {
-                    tracing::error!(%error, "raft did not end in order");
+                    tracing::error!(%error, "raft did not shut down cleanly");
                 }
-                // The replica stays up, standing by, so that its status can be asked: whoever watches the role waits on.
+                // Stay alive in standby, so that the status can still be queried and the role channel stays open for its
+                // subscribers.
                 self.stop.cancelled().await;
                 return;
             }
@@ -82,8 +84,10 @@ impl RoleLoop {
         self.step(Event::Deposed);
     }
 
-    /// Takes over what Raft reports. What it returns is to be closed before this replica acts. `known`: the entry that set the
-    /// members that were taken over last; metrics come with every heartbeat, and mostly with the same members.
+    /// Updates the members, term and role from Raft's metrics. If this replica is the leader but must close slots before it
+    /// becomes active, returns the term and the demands to satisfy.
+    ///
+    /// `known` identifies the membership that was copied last. It avoids copying the same members on every heartbeat.
     fn observe(&self, metrics: &RaftMetrics<Raft>, known: &mut Option<SetBy>) -> Option<(Term, Vec<Incarnation>)> {
         if let Err(fatal) = &metrics.running_state
             && !self.stop.is_cancelled()
@@ -125,14 +129,16 @@ impl RoleLoop {
         (!demands.is_empty()).then_some((term, demands))
     }
 
-    /// A witness by the membership or by its own cluster file: the one must not act, the other holds no keys.
+    /// Returns `Witness` if either the Raft membership or the local `cluster.json` lists this replica as a witness. In the first
+    /// case it must not sign, and in the second case it has no keys.
     fn kind(&self, metrics: &RaftMetrics<Raft>) -> MemberKind {
         let membership = metrics.membership_config.membership();
         let listed = membership.get_node(&self.shared.me.raft_id).map_or(MemberKind::Full, |member| member.kind);
         if self.kind == MemberKind::Witness { self.kind } else { listed }
     }
 
-    /// A leader that has lost its quorum still reports that it leads: it counts only while a quorum has answered within the lease.
+    /// Checks whether this replica is the leader and a quorum has acknowledged it within the lease. Raft's state alone is not
+    /// enough, because a leader that has lost its quorum still reports itself as leader.
     fn leads(&self, metrics: &RaftMetrics<Raft>) -> bool {
         let own = self.shared.me.raft_id;
         let is_leader = metrics.state == ServerState::Leader
@@ -148,8 +154,8 @@ impl RoleLoop {
         self.role.send_if_modified(|role| {
             let before = *role;
             match role.step(event) {
-                Some(Action::StartDuties(term)) => tracing::info!(%term, "this replica acts"),
-                Some(Action::StopDuties) => tracing::info!("this replica stands by"),
+                Some(Action::StartDuties(term)) => tracing::info!(%term, "this replica is now the active leader"),
+                Some(Action::StopDuties) => tracing::info!("this replica is now on standby"),
                 None => {}
             }
             *role != before
@@ -157,7 +163,7 @@ impl RoleLoop {
     }
 }
 
-/// The end of a task, if there is one.
+/// Waits for `task` to finish. Returns `None` if there is no task or it failed.
 async fn ended(task: Option<&mut JoinHandle<()>>) -> Option<()> {
     task?.await.ok()
 }

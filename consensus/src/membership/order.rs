@@ -1,4 +1,4 @@
-//! What an operator asks of the membership, and the answers.
+//! The membership requests that an operator can make, and their results and refusals.
 
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
@@ -6,58 +6,60 @@ use serde::{Deserialize, Serialize};
 use super::MemberKind;
 use crate::incarnation::RaftId;
 
-/// One change of the membership. Replicas are called by their names.
+/// A request for one change to the cluster's membership. It identifies replicas by name, not by Raft id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberOrder {
     /// A new replica becomes a learner, under a new Raft id.
     Add {
-        /// Its name, borne by no member.
+        /// The new replica's name, which no current member may have.
         replica: ReplicaId,
-        /// Where the others reach it, `host:port`.
+        /// The address at which the other replicas reach the new replica, as `host:port`.
         address: String,
-        /// SHA-256 of its certificate's DER.
+        /// The SHA-256 hash of the new replica's DER-encoded certificate.
         fingerprint: [u8; 32],
-        /// What it is for.
+        /// The kind of the new member, full replica or witness.
         kind: MemberKind,
     },
-    /// A member whose store is lost becomes a learner under a second, new Raft id, beside its old one. Promoting it ends the old one.
+    /// A member that lost its store is added again as a learner under a new Raft id. Its old Raft id stays a member until the
+    /// learner is promoted.
     Renew {
-        /// Its name.
+        /// The replica that lost its store.
         replica: ReplicaId,
     },
-    /// A learner becomes a voter; what the same replica was under an earlier Raft id is removed in the same joint change.
+    /// A learner becomes a voter. The same joint change removes any older Raft id of that replica.
     Promote {
-        /// Its name.
+        /// The learner to promote.
         replica: ReplicaId,
     },
     /// A voter becomes a learner.
     Demote {
-        /// Its name.
+        /// The voter to demote.
         replica: ReplicaId,
     },
-    /// A member leaves, under all its Raft ids.
+    /// A member is removed, with all of its Raft ids.
     Remove {
-        /// Its name.
+        /// The member to remove.
         replica: ReplicaId,
     },
-    /// A learner takes a voter's place, in one joint change; the voter leaves.
+    /// A learner replaces a voter in one joint change, and the voter is removed from the cluster.
     Replace {
-        /// The voter that leaves.
+        /// The voter to remove.
         old: ReplicaId,
-        /// The learner that takes its place.
+        /// The learner that becomes a voter.
         new: ReplicaId,
     },
-    /// A member is dialled at another address from now on. It keeps its Raft id, its store and its vote.
+    /// A member gets a new address. It keeps its Raft id, its store and its vote.
     Move {
-        /// Its name.
+        /// The member to move.
         replica: ReplicaId,
-        /// Where it answers already, `host:port`.
+        /// The new address, as `host:port`. The member must already be reachable there.
         address: String,
     },
 }
 
 impl MemberOrder {
-    /// The voter that the order takes the vote from. If it leads, leadership is handed over first.
+    /// Returns the replica that loses its vote through this request, if any. If that replica is the leader, it must hand over
+    /// first.
     pub const fn leaving(&self) -> Option<ReplicaId> {
         match self {
             Self::Demote { replica } | Self::Remove { replica } | Self::Replace { old: replica, .. } => Some(*replica),
@@ -65,7 +67,7 @@ impl MemberOrder {
         }
     }
 
-    /// Whether it gives or takes votes.
+    /// Checks whether this kind of request can change the set of voters.
     pub const fn changes_voters(&self) -> bool {
         match self {
             Self::Promote { .. } | Self::Demote { .. } | Self::Remove { .. } | Self::Replace { .. } => true,
@@ -73,7 +75,7 @@ impl MemberOrder {
         }
     }
 
-    /// The replica that the order is about; the new one of two.
+    /// Returns the replica that the request is about. For `Replace`, this is the incoming replica.
     pub const fn subject(&self) -> ReplicaId {
         match self {
             Self::Add { replica, .. }
@@ -87,214 +89,161 @@ impl MemberOrder {
     }
 }
 
-/// A change that is committed.
+/// The result of a committed membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberChanged {
-    /// The replica that was changed, or the new one of two.
+    /// The replica that was changed. For a replacement, this is the incoming replica.
     pub replica: ReplicaId,
-    /// Its Raft id; of a removed one, the last that it had.
+    /// The Raft id of the changed replica. For a removed replica, this is its last id.
     pub raft_id: RaftId,
-    /// The log index of the membership in force.
+    /// The log index of the membership that is now in force.
     pub index: u64,
-    /// The names of all voters now.
+    /// The names of all voters after the change.
     pub voters: Vec<ReplicaId>,
-    /// The members were so already: nothing was logged. An order may be given again when its outcome is not known.
+    /// True if the membership was already as requested, so nothing was written to the log. This makes it safe to repeat a request
+    /// whose outcome is unknown.
     pub already: bool,
-    /// Something that is allowed and that an operator should know.
+    /// Warnings for the operator about the new membership, such as an even number of voters.
     pub warnings: Vec<String>,
 }
 
-/// Why a change was not made; nothing was logged, save perhaps a Raft id that stays unused.
+/// The reason why a membership change was refused. Nothing was written to the log, except possibly the reservation of a Raft id
+/// that stays unused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum MemberRefusal {
     /// The cluster is not created yet.
     #[error("the cluster is not created: run `ollin cluster create` once")]
     Sealed,
-    /// A change is under way, or the last one is not committed.
+    /// Another membership change is in progress or not committed yet.
     #[error("another change of the members is under way: ask again when it is done (`ollin status` shows the members)")]
     UnderWay,
-    /// No member bears the name.
+    /// No member has the requested name.
     #[error("there is no replica {replica}: the members are {}", list(.members))]
-    Unknown {
-        /// The name.
-        replica: ReplicaId,
-        /// Those there are.
-        members: Vec<ReplicaId>,
-    },
-    /// A member bears the name already.
+    Unknown { replica: ReplicaId, members: Vec<ReplicaId> },
+    /// A member already has the requested name.
     #[error(
         "replica {replica} is a member already, at {address}: take another name, or `ollin cluster heal {replica}` if its store is lost"
     )]
     Exists {
-        /// The name.
         replica: ReplicaId,
-        /// Where that member is.
+        /// The address of the existing member.
         address: String,
     },
-    /// Another member has the address or the certificate.
+    /// Another member already uses the requested address or certificate.
     #[error("replica {other} has the {what} {value} already: each member needs its own")]
     Shared {
-        /// Who has it.
         other: ReplicaId,
-        /// `address` or `certificate`.
+        /// The name of the duplicated property, `address` or `certificate`.
         what: String,
-        /// The value.
         value: String,
     },
-    /// The address cannot be dialled.
+    /// The address is not of the form `host:port`.
     #[error("the address is {found:?}, expected host:port")]
-    Address {
-        /// What it is.
-        found: String,
-    },
-    /// It votes already.
+    Address { found: String },
+    /// The replica is already a voter.
     #[error("replica {replica} is a voter already")]
-    Voter {
-        /// Its name.
-        replica: ReplicaId,
-    },
-    /// It has no vote to lose or to hand on.
-    #[error("replica {replica} is no voter, it is a learner: if it is to leave, `ollin cluster remove {replica}`")]
-    Learner {
-        /// Its name.
-        replica: ReplicaId,
-    },
-    /// It comes back under a new Raft id already.
+    Voter { replica: ReplicaId },
+    /// The request needs a voter, but the replica is a learner.
+    #[error("replica {replica} is not a voter, it is a learner: to remove it, run `ollin cluster remove {replica}`")]
+    Learner { replica: ReplicaId },
+    /// The replica is already being healed and has a new Raft id.
     #[error(
         "replica {replica} has a second {raft_id} already: start it, and `ollin cluster promote {replica}` when it has caught up"
     )]
     Renewed {
-        /// Its name.
         replica: ReplicaId,
-        /// The new id.
+        /// The replica's new Raft id.
         raft_id: RaftId,
     },
-    /// It is alive under its id: nothing is lost that would have to be healed.
+    /// The replica is running normally under its Raft id, so it does not need healing.
     #[error(
-        "replica {replica} runs and takes part, under {raft_id}: nothing is to be healed. If its store is in doubt all the same, \
-         stop it and lay the store aside (`ollin cluster discard`) first"
+        "replica {replica} is running normally under {raft_id}: nothing is to be healed. If you still distrust its store, \
+         stop it and discard the store (`ollin cluster discard`) first"
     )]
-    Alive {
-        /// Its name.
-        replica: ReplicaId,
-        /// The id.
-        raft_id: RaftId,
-    },
-    /// It was heard a moment ago, and answers no more.
-    #[error("replica {replica} was heard a moment ago, under {raft_id}: it is healed once it is silent")]
-    Recent {
-        /// Its name.
-        replica: ReplicaId,
-        /// The id.
-        raft_id: RaftId,
-    },
-    /// It runs, and does not know yet what it has forgotten.
+    Alive { replica: ReplicaId, raft_id: RaftId },
+    /// The replica does not respond now, but was in contact too recently to be considered lost.
+    #[error(
+        "replica {replica} was in contact a moment ago, under {raft_id}: it can be healed once it has been silent for a few seconds"
+    )]
+    Recent { replica: ReplicaId, raft_id: RaftId },
+    /// The replica is running and still recovering, so it does not know yet whether its store has lost data.
     #[error(
         "replica {replica} runs, under {raft_id}, and is recovering: it waits for the answers of other replicas (`ollin status` \
          there names them). Start those; or, if they are down for good, `ollin cluster proceed-without` there. Nothing is to be healed"
     )]
-    Recovering {
-        /// Its name.
-        replica: ReplicaId,
-        /// The id.
-        raft_id: RaftId,
-    },
-    /// It runs over a store that is of no use and cannot take the new Raft id.
+    Recovering { replica: ReplicaId, raft_id: RaftId },
+    /// The replica has halted on an unusable store. That store already has a Raft id, so it must be discarded before the replica
+    /// can take a new id.
     #[error(
-        "replica {replica} runs and takes no part, and its store has a Raft id and takes no other: it would be waited for in vain. On \
-         its host stop it, lay the store aside (`ollin cluster discard --data-directory DIRECTORY --confirm {replica}`) and start it; \
+        "replica {replica} has halted, and its store already has a Raft id and cannot take a new one. On \
+         its host stop it, discard the store (`ollin cluster discard --data-directory DIRECTORY --confirm {replica}`) and start it; \
          then heal it again. Its reason: {reason}"
     )]
     InDoubt {
-        /// Its name.
         replica: ReplicaId,
-        /// Why it takes no part.
+        /// The reason why the replica halted.
         reason: String,
     },
-    /// The learner does not hold enough of the log, or was not heard.
-    #[error("replica {replica} {}: see that it runs, and ask again when it is at most {limit} entries behind", lag(*.behind))]
+    /// The replica is too far behind the leader's log, or has not responded recently.
+    #[error("replica {replica} {}: make sure that it is running, and retry when it is at most {limit} entries behind", lag(*.behind))]
     Lags {
-        /// Its name.
         replica: ReplicaId,
-        /// How far behind it is; `None` if it does not answer.
+        /// The number of entries that the replica is behind, or `None` if it does not respond.
         behind: Option<u64>,
-        /// How far it may be.
         limit: u64,
     },
-    /// Fewer of the voters than a majority would be there.
+    /// Fewer than a majority of the voters, before or after the change, are running and up to date.
     #[error("of the voters {} only {} are up to date, and {needed} are needed: start or heal those that are missing first", list(.voters), list(.present))]
     QuorumLost {
-        /// The voters that would be.
+        /// The set of voters that lacks a majority.
         voters: Vec<ReplicaId>,
-        /// Those that run and hold the log.
+        /// The voters that are running and up to date.
         present: Vec<ReplicaId>,
-        /// A majority.
+        /// The number of voters that make a majority.
         needed: usize,
     },
-    /// The cluster would have no voter.
+    /// The change would leave no full replica among the voters.
     #[error("replica {replica} is the last full voter: without it nobody could sign")]
-    LastVoter {
-        /// Its name.
-        replica: ReplicaId,
-    },
-    /// Witnesses alone could be a majority.
+    LastVoter { replica: ReplicaId },
+    /// The witnesses alone could form a majority of the voters.
     #[error(
         "{witnesses} of {voters} voters would be witnesses: every majority needs a full replica, so they must be fewer than half"
     )]
-    Witnesses {
-        /// How many.
-        witnesses: usize,
-        /// Of how many.
-        voters: usize,
-    },
-    /// The order was given at a replica that may give none.
-    #[error("replica {replica} is a witness, which gives no orders: ask at a full replica's admin port")]
-    FromWitness {
-        /// Its name.
-        replica: ReplicaId,
-    },
-    /// The leader itself cannot leave: it hands over first, and its successor takes the order.
+    Witnesses { witnesses: usize, voters: usize },
+    /// The request was sent to a witness, which may not request membership changes.
+    #[error("replica {replica} is a witness, which cannot request changes: use a full replica's admin port")]
+    FromWitness { replica: ReplicaId },
+    /// The request would remove the leader's own vote. The leader must hand over first, so that its successor can execute the
+    /// request.
     #[error("replica {replica} leads: hand over first (`ollin cluster transfer`), then ask again")]
-    Leads {
-        /// Its name.
-        replica: ReplicaId,
-    },
-    /// A replica cannot replace itself: that is what promoting a renewed one does.
+    Leads { replica: ReplicaId },
+    /// A replica cannot replace itself. To give it a new store, renew it and then promote it.
     #[error("replica {replica} cannot take its own place: `ollin cluster heal {replica}` gives it a new Raft id")]
-    Itself {
-        /// Its name.
-        replica: ReplicaId,
-    },
-    /// Nobody shows the member's certificate at the new address.
+    Itself { replica: ReplicaId },
+    /// No process with the member's certificate responds at the new address.
     #[error(
         "replica {replica} does not answer at {address}, as seen from the leader: start it there, open the port, and ask again"
     )]
-    NotThere {
-        /// Its name.
-        replica: ReplicaId,
-        /// The new address.
-        address: String,
-    },
-    /// One process answers at the new address and another one at the old.
+    NotThere { replica: ReplicaId, address: String },
+    /// Two different processes of the replica respond, one at the old address and one at the new address.
     #[error(
-        "another process of replica {replica} still answers at {address}, and a replica runs once: stop one of the two for good"
+        "another process of replica {replica} still answers at {address}, but a replica may run only once: stop one of the two permanently"
     )]
     RunsTwice {
-        /// Its name.
         replica: ReplicaId,
-        /// The old address.
+        /// The replica's old address.
         address: String,
     },
-    /// The leader could not read the order.
+    /// The leader runs an older release that cannot decode a `Move` request.
     #[error("the leader runs a release that cannot move a member: `ollin cluster transfer --to {here}`, and ask again")]
     EarlyLeader {
-        /// The replica that was asked, which can.
+        /// The replica that received the request. Its release supports moving a member.
         here: ReplicaId,
     },
 }
 
 impl MemberRefusal {
-    /// For programs: the case in a word.
+    /// Returns a short machine-readable code for this refusal.
     pub fn code(&self) -> &'static str {
         match self {
             Self::Sealed => "sealed",

@@ -1,4 +1,4 @@
-//! The Raft ids: which were given, to whom, and which are gone. Part of the replicated state.
+//! The registry of reserved and retired Raft ids. It is part of the replicated state and ensures that no id is used twice.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,15 @@ use crate::incarnation::RaftId;
 use crate::membership::MembershipRecord;
 use crate::rules::{RulesVersion, Supported};
 
-/// Reservations that are kept. An older one can no longer be enlisted: its replica is added again.
+/// The maximum number of Raft id reservations kept. If a reservation is dropped before a store takes the id, the replica must be
+/// added again.
 const RESERVED_MAX: usize = 64;
-/// Retired ids that are kept with their names. Frames from older ones are refused as from any stranger.
+/// The maximum number of retired Raft ids kept with their replica names. Messages from older retired ids are refused like those
+/// from any non-member.
 const RETIRED_MAX: usize = 256;
 
-/// Names the one store that may take a reserved id. Made at random with that store, and kept in it.
+/// A random token that identifies one store when it takes a reserved Raft id. It is generated when the store is created, and
+/// saved in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct EnlistToken([u8; 16]);
@@ -26,10 +29,10 @@ impl EnlistToken {
     }
 }
 
-/// The ids ever given.
+/// The registry of the Raft ids that have been reserved or retired.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Roster {
-    /// The greatest id that was ever reserved or a member's.
+    /// The highest Raft id that was ever reserved or used by a member.
     highest: RaftId,
     reserved: BTreeMap<RaftId, Reservation>,
     retired: BTreeMap<RaftId, Retirement>,
@@ -38,51 +41,38 @@ pub(crate) struct Roster {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Reservation {
     name: ReplicaId,
-    /// The store that took the id.
+    /// The token of the store that has taken the reserved id, if any.
     taken_by: Option<EnlistToken>,
 }
 
-/// A Raft id that was a member's and is none any more, for ever.
+/// The record of a Raft id that was removed from the membership. The id is never used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retirement {
-    /// Whose it was.
+    /// The replica that had the Raft id.
     pub replica: ReplicaId,
-    /// SHA-256 of that replica's certificate.
+    /// The SHA-256 hash of the replica's certificate.
     pub fingerprint: [u8; 32],
-    /// The log index of the membership without it.
+    /// The log index of the membership change that removed the Raft id.
     pub index: u64,
 }
 
-/// Why a store may not act under an id.
+/// The reason why a store may not take a reserved Raft id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum EnlistRefusal {
-    /// Another store has taken it: the one that asks is new, or a copy.
-    #[error("{id} was taken by another store of replica {replica}, which this one is not")]
-    Taken {
-        /// The id.
-        id: RaftId,
-        /// Whose it is.
-        replica: ReplicaId,
-    },
-    /// The program of the store does not support the rules in force.
+    /// Another store has already taken the Raft id. The requesting store is a new store or a copy.
+    #[error("{id} was taken by another store of replica {replica}")]
+    Taken { id: RaftId, replica: ReplicaId },
+    /// The requesting replica's binary does not support the current rules version.
     #[error("version {version} of the rules is in force, and the program supports {supported}")]
-    Rules {
-        /// The version.
-        version: RulesVersion,
-        /// What is supported.
-        supported: Supported,
-    },
-    /// It was never reserved, or so long ago that the reservation is forgotten, or its member was removed.
+    Rules { version: RulesVersion, supported: Supported },
+    /// The Raft id was never reserved, its reservation was dropped as too old, or its member was removed.
     #[error("{id} is not reserved")]
-    NotReserved {
-        /// The id.
-        id: RaftId,
-    },
+    NotReserved { id: RaftId },
 }
 
 impl Roster {
-    /// Gives out the next id: the log index of the reservation, or more if a greater one was used already. Never one twice, also
-    /// across snapshots, since the greatest is kept.
+    /// Reserves a new Raft id for the replica `name`. The id is the reservation's log index, or the next number above the highest
+    /// id so far if that is greater. Snapshots include the highest id, so no id is ever issued twice.
     pub(crate) fn reserve(&mut self, name: ReplicaId, index: u64) -> RaftId {
         let id = RaftId::new(index.max(self.highest.get().saturating_add(u64::from(!planted(Fault::IdGivenTwice)))));
         self.highest = id;
@@ -93,7 +83,8 @@ impl Roster {
         id
     }
 
-    /// Lets one store take a reserved id; the same store may ask again.
+    /// Assigns a reserved Raft id to the store that `token` identifies. The same store may repeat the request, but any other
+    /// store is refused.
     pub(crate) fn enlist(&mut self, id: RaftId, token: EnlistToken) -> Result<(), EnlistRefusal> {
         let Some(reservation) = self.reserved.get_mut(&id) else {
             return Err(EnlistRefusal::NotReserved { id });
@@ -110,7 +101,8 @@ impl Roster {
         }
     }
 
-    /// Notes a committed membership: its ids are used, and those that are no longer in it are retired.
+    /// Updates the registry for a committed membership change. The ids in `after` count as used, and the ids that appear only in
+    /// `before` are retired.
     pub(crate) fn note(&mut self, before: &MembershipRecord, after: &MembershipRecord, index: u64) {
         if let Some(greatest) = after.members.keys().max() {
             self.highest = self.highest.max(*greatest);
@@ -124,33 +116,34 @@ impl Roster {
         }
     }
 
-    /// The greatest id that was ever given.
+    /// Returns the highest Raft id that was ever issued.
     pub(crate) const fn highest(&self) -> RaftId {
         self.highest
     }
 
-    /// Whether `id` is reserved and no store has taken it yet.
+    /// Checks whether `id` is reserved and no store has taken it yet.
     pub(crate) fn is_open(&self, id: RaftId) -> bool {
         self.reserved.get(&id).is_some_and(|reservation| reservation.taken_by.is_none())
     }
 
-    /// What is known of an id that is gone.
+    /// Returns the record of a retired Raft id, if it is still kept.
     pub(crate) fn retirement(&self, id: RaftId) -> Option<&Retirement> {
         self.retired.get(&id)
     }
 
-    /// The last id of every replica that has a retired one.
+    /// Returns the most recent retired Raft id of each replica that has one.
     pub(crate) fn retired_replicas(&self) -> BTreeMap<ReplicaId, RaftId> {
         self.retired.iter().map(|(id, retired)| (retired.replica, *id)).collect()
     }
 
-    /// The latest retired id under a certificate.
+    /// Returns the most recent retired Raft id that used the certificate with this fingerprint.
     pub(crate) fn retired_certificate(&self, fingerprint: &[u8; 32]) -> Option<(RaftId, &Retirement)> {
         let mut of_certificate = self.retired.iter().filter(|(_, retired)| retired.fingerprint == *fingerprint);
         of_certificate.next_back().map(|(id, retired)| (*id, retired))
     }
 
-    /// Whether some sequence of reservations and memberships leads here; asked of decoded ones.
+    /// Checks whether some sequence of reservations and membership changes could have produced this registry. It is used to
+    /// validate a decoded snapshot.
     pub(crate) fn is_consistent(&self, members: &MembershipRecord) -> bool {
         let all = self.reserved.keys().chain(self.retired.keys()).chain(members.members.keys());
         all.max().is_none_or(|greatest| *greatest <= self.highest)
@@ -218,7 +211,8 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever is reserved, added and removed, and however often the state is written and read again: no id twice.
+        /// Checks that no Raft id is issued twice, for any sequence of reservations, additions, removals and snapshot round
+        /// trips.
         #[test]
         fn no_id_is_ever_given_twice(steps in prop::collection::vec((0u64..3, 0u64..40), 1..200)) {
             let mut roster = Roster::default();

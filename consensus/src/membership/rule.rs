@@ -1,13 +1,15 @@
-//! Whether and how a change of the membership is made. Pure: all that the leader knows is an argument.
+//! The planning of membership changes. The code is pure and takes everything that the leader knows as an argument.
 //!
-//! What holds for every change that is planned:
+//! Every planned change has these properties:
 //!
-//! - it starts from one committed configuration, so that two changes never overlap;
-//! - of the voters after it, and of those before it, a majority runs and holds the log: the cluster goes on through the change;
-//! - a new voter holds all but the last [`LAG_MAX`] entries, so that it counts for what it promises from its first vote on;
-//! - the leader stays a voter (one that is to leave hands over first), a full replica is left, and witnesses alone are no majority.
+//! - It starts from a single committed configuration, so two changes never overlap.
+//! - A majority of the voters, both before and after the change, is running and up to date. The cluster therefore stays
+//!   available.
+//! - A new voter lacks at most the last [`LAG_MAX`] entries, so it can contribute to a quorum from the start.
+//! - The leader stays a voter, and must hand over first if it is to leave. At least one full replica stays a voter, and witnesses
+//!   alone are never a majority.
 //!
-//! An order that finds the members as it would make them changes nothing and is no fault: its answer may have been lost before.
+//! If the membership is already as requested, the request succeeds and changes nothing. It may be a retry after a lost response.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,71 +21,75 @@ use super::order::{MemberOrder, MemberRefusal};
 use super::{Member, MemberKind};
 use crate::incarnation::RaftId;
 
-/// How many entries a learner may be behind when it is promoted, and a voter when it counts as present.
+/// The maximum number of entries that a member may lag behind the leader. A learner that lags more is not promoted, and a voter
+/// that lags more does not count as available.
 pub(crate) const LAG_MAX: u64 = 64;
-/// A member that was silent for longer is not present.
+/// The time without a message after which a member no longer counts as available, in milliseconds.
 const SILENT_MS: u64 = 3_000;
 
-/// What the leader knows when it is asked.
+/// The leader's view of the cluster, from which a membership change is planned.
 #[derive(Clone, Debug)]
 pub(crate) struct Situation {
     pub(crate) open: bool,
-    /// The voters; two sets while a joint change is under way.
+    /// The sets of voters. There are two sets during a joint change, and otherwise one.
     pub(crate) configurations: Vec<BTreeSet<RaftId>>,
-    /// Everyone by Raft id.
+    /// All members, both voters and learners, by Raft id.
     pub(crate) members: BTreeMap<RaftId, Member>,
-    /// Whether the entry with this membership is committed.
+    /// True if the log entry with this membership is committed.
     pub(crate) committed: bool,
-    /// The Raft id of the leader, which is asked.
+    /// The Raft id of the leader, which is the replica that plans the change.
     pub(crate) leader: RaftId,
-    /// What was heard of the others.
+    /// The replication lag and last contact of each member.
     pub(crate) health: BTreeMap<RaftId, Health>,
-    /// What answers now at the address of whoever was asked, under each of its ids.
+    /// The status of each member that has just responded to a probe, by Raft id.
     pub(crate) answers: BTreeMap<RaftId, Answering>,
-    /// Before a move: the boot nonce of whoever shows the member's certificate at its old and its new address.
+    /// The boot nonce of the process that responds with the member's certificate, at its old and at its new address. It is filled
+    /// only for a `Move` request.
     pub(crate) occupants: BTreeMap<String, u64>,
-    /// Reserved ids that no store has taken yet.
+    /// The reserved Raft ids that no store has taken yet.
     pub(crate) untaken: BTreeSet<RaftId>,
-    /// Replicas that were members, with the last Raft id that each had.
+    /// The replicas that have a retired Raft id, each with its most recent retired id.
     pub(crate) retired: BTreeMap<ReplicaId, RaftId>,
 }
 
-/// What the leader knows of one member.
+/// The replication lag and last contact of one member, as seen by the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Health {
-    /// Entries behind; `None` while nothing is known to be replicated.
+    /// The number of entries that the member is behind, or `None` if no entry is known to be replicated to it.
     pub(crate) behind: Option<u64>,
-    /// Since an authenticated frame of it arrived.
+    /// The milliseconds since the last authenticated message from the member.
     pub(crate) silent_ms: Option<u64>,
 }
 
-/// A process that answers at a member's address, under the member's id.
+/// The status of a process that responded to a probe at a member's address, under the member's Raft id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answering {
-    /// It takes part.
+    /// The process participates in Raft normally.
     Serves,
-    /// It does not know yet what it has forgotten.
+    /// The process is still recovering, and does not know yet whether its store has lost data.
     Recovers,
-    /// It takes no part, for good. A store without a Raft id takes the next one by itself.
+    /// The process has halted permanently. If `has_id` is false, its store has no Raft id and will take the next reserved id
+    /// automatically.
     Halted { reason: String, has_id: bool },
 }
 
-/// A change that may be made.
+/// A membership change that has passed all checks and can be submitted to Raft.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Plan {
-    /// A learner enters under a new Raft id, in place of the learners in `dropped`.
+    /// A learner is added under a new Raft id, and the learners in `dropped` are removed.
     Learner { member: Member, dropped: BTreeSet<RaftId> },
-    /// Voters change, by a joint configuration; `dropped` and, unless `keep`, the removed voters leave.
+    /// The voters change through a joint configuration, and the learners in `dropped` are removed. The voters in `removed` stay
+    /// as learners if `keep` is true, and otherwise leave the cluster.
     Voters { added: BTreeSet<RaftId>, removed: BTreeSet<RaftId>, dropped: BTreeSet<RaftId>, keep: bool },
     /// A member gets another address, under each of its Raft ids.
     Moved(BTreeMap<RaftId, Member>),
-    /// Learners leave.
+    /// The given learners are removed.
     Dropped(BTreeSet<RaftId>),
-    /// The members are as they are to be; the Raft id is that of the order's replica.
+    /// The membership is already as requested. The value is the Raft id of the replica named in the request.
     Already(RaftId),
 }
 
-/// Decides about an order.
+/// Validates a membership request against the leader's view of the cluster, and returns the change to make.
 pub(crate) fn plan(order: &MemberOrder, now: &Situation) -> Result<Plan, MemberRefusal> {
     if !now.open {
         return Err(MemberRefusal::Sealed);
@@ -114,7 +120,7 @@ pub(crate) fn plan(order: &MemberOrder, now: &Situation) -> Result<Plan, MemberR
 }
 
 impl Plan {
-    /// What an operator should know about the voters that it leads to.
+    /// Returns warnings for the operator about the set of voters that this plan leads to.
     pub(crate) fn warnings(&self, now: &Situation) -> Vec<String> {
         let Self::Voters { .. } = self else { return Vec::new() };
         let voters = now.voters_after(self);
@@ -132,8 +138,8 @@ impl Plan {
 }
 
 impl Situation {
-    /// All members were asked just now: who does not answer, or takes no part, is not there, however short ago it was heard. Whoever is
-    /// halted answers all the time, and a change that counted on it could never be committed, nor taken back.
+    /// Marks as unavailable every member that did not respond to the probe as a working member, however recent its last message
+    /// was. A halted replica still responds to messages, and a change that relied on it could be neither committed nor undone.
     pub(crate) fn count_on_answers(&mut self) {
         for (id, health) in &mut self.health {
             if self.answers.get(id) != Some(&Answering::Serves) {
@@ -155,8 +161,8 @@ impl Situation {
         voters
     }
 
-    /// Whether the members are as `order` would make them: it was carried out before, and its answer was lost. The Raft id is that
-    /// of its replica.
+    /// Returns the Raft id of the request's replica if the membership is already as requested. This happens when a request is
+    /// retried after its response was lost.
     fn is_done(&self, order: &MemberOrder) -> Option<RaftId> {
         let newest = |replica: ReplicaId| self.members.iter().rfind(|(_, member)| member.name == replica).map(|(id, _)| *id);
         let is_one = |replica: ReplicaId| self.members.values().filter(|member| member.name == replica).count() == 1;
@@ -181,7 +187,7 @@ impl Situation {
         }
     }
 
-    /// All Raft ids of a replica, the newest last.
+    /// Returns all Raft ids under which `replica` is a member, with the newest last.
     fn ids_of(&self, replica: ReplicaId) -> Result<BTreeSet<RaftId>, MemberRefusal> {
         let ids: BTreeSet<RaftId> = self.members.iter().filter(|(_, member)| member.name == replica).map(|(id, _)| *id).collect();
         if ids.is_empty() {
@@ -196,7 +202,7 @@ impl Situation {
         if voters.is_empty() { Err(MemberRefusal::Learner { replica }) } else { Ok(voters) }
     }
 
-    /// The newest id of a replica, if it is a learner's.
+    /// Returns the newest Raft id of `replica`, or a refusal if that id is not a learner.
     fn learner_of(&self, replica: ReplicaId) -> Result<RaftId, MemberRefusal> {
         let newest = self.ids_of(replica)?.into_iter().next_back();
         newest.filter(|id| !self.voters().contains(id)).ok_or(MemberRefusal::Voter { replica })
@@ -238,8 +244,9 @@ impl Situation {
         Ok(Plan::Learner { member, dropped: BTreeSet::new() })
     }
 
-    /// The address decides which process is heard (safety rule R8), and the members learn the new one at different moments: it must not lead
-    /// them to different processes.
+    /// Plans a member's move to a new address, and refuses it if different processes respond at the old and the new address.
+    /// Replicas trust the process at a member's address (safety rule R8) and learn the new address at different times. They must
+    /// not end up trusting different processes.
     fn relocate(&self, replica: ReplicaId, address: &str) -> Result<Plan, MemberRefusal> {
         let (ids, address) = (self.ids_of(replica)?, address.to_owned());
         if !is_address(&address) {
@@ -252,7 +259,8 @@ impl Situation {
         if let Some((old, _)) = self.occupants.iter().find(|(_, boot)| *boot != there && !planted(Fault::MovedToCopy)) {
             return Err(MemberRefusal::RunsTwice { replica, address: old.clone() });
         }
-        // A voter that misses the move dials the old address back, and could not form a quorum with the moved one.
+        // All other voters must be up to date. A voter that misses the move would verify the member at its old address, and could
+        // not form a quorum with it.
         let voters = self.voters();
         for (id, member) in self.members.iter().filter(|(id, _)| voters.contains(id) && !ids.contains(id) && **id != self.leader)
         {
@@ -268,7 +276,8 @@ impl Situation {
         if voters.contains(&self.leader) {
             return Err(MemberRefusal::Leads { replica });
         }
-        // An earlier order was interrupted: the new id waits for its store, or the store has taken it.
+        // Detect an earlier `Renew` whose heal was interrupted. The new Raft id is then either still waiting for a store or
+        // already in use.
         let newest_serves = |id: RaftId| ids.last() == Some(&id) && self.answers.get(&id) == Some(&Answering::Serves);
         let renewed = ids.iter().copied().find(|id| self.untaken.contains(id) || newest_serves(*id));
         if let Some(raft_id) = renewed.filter(|_| ids.len() > 1) {
@@ -293,7 +302,8 @@ impl Situation {
     fn promote(&self, replica: ReplicaId) -> Result<Plan, MemberRefusal> {
         let mut earlier = self.ids_of(replica)?;
         let learner = match self.learner_of(replica) {
-            // A leader died between the two steps: the new id votes, and what the old one was is left as a learner.
+            // A leader died in the middle of an earlier promotion. The new Raft id already votes, so only the old id, now a
+            // learner, remains to be removed.
             Err(MemberRefusal::Voter { .. }) if earlier.len() > 1 => {
                 earlier.pop_last();
                 return Ok(Plan::Dropped(earlier));
@@ -308,7 +318,8 @@ impl Situation {
         Ok(Plan::Voters { added: BTreeSet::from([learner]), removed, dropped, keep: false })
     }
 
-    /// A process that runs over a store of no use would be waited for in vain: its store takes no new id.
+    /// Refuses the request if the replica has halted on a store that already has a Raft id. Such a store never takes a new id, so
+    /// waiting for it would be pointless.
     fn refuse_doubtful(&self, replica: ReplicaId, ids: &BTreeSet<RaftId>) -> Result<(), MemberRefusal> {
         let doubtful = ids.iter().find_map(|id| match self.answers.get(id) {
             Some(Answering::Halted { reason, has_id: true }) => Some(reason.clone()),
@@ -332,7 +343,8 @@ impl Situation {
             return Err(MemberRefusal::Itself { replica: old });
         }
         let (leaving, entering) = (self.ids_of(old)?, self.ids_of(new)?);
-        // The same: the one that came in votes, and the one before it is left as a learner. A newer learner is no such one.
+        // A leader died in the middle of an earlier replacement. The new replica already votes, so only the old replica, now a
+        // learner, remains to be removed. A learner that joined after the new replica cannot be such a leftover.
         if leaving.is_disjoint(&self.voters()) && self.learner_of(new).is_err() && leaving.last() < entering.first() {
             return Ok(Plan::Dropped(leaving));
         }
@@ -357,7 +369,7 @@ impl Situation {
         };
         let removed = match plan {
             Plan::Voters { removed, .. } => removed,
-            // Left as a learner by a change that it has finished as leader.
+            // The leader can be a learner itself, if it finished a joint change that removed its vote.
             Plan::Dropped(dropped) if dropped.contains(&self.leader) => return leads(),
             Plan::Learner { .. } | Plan::Dropped(_) | Plan::Moved(_) | Plan::Already(_) => return Ok(()),
         };
@@ -371,7 +383,7 @@ impl Situation {
         if witnesses >= majority(after.len()) && !planted(Fault::WitnessMajority) {
             return Err(MemberRefusal::Witnesses { witnesses, voters: after.len() });
         }
-        // Of both: a joint change is committed by a majority of each.
+        // Check the new and the old voters, because a joint change needs a majority of each.
         for voters in [&after, &self.voters()] {
             let present: BTreeSet<RaftId> = voters.iter().copied().filter(|id| self.is_present(*id)).collect();
             let needed = majority(voters.len());

@@ -1,4 +1,5 @@
-//! Whether the version of the rules may be raised. Pure: all that the leader knows is an argument.
+//! The decision on whether the rules version may be raised. The code is pure and takes everything that the leader knows as an
+//! argument.
 
 use std::collections::BTreeMap;
 
@@ -9,85 +10,77 @@ use serde::{Deserialize, Serialize};
 use super::{RulesVersion, Supported};
 use crate::incarnation::RaftId;
 
-/// What a member reported longer ago says nothing: its program may have been exchanged since.
+/// The maximum age of a member's report of its supported rules versions, in milliseconds. An older report is ignored, because the
+/// member's binary may have been replaced since.
 pub(crate) const FRESH_MS: u64 = 3_000;
 
-/// What the leader knows when it is asked.
+/// The leader's view of the cluster, from which an upgrade of the rules version is decided.
 #[derive(Clone, Debug)]
 pub(crate) struct Standing {
-    /// The membership is committed, and no joint one.
+    /// True if the membership is committed and no joint change is in progress.
     pub(crate) settled: bool,
-    /// The version in force.
+    /// The current rules version.
     pub(crate) version: RulesVersion,
     /// The leader's Raft id.
     pub(crate) leader: RaftId,
-    /// Every member by Raft id, voter, learner or witness, with what it reported lately.
+    /// All members by Raft id, including learners and witnesses. Each has its name and, if it reported them recently, its
+    /// supported rules versions.
     pub(crate) members: BTreeMap<RaftId, (ReplicaId, Option<Supported>)>,
 }
 
-/// What is to be done.
+/// The decision on a request to raise the rules version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Plan {
-    /// The version is raised to this one.
+    /// The rules version is to be raised to this value.
     Raise(RulesVersion),
-    /// No member knows a newer one than is in force.
+    /// No member supports a newer version than the current version, so nothing changes.
     Newest,
 }
 
-/// The rules that are in force.
+/// The result of a successful request to raise the rules version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upgraded {
-    /// Their version.
+    /// The rules version that is now in force.
     pub version: RulesVersion,
-    /// No member knows a newer one: nothing was logged.
+    /// True if no member supports a newer version, so nothing was written to the log.
     pub already: bool,
 }
 
-/// Why the version was not raised; nothing was logged.
+/// The reason why the rules version was not raised. Nothing was written to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum UpgradeRefusal {
-    /// The cluster is not created yet. Only a leader of the first release refuses for that.
+    /// The cluster is not created yet. Only a leader that runs the first release refuses for this reason.
     #[error("the cluster is not created: run `ollin cluster create` once")]
     Sealed,
-    /// The members are changing, or an upgrade is on its way.
+    /// A membership change or another upgrade is in progress.
     #[error("a change of the members is under way: ask again when it is done (`ollin status` shows the members)")]
     UnderWay,
-    /// Some members run a program that does not know the next version.
+    /// Some members run a release that does not support the next rules version.
     #[error(
-        "version {version} of the rules is not supported by {}: exchange the program there first, or remove that replica",
+        "version {version} of the rules is not supported by {}: install a newer release there first, or remove that replica",
         .lacking.iter().map(|(replica, supported)| format!("replica {replica} ({supported})")).collect::<Vec<_>>().join(", ")
     )]
     Unsupported {
-        /// The next version.
         version: RulesVersion,
-        /// Who does not support it, and what instead.
+        /// The replicas that lack support, each with the versions that it does support.
         lacking: Vec<(ReplicaId, Supported)>,
     },
-    /// What some members run is not known.
+    /// Some members have not recently reported which rules versions they support.
     #[error(
-        "nothing was heard lately from {}: every member must say which rules it supports. Start what does not run, or remove it",
+        "nothing was heard lately from {}: every member must report which rules it supports. Start each replica that does not run, or remove it",
         .replicas.iter().map(|replica| format!("replica {replica}")).collect::<Vec<_>>().join(", ")
     )]
-    Unheard {
-        /// Whose.
-        replicas: Vec<ReplicaId>,
-    },
-    /// The order was given at a replica that may give none.
-    #[error("replica {replica} is a witness, which gives no orders: ask at a full replica's admin port")]
-    FromWitness {
-        /// Its name.
-        replica: ReplicaId,
-    },
+    Unheard { replicas: Vec<ReplicaId> },
+    /// The request was sent to a witness, which may not request an upgrade.
+    #[error("replica {replica} is a witness, which cannot request an upgrade: use a full replica's admin port")]
+    FromWitness { replica: ReplicaId },
     /// The cluster is not created, and its replicas could not be made members.
     #[error("{reason}")]
-    NoMembers {
-        /// Why.
-        reason: String,
-    },
+    NoMembers { reason: String },
 }
 
 impl UpgradeRefusal {
-    /// For programs: the case in a word.
+    /// Returns a short machine-readable code for this refusal.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::Sealed | Self::NoMembers { .. } => "sealed",
@@ -99,7 +92,7 @@ impl UpgradeRefusal {
     }
 }
 
-/// Decides about an upgrade.
+/// Decides whether the rules version can be raised, which requires that every member supports the next version.
 pub(crate) fn plan(now: &Standing) -> Result<Plan, UpgradeRefusal> {
     if !now.settled {
         return Err(UpgradeRefusal::UnderWay);
@@ -164,7 +157,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever the members report: none of them meets a version that it does not support.
+        /// Checks that, whatever the members report, the version is never raised to one that some member does not support.
         #[test]
         fn nobody_is_left_behind(reported in prop::collection::vec(prop::option::of(prop::bool::ANY), 1..8)) {
             let reported: Vec<_> = reported.into_iter().map(|new| new.map(|new| if new { NEW } else { OLD })).collect();

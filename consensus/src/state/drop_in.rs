@@ -1,4 +1,4 @@
-//! What version 2 of the rules adds: the commands of official nodes (safety rule R26).
+//! The state machine's handling of the commands for official nodes, which rules version 2 adds (safety rule R26).
 
 use ollin_guard::{Claim, Duty, GuardCommand, GuardReply, Usage, Verdict};
 use ollin_planted::{Fault, planted};
@@ -11,11 +11,12 @@ use super::holder_register::HolderRegister;
 use crate::holder::{DropInRefusal, Hold, HoldRefusal, Progress};
 use crate::rules::RulesVersion;
 
-/// How much further floors and closings reach where official nodes sign: as far as any of them builds ahead (safety rule R7).
+/// The number of extra slots that floors and closed ranges cover when official nodes sign. It is the furthest that any official
+/// node builds ahead (safety rule R7).
 const LEAD: u64 = Family::V5.slots_ahead();
 
 impl State {
-    /// The official nodes that the cluster signs for, if any.
+    /// Returns the family of official nodes that the cluster signs for, if it has declared one.
     pub fn family(&self) -> Option<Family> {
         self.family
     }
@@ -31,7 +32,7 @@ impl State {
         self.family.ok_or(DropInRefusal::NoFamily)
     }
 
-    /// Whether `requested` is the family, or may become it.
+    /// Checks that `requested` is the cluster's family of official nodes, or can still be declared as its family.
     pub(crate) fn admits_family(&self, requested: Family) -> Result<(), DropInRefusal> {
         match self.require_family() {
             Ok(bound) if bound != requested => Err(DropInRefusal::OtherFamily { bound, requested }),
@@ -40,7 +41,8 @@ impl State {
         }
     }
 
-    /// `begun`, with the lead where official nodes sign or an attester is about to be bound for them.
+    /// Returns `begun` plus the look-ahead if the cluster signs for official nodes or `binding` is for them. Otherwise returns
+    /// `begun` unchanged.
     pub(crate) fn with_lead(&self, begun: Slot, binding: Usage) -> Slot {
         let leads = (self.family.is_some() || binding == Usage::DropIn) && !planted(Fault::FloorWithoutLead);
         if leads { begun.saturating_add(LEAD) } else { begun }
@@ -70,7 +72,8 @@ impl State {
         Ok(())
     }
 
-    /// Has the guard bind the root, unless the hash is that of another duty.
+    /// Binds the duty to the claim's root in the guard. Refuses if the same message hash is already bound to another duty of the
+    /// attester.
     fn bind(&mut self, hold: &Hold, index: u64) -> Result<(), HoldRefusal> {
         let (duty, payload) = (hold.duty, hold.payload(self.require_family()?));
         let root = payload.signing_root();

@@ -1,4 +1,4 @@
-//! The holder of each duty that an official node has claimed.
+//! The part of the replicated state that records which official node holds each claimed duty.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +10,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::holder::{Holder, Progress, Token};
 
-/// Each holding stays as long as its duty is bound.
+/// The holders of the duties that official nodes have claimed. An entry is kept as long as its duty is bound.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "BTreeMap<Duty, Holding>")]
 pub(crate) struct HolderRegister {
     holdings: BTreeMap<Duty, Holding>,
-    /// A signer is told neither slot nor index.
+    /// An index from attester and message hash to the duty. It is needed because a request to the signer port includes neither
+    /// the slot nor the block index.
     #[serde(skip)]
     by_hash: BTreeMap<(Address, B256), Duty>,
 }
 
-/// The last holder of a duty.
+/// The latest holder of a duty, with the claimed message hash and the signing progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Holding {
     pub(crate) hash: B256,
@@ -41,7 +42,7 @@ impl HolderRegister {
         self.holdings.keys()
     }
 
-    /// The token of whoever holds the duty now.
+    /// Returns the token of the duty's current holder, or `None` if the duty has no holder or was given back.
     pub(crate) fn token(&self, duty: &Duty) -> Option<&Token> {
         self.of(duty).filter(|holding| holding.progress != Progress::GivenBack).map(|holding| &holding.holder.token)
     }
@@ -69,7 +70,7 @@ impl HolderRegister {
         }
     }
 
-    /// Forgets what the guard has forgotten: everything at or below its watermark.
+    /// Removes the entries at or below the guard's watermark, whose duties the guard has already removed.
     pub(super) fn forget(&mut self, watermark: Option<Slot>) {
         while let Some(first) = self.holdings.first_entry().filter(|first| Some(first.key().slot) <= watermark) {
             let (duty, holding) = first.remove_entry();

@@ -1,11 +1,11 @@
-//! Safety rule R28: with official nodes of 5 and 6, one node builds a slot.
+//! Safety rule R28, which lets only one official node of version 5 or 6 build a slot.
 //!
-//! Those versions slash a proposer whose checkpoint ends with one block while it has also signed a later block of that slot. One root
-//! for each duty does not prevent that, because the block and the checkpoint are different duties.
+//! Those versions slash a proposer that signs a checkpoint and also signs a block that comes after the checkpoint's last block in
+//! the same slot. Binding each duty to one root does not prevent this, because the block and the checkpoint are different duties.
 //!
-//! The leader checks this rule before it proposes a claim. Applying an entry never checks it, so it needs no version of the rules.
-//! Claims that are in flight together do not see each other. That is harmless: they come from the holder of block 0, and they could
-//! have arrived in an order that the rule allows.
+//! The leader checks this rule before it proposes a claim. Applying an entry never checks it, so it needs no new rules version.
+//! Claims that are in flight at the same time are not checked against each other. That is harmless, because they all come from
+//! the holder of block 0 and could have arrived in an order that the rule allows.
 
 use ollin_guard::{Duty, DutyKind};
 use ollin_planted::{Fault, planted};
@@ -18,7 +18,7 @@ use crate::holder::{Hold, NodeId, Progress};
 
 const FIRST_BLOCK: DutyKind = DutyKind::BlockProposal { index: BlockIndex::new(0) };
 
-/// The reason why a node may not go on building a slot.
+/// The reason why an official node may not continue to build a slot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BuilderRefusal {
     /// No node has claimed block 0 of the slot, or its holder has given it back.
@@ -30,23 +30,24 @@ pub enum BuilderRefusal {
         /// The node that holds block 0.
         builder: NodeId,
     },
-    /// The slot's checkpoint is bound, and the block is new to this node.
+    /// The slot's checkpoint is already bound, and the node does not already hold the requested block.
     #[error("the checkpoint of this slot is claimed, and no new block may follow it")]
     AfterCheckpoint,
 }
 
 impl State {
-    /// Tells whether another node may take a duty over when its holder is silent.
+    /// Checks whether another official node may take over a duty of this kind from an unresponsive holder.
     ///
-    /// A silent holder of a block may have signed it and gone on, so a second node would build the same slot beside it.
+    /// In versions 5 and 6, blocks are never taken over. The holder may have signed the block and continued, and two nodes would
+    /// then build the same slot.
     pub(crate) fn allows_take_over(&self, kind: DutyKind) -> bool {
         let is_block = matches!(kind, DutyKind::BlockProposal { .. });
         !(is_block && self.family == Some(Family::V5)) || planted(Fault::BlockTakenOver)
     }
 
-    /// Returns the reason why the claim's node may not build the slot, if there is one.
+    /// Returns the reason why the claiming official node may not build the slot, if there is one.
     pub(crate) fn builder_refusal(&self, hold: &Hold) -> Option<BuilderRefusal> {
-        // A claim without a holder asks again for a root that a node was already granted.
+        // A claim without a holder is exempt, because it only repeats a root that was already granted to a node.
         let holder = hold.holder.as_ref().filter(|_| self.family == Some(Family::V5))?;
         let is_block = matches!(hold.duty.kind, DutyKind::BlockProposal { .. });
         let is_repeated = self.holders.token(&hold.duty) == Some(&holder.token);
@@ -67,13 +68,13 @@ impl State {
         }
     }
 
-    /// Tells whether the leader may propose the claim.
+    /// Checks whether the leader may propose the claim without letting a second official node build the slot (safety rule R28).
     pub(crate) fn keeps_one_builder(&self, hold: &Hold) -> bool {
         let takes_over = hold.holder.as_ref().zip(hold.replaces.as_ref()).is_some_and(|(holder, old)| holder.token != *old);
         (!takes_over || self.allows_take_over(hold.duty.kind)) && self.builder_refusal(hold).is_none()
     }
 
-    /// Returns the holding of block 0 in the duty's slot, unless that block was given back.
+    /// Returns the holder record of block 0 in the duty's slot, unless that block was given back.
     fn first_block_holding(&self, duty: &Duty) -> Option<&Holding> {
         let first = Duty { kind: FIRST_BLOCK, ..*duty };
         self.holders.of(&first).filter(|_| !self.holders.is(&first, Progress::GivenBack))

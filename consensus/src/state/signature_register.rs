@@ -1,4 +1,5 @@
-//! The first signature of each duty whose signer varies (safety rule R18).
+//! The part of the replicated state that keeps the first signature of each duty, for signers that may sign the same root
+//! differently each time (safety rule R18).
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,7 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
-/// The recorded signatures, each as long as its duty is bound: there are never more of them than live duties.
+/// The first recorded signature of each duty. An entry is kept only as long as its duty is bound, which limits the size.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SignatureRegister {
     first: BTreeMap<Duty, Signature>,
@@ -30,7 +31,7 @@ impl SignatureRegister {
         self.first.get(duty)
     }
 
-    /// Forgets what the guard has forgotten: everything at or below its watermark.
+    /// Removes the signatures at or below the guard's watermark, whose duties the guard has already removed.
     pub(crate) fn forget(&mut self, watermark: Option<Slot>) {
         while let Some(first) = self.first.first_entry().filter(|first| Some(first.key().slot) <= watermark) {
             first.remove();

@@ -1,4 +1,4 @@
-//! Writing through whoever leads.
+//! The relaying of requests to the current leader, so that any replica can write to the log for an official node.
 
 use std::time::{Duration, Instant};
 
@@ -12,11 +12,12 @@ use crate::relayed::{Receipt, Relayed};
 use crate::runtime;
 use crate::transport::{Request, Response};
 
-/// Pause before the leader, or its successor, is asked again.
+/// The pause before a relayed request is sent again, to the same leader or its successor.
 const PAUSE: Duration = Duration::from_millis(10);
 
 impl Writer {
-    /// Has the leader carry a request out, through any change of leader, and returns once this process has applied as much as the leader had.
+    /// Sends a request to the leader, and retries across changes of leader until `deadline`. Returns once this process has
+    /// applied the entry that the leader had applied when it responded.
     pub(crate) async fn relay<R>(&self, relayed: &Relayed, deadline: Instant) -> Result<Option<HoldRefusal>, LogError<R>> {
         let started = runtime::now();
         let tries = async {
@@ -47,12 +48,13 @@ impl Writer {
         tokio::select! {
             biased;
             answer = asked => if let Ok(Response::Receipt(receipt)) = answer { Some(receipt) } else { None },
-            // A leader whose host has vanished breaks no connection.
+            // Stop waiting when the term changes. If the leader's host has disappeared, the connection may never report an error.
             _ = term.changed() => None,
         }
     }
 
-    /// Whether this process has applied that very entry, once it has come so far: an index alone may be of another history (R2).
+    /// Waits until this process has applied the index of `position`, and checks that its entry there has the same term and chain
+    /// hash. The index alone could match in a diverged log (R2).
     async fn reaches(&self, position: Position) -> bool {
         let mut applied = self.progress.applied.subscribe();
         let has_come = applied.wait_for(|index| *index >= position.index).await.is_ok();

@@ -1,4 +1,4 @@
-//! Recomputes a chain of records from its files, and looks for what must not be in it.
+//! The offline check of audit files. It recomputes the hash chain and looks for altered records and for duties with two roots.
 
 use std::collections::BTreeMap;
 
@@ -8,156 +8,124 @@ use ollin_protocol::units::SigningRoot;
 use super::super::{AuditEvent, AuditHead, AuditPage, AuditRecord};
 use super::{FORMAT, Header, Line, VERSION};
 
-/// A check in progress: segments are added oldest first.
+/// A running check of one replica's audit files. Add the files (segments) oldest first.
 #[derive(Debug, Default)]
 pub struct AuditCheck {
     cluster: Option<String>,
-    /// Before the first record that was seen.
+    /// The head of the audit trail before the first checked record.
     base: AuditHead,
     head: AuditHead,
     records: u64,
     gaps: Vec<Gap>,
     bound: BTreeMap<Duty, SigningRoot>,
-    /// The hash after each record, for comparison with another replica's.
+    /// The chain's hash after each record, by record number. It is used to compare the audit trails of two replicas.
     hashes: BTreeMap<u64, [u8; 32]>,
     torn: bool,
 }
 
-/// Records that a replica does not have in its files.
+/// A range of audit records that is missing from a replica's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
-    /// Number of the first missing record.
+    /// The number of the first missing record.
     pub first: u64,
-    /// Number of the first one after it that is there.
+    /// The number of the first record after the gap.
     pub next: u64,
 }
 
-/// What a check found.
+/// The result of checking a replica's audit files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditSummary {
     /// The cluster's id.
     pub cluster: String,
-    /// The head before the first record.
+    /// The head of the audit trail before the first checked record.
     pub base: AuditHead,
-    /// The head after the last record.
+    /// The head of the audit trail after the last checked record.
     pub head: AuditHead,
-    /// Records that were checked.
+    /// The number of records that were checked.
     pub records: u64,
-    /// Duties that they bind.
+    /// The number of distinct duties that the checked records bind.
     pub duties: u64,
-    /// What is missing between them.
+    /// The ranges of records that are missing between the files.
     pub gaps: Vec<Gap>,
-    /// Whether the last line was cut: the writer was killed, and writes it again at its next start.
+    /// True if the last line is incomplete. This means that the writer was killed, and it rewrites the line at its next start.
     pub torn: bool,
 }
 
-/// What must not be in an audit.
+/// A problem found while checking audit files.
 #[derive(Debug, thiserror::Error)]
 pub enum AuditFault {
-    /// The first line is no header.
-    #[error("the first line is no header of an audit")]
+    /// The first line of the file is not an audit header.
+    #[error("the first line is not an audit header")]
     Header {
-        /// Why.
         #[source]
         source: serde_json::Error,
     },
-    /// JSON of something else.
+    /// The header names another file format.
     #[error("format is {found:?}, expected {FORMAT:?}")]
-    Format {
-        /// What the file says it is.
-        found: String,
-    },
-    /// Written by another version.
+    Format { found: String },
+    /// The file has a format version that this binary cannot read.
     #[error("audit version {found}, this binary reads {VERSION}")]
-    Version {
-        /// The version in the file.
-        found: u64,
-    },
-    /// A line is no record.
-    #[error("line {line} is no record of an audit")]
+    Version { found: u64 },
+    /// A line cannot be parsed as an audit record.
+    #[error("line {line} is not an audit record")]
     Line {
-        /// Its number in its file, from 1.
+        /// The line number in the file, counted from 1.
         line: u64,
-        /// Why.
         #[source]
         source: serde_json::Error,
     },
-    /// A record out of its place: one was taken out or put in.
+    /// A record has an unexpected number, which means that a record was removed or inserted.
     #[error("line {line} holds record {found}, expected record {expected}")]
     Number {
-        /// Its number in its file, from 1.
+        /// The line number in the file, counted from 1.
         line: u64,
-        /// The record's number.
         found: u64,
-        /// What should be there.
         expected: u64,
     },
     /// A record or its hash was changed.
     #[error("record {number} has hash {found}, computed {computed}: it or one before it was changed")]
     Hash {
-        /// The record's number.
         number: u64,
-        /// The hash in the file.
         found: String,
-        /// The hash computed from the record and the hash before it.
+        /// The hash computed from the record and the previous hash.
         computed: String,
     },
-    /// A segment that does not continue the one before.
+    /// A segment (one audit file) does not start where the previous segment ends.
     #[error("a segment begins at {found}, the one before ends at {expected}")]
     Segment {
-        /// The base in its header.
+        /// The starting head in the segment's header.
         found: AuditHead,
-        /// The head before it.
+        /// The head at the end of the previous segment.
         expected: AuditHead,
     },
-    /// Segments of different clusters.
-    #[error("a segment is of cluster {found}, the others of {expected}")]
-    OtherCluster {
-        /// Its cluster.
-        found: String,
-        /// The others'.
-        expected: String,
-    },
-    /// One duty with two roots: what the signing log exists to prevent.
+    /// The audit files come from different clusters.
+    #[error("a segment belongs to cluster {found}, but the others belong to {expected}")]
+    OtherCluster { found: String, expected: String },
+    /// A duty is bound to two different roots. This is the equivocation that the signing log exists to prevent.
     #[error("record {number} binds {duty} to {second}, it was bound to {first} before")]
     TwoRoots {
-        /// The later record.
+        /// The number of the record that binds the second root.
         number: u64,
-        /// The duty.
         duty: Duty,
-        /// Its first root.
         first: SigningRoot,
-        /// Its second root.
         second: SigningRoot,
     },
-    /// Two replicas hold different histories.
+    /// Two audit trails have different hashes for the same record, so their histories differ.
     #[error("record {number} has hash {one} in one audit and {other} in another")]
-    Diverged {
-        /// The record's number.
-        number: u64,
-        /// One hash.
-        one: String,
-        /// The other.
-        other: String,
-    },
-    /// The log does not hold what was copied from it.
+    Diverged { number: u64, one: String, other: String },
+    /// The audit files hold more records than the signing log that they were copied from.
     #[error("the audit ends at {found}, the log that it was copied from at {log}")]
-    Ahead {
-        /// The audit's end.
-        found: AuditHead,
-        /// The log's.
-        log: AuditHead,
-    },
-    /// Nothing was checked.
-    #[error("there is no segment of an audit")]
+    Ahead { found: AuditHead, log: AuditHead },
+    /// There were no audit files to check.
+    #[error("there is no audit file to check")]
     Empty,
 }
 
 impl AuditCheck {
-    /// Adds the next segment. A last line without its end counts for nothing.
+    /// Checks the text of the next audit file and adds its records. A last line without a newline is ignored.
     ///
     /// # Errors
-    /// [`AuditFault`], the first that is found.
+    /// The first [`AuditFault`] that is found.
     pub fn segment(&mut self, text: &str) -> Result<(), AuditFault> {
         let whole = text.rfind('\n').map_or(0, |end| end + 1);
         let mut lines = (1..).zip(text[..whole].lines());
@@ -211,7 +179,7 @@ impl AuditCheck {
         Ok(())
     }
 
-    /// Compares with another replica's audit where both have records.
+    /// Checks that another replica's audit trail has the same hash for every record that both trails contain.
     ///
     /// # Errors
     /// [`AuditFault::OtherCluster`], [`AuditFault::Diverged`].
@@ -228,10 +196,10 @@ impl AuditCheck {
         differing.map_or(Ok(()), Err)
     }
 
-    /// Whether a log that holds the records of `page`, its last ones, is the one that these files were copied from.
+    /// Checks that the audit files were copied from the signing log whose latest audit records are in `page`.
     ///
     /// # Errors
-    /// [`AuditFault::Diverged`]; [`AuditFault::Ahead`] if it has forgotten what was copied.
+    /// [`AuditFault::Diverged`] if a hash differs, or [`AuditFault::Ahead`] if the log has lost records that are in the files.
     pub fn leads_to(&self, page: &AuditPage) -> Result<(), AuditFault> {
         let mut log = page.base;
         for record in &page.records {
@@ -246,12 +214,12 @@ impl AuditCheck {
         if self.head.count > log.count { Err(AuditFault::Ahead { found: self.head, log }) } else { Ok(()) }
     }
 
-    /// Whether the chain passes through `hash`.
+    /// Checks whether `hash` is the chain's hash at some point of the checked audit trail.
     pub fn contains(&self, hash: &[u8; 32]) -> bool {
         self.base.hash == *hash || self.head.hash == *hash || self.hashes.values().any(|held| held == hash)
     }
 
-    /// What was found so far.
+    /// Returns a summary of the files checked so far.
     pub fn summary(&self) -> AuditSummary {
         AuditSummary {
             cluster: self.cluster.clone().unwrap_or_default(),

@@ -32,7 +32,7 @@ fn applied(commands: &[GuardCommand]) -> AuditTrail {
     trail
 }
 
-/// The segment that a writer makes of everything the trail keeps.
+/// Returns the text of an audit file with the trail's kept records from `number` onwards.
 fn segment(trail: &AuditTrail, number: u64) -> String {
     let page = trail.page(number);
     let mut text = Header::new("c1".to_owned(), 1, page.base).to_line();
@@ -222,7 +222,7 @@ fn the_state_keeps_a_bounded_tail_and_the_hash_before_it() {
     assert_eq!((page.base.count, page.records.len()), (102, MAX_RECORDS));
     assert_eq!(page.records.iter().fold(page.base, |head, record| head.after(record)), trail.head());
     assert!(trail.is_consistent());
-    // Fed piece by piece, as to a file, the chain is whole.
+    // The chain has no gaps if the records are copied after each command, as the file writer does.
     let (mut guard, mut live, mut check) = (Guard::new(), AuditTrail::default(), AuditCheck::default());
     for (index, command) in (0..).zip(&commands) {
         let from = live.head().count;

@@ -1,4 +1,4 @@
-//! A cluster of three on the loopback interface.
+//! A test fixture that runs a cluster of three replicas on the loopback interface.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -35,20 +35,20 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) struct Cluster {
     directory: TempDir,
-    /// In memory: the replicas' anchors.
+    /// The directory for the replicas' anchors, on a memory-backed file system.
     anchors: TempDir,
     ports: BTreeMap<u64, u16>,
-    /// Heartbeat interval, least and greatest election timeout.
+    /// The heartbeat interval, the minimum election timeout and the maximum election timeout.
     timers: [Duration; 3],
-    /// The versions of the rules that some support; the others, those of a release.
+    /// The supported rules versions of individual replicas. Replicas without an entry use `Supported::RELEASED`.
     rules: BTreeMap<u64, Supported>,
     running: BTreeMap<u64, SigningLog>,
 }
 
 impl Cluster {
-    /// Three running replicas without a cluster.
+    /// Starts three replicas without creating the cluster.
     pub(super) async fn started() -> Self {
-        // Test machines are slow and shared: the leases are several times the defaults.
+        // The timers are several times the defaults, because test machines are slow and shared.
         let milliseconds = Duration::from_millis;
         Self::started_with([milliseconds(50), milliseconds(300), milliseconds(600)]).await
     }
@@ -71,12 +71,12 @@ impl Cluster {
         cluster
     }
 
-    /// Three replicas, bound and open above [`FLOOR`].
+    /// Starts three replicas and creates the cluster, which is open for claims above [`FLOOR`].
     pub(super) async fn created() -> Self {
         Self::started().await.create().await
     }
 
-    /// The same with other timers.
+    /// Starts three replicas with the given Raft timers and creates the cluster.
     pub(super) async fn with_timers(heartbeat: Duration, min: Duration, max: Duration) -> Self {
         Self::started_with([heartbeat, min, max]).await.create().await
     }
@@ -86,14 +86,15 @@ impl Cluster {
         cluster.log(2).create_cluster(binding(), Slot::new(FLOOR)).await.unwrap();
         for log in cluster.logs() {
             log.set_slot_horizon(Slot::new(1000));
-            // Two of three open a cluster: the third may hear of it later, and a test may stop it before that.
+            // Wait for every replica. Two of three are enough to open the cluster, and a test could stop the third before it has
+            // stored the entry.
             until(|| log.view().phase == Phase::Open).await;
             durable(&log).await;
         }
         cluster
     }
 
-    /// A further replica with its certificate, not running and no member.
+    /// Prepares a port and a certificate for an additional replica, without starting it or adding it to the cluster.
     pub(super) fn lay_out(&mut self, id: u64, kind: MemberKind) -> NewReplica {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         self.ports.insert(id, port);
@@ -118,7 +119,7 @@ impl Cluster {
         config
     }
 
-    /// What its program supports from its next start on.
+    /// Sets the rules versions that replica `id` supports from its next start.
     pub(super) fn set_rules(&mut self, id: u64, rules: Supported) {
         self.rules.insert(id, rules);
     }
@@ -133,19 +134,19 @@ impl Cluster {
         self.running.remove(&replica.get()).unwrap().shutdown().await;
     }
 
-    /// Stops a replica without a word to the others.
+    /// Stops a replica abruptly, without a hand-over or any notice to the other replicas.
     pub(super) async fn kill(&mut self, replica: ReplicaId) {
         let log = self.running.remove(&replica.get()).unwrap();
         log.inner.shared.halt.halt("killed by the test".to_owned());
         log.stop().await;
     }
 
-    /// As when the replica's machine was restarted.
+    /// Deletes the replica's anchor, as a reboot of its machine would.
     pub(super) fn forget_anchor(&self, replica: ReplicaId) {
         std::fs::remove_dir_all(self.config(replica.get()).anchor_directory.unwrap()).unwrap();
     }
 
-    /// As after a power cut.
+    /// Simulates a power cut by killing all replicas, deleting their anchors and starting them again.
     pub(super) async fn restart_all_machines(&mut self) {
         for replica in self.ids() {
             self.kill(replica).await;
@@ -156,7 +157,7 @@ impl Cluster {
         }
     }
 
-    /// Where [`Self::save`] keeps a copy of a stopped replica's directory.
+    /// Returns the path at which [`Self::save`] keeps a copy of a stopped replica's data directory.
     pub(super) fn saved(&self, replica: ReplicaId) -> PathBuf {
         self.directory.path().join(format!("saved-{replica}"))
     }
@@ -165,7 +166,7 @@ impl Cluster {
         copy(&self.config(replica.get()).data_directory, &self.saved(replica));
     }
 
-    /// Brings back what was saved, in place: the directory stays the same, its contents are older.
+    /// Replaces the contents of the replica's data directory with the saved copy. The directory itself is not recreated.
     pub(super) fn restore(&self, replica: ReplicaId) {
         self.empty(replica);
         copy(&self.saved(replica), &self.config(replica.get()).data_directory);
@@ -175,7 +176,7 @@ impl Cluster {
         std::fs::remove_dir_all(self.config(replica.get()).data_directory).unwrap();
     }
 
-    /// The directory stays.
+    /// Deletes the contents of the replica's data directory, but keeps the directory itself.
     pub(super) fn empty(&self, replica: ReplicaId) {
         for entry in std::fs::read_dir(self.config(replica.get()).data_directory).unwrap() {
             let path = entry.unwrap().path();
@@ -191,10 +192,10 @@ impl Cluster {
         self.running.values().cloned().collect()
     }
 
-    /// The replica that acts.
+    /// Waits until some replica is the active leader, and returns it.
     pub(super) async fn leader(&self) -> SigningLog {
         let acts = |log: &SigningLog| {
-            // As the node does on every tick: a leader that has to close slots waits for it.
+            // Set the horizon as a real node does on every tick. A leader needs it before it can close slots.
             log.set_slot_horizon(Slot::new(1000));
             log.role().borrow().active_term().is_some()
         };
@@ -236,7 +237,7 @@ fn header(slot: u64) -> CheckpointHeader {
     CheckpointHeader { slot: Slot::new(slot), timestamp: slot * 12, ..CheckpointHeader::default() }
 }
 
-/// An attestation in `slot`; each `variant` has a root of its own.
+/// Returns an attestation payload for `slot`. Each `variant` gives a different signing root.
 pub(crate) fn attestation(slot: u64, variant: u64) -> DutyPayload {
     let proposer_signature = Signature::new(B256::with_last_byte(1), B256::with_last_byte(2), 27).unwrap();
     let archive = Fr::from_u64(variant);
@@ -248,7 +249,7 @@ pub(crate) fn attestation(slot: u64, variant: u64) -> DutyPayload {
     })
 }
 
-/// A bundle in `slot`.
+/// Returns a bundle payload for `slot`.
 pub(super) fn bundle(slot: u64) -> DutyPayload {
     DutyPayload::Bundle(BundlePayload {
         attestations: CommitteeAttestations { signature_indices: vec![0], signatures_or_addresses: vec![7; 20] },
@@ -272,32 +273,33 @@ pub(super) fn request(payload: &DutyPayload) -> ClaimRequest {
     ClaimRequest { duties: vec![duty_of(payload)], payload: payload.clone() }
 }
 
-/// One duty's answer.
+/// Sets the horizon to slot 1000, claims the payload for one attester, and returns the grant or refusal.
 pub(super) async fn claim_one(log: &SigningLog, payload: &DutyPayload) -> Result<Grant, Refusal> {
     log.set_slot_horizon(Slot::new(1000));
     claim_one_unlimited(log, payload).await
 }
 
-/// The same under the horizon that is set.
+/// Claims the payload for one attester without changing the horizon, and returns the grant or refusal.
 pub(super) async fn claim_one_unlimited(log: &SigningLog, payload: &DutyPayload) -> Result<Grant, Refusal> {
     let mut answers = log.claim(vec![request(payload)], Instant::now() + PATIENCE).await.unwrap();
     assert_eq!(answers.len(), 1);
     answers.remove(0)
 }
 
-/// Waits until a replica has bound a payload, and holds it on its own disk: a quorum of others is enough to apply it.
+/// Waits until the replica has bound the payload and has the entry on its own disk. A replica can apply an entry before storing
+/// it, if a quorum of other replicas has committed it.
 pub(super) async fn durably_bound(log: &SigningLog, payload: &DutyPayload) {
     until(|| log.bound(&duty_of(payload)).is_some()).await;
     durable(log).await;
 }
 
-/// Waits until all that a replica applied is on its disk.
+/// Waits until every entry that the replica has applied is on its disk.
 pub(super) async fn durable(log: &SigningLog) {
     let durable = || log.inner.shared.recovery.promise().place().map(|(_, index)| index);
     until(|| durable() >= log.view().applied.map(crate::role::LogIndex::get)).await;
 }
 
-/// Waits for a condition, with a deadline.
+/// Polls until `condition` is true. Panics after `PATIENCE`.
 pub(super) async fn until(mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !condition() {
@@ -306,7 +308,7 @@ pub(super) async fn until(mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// Tries until an attempt comes to something, with a deadline.
+/// Retries `attempt` until it returns a value. Panics after `PATIENCE`.
 pub(super) async fn eventually<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -318,7 +320,7 @@ pub(super) async fn eventually<T>(what: &str, mut attempt: impl AsyncFnMut() -> 
     }
 }
 
-/// Claims of ever new slots at whichever replica acts, until `stop`; returns how many were granted.
+/// Claims attestations for successive slots on the current leader until `stop` is set. Returns the number of grants.
 pub(super) async fn new_attestations(logs: Vec<SigningLog>, stop: Arc<AtomicBool>) -> u64 {
     let mut granted = 0;
     for slot in 100.. {

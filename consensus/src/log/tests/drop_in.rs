@@ -1,4 +1,4 @@
-//! Claims of official nodes, at any replica (safety rules R3, R7, R26).
+//! Tests of claims that official nodes send to any replica (safety rules R3, R7, R26).
 
 use ollin_guard::DutyKind;
 use ollin_protocol::official::Family;
@@ -13,7 +13,8 @@ use crate::outcome::LogError;
 use crate::signature::tests::signed;
 use crate::state::drop_in::tests::{binding, duty, execute, hold, root, word};
 
-/// A cluster for 5/6, made as an operator makes it, each step at another replica.
+/// Creates a cluster for official nodes of versions 5 and 6. Follows an operator's steps, and runs each step on a different
+/// replica.
 async fn created() -> Cluster {
     let cluster = Cluster::started_with([SECOND / 10, SECOND, SECOND * 2]).await;
     let early = cluster.log(1).create_cluster(binding(), Slot::new(FLOOR)).await;
@@ -30,7 +31,7 @@ async fn created() -> Cluster {
     cluster
 }
 
-/// The leader, and the two others.
+/// Returns the leader's id, followed by the ids of the two followers.
 async fn roles(cluster: &Cluster) -> [ReplicaId; 3] {
     let (leader, mut ids) = (cluster.leader().await.replica(), cluster.ids());
     ids.sort_by_key(|id| *id != leader);
@@ -49,7 +50,7 @@ fn is_closed(answer: &Result<Grant, HoldError>) -> bool {
     matches!(answer, Err(LogError::Refused(HoldRefusal::Guard(refusal))) if matches!(**refusal, Refusal::Closed { .. }))
 }
 
-/// Stops replicas, saves their disks, and starts them again.
+/// Stops the replicas, saves copies of their data directories, and starts them again.
 async fn back_up(cluster: &mut Cluster, replicas: &[ReplicaId]) {
     for replica in replicas {
         cluster.kill(*replica).await;
@@ -60,7 +61,7 @@ async fn back_up(cluster: &mut Cluster, replicas: &[ReplicaId]) {
     }
 }
 
-/// Their machines come back with the disks that were saved.
+/// Simulates a reboot of the replicas' machines with their disks restored from the saved copies.
 async fn roll_back(cluster: &mut Cluster, replicas: &[ReplicaId]) {
     for replica in replicas {
         cluster.kill(*replica).await;
@@ -85,7 +86,8 @@ async fn one_of_a_race_at_all_replicas_wins_and_the_leaders_death_is_a_wait() {
     cluster.shutdown().await;
 }
 
-/// The claims are those that a replica of an earlier release relays, which knows nothing of safety rule R28.
+/// Checks that the leader enforces safety rule R28 itself. The claims are sent as a replica of an earlier release would relay
+/// them, without checking that rule.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_leader_lets_no_second_node_build_a_slot() {
     let cluster = created().await;
@@ -170,7 +172,7 @@ async fn a_deposed_leaders_entry_that_outlives_a_signed_block_is_not_granted_to_
     roll_back(&mut cluster, &others).await;
     let log = cluster.start(deposed).await.unwrap().drop_in();
     until(|| log.record(&duty(1000)).is_some_and(|record| record.root == root(2))).await;
-    // Nobody knows the present yet, so that the closing stays demanded.
+    // No horizon is set yet, so the leader cannot close slots and the demand to close them stays pending.
     let demanded = log.hold(block_b.clone(), Instant::now() + SECOND / 2).await;
     assert!(matches!(demanded, Err(LogError::Unknown { .. })), "{demanded:?}");
     assert!(log.accept(duty(1000), signed(&root(2), 0)).is_none() && log.is_withdrawn(&duty(1000)));

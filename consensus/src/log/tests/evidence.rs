@@ -1,4 +1,5 @@
-//! Keys that sign elsewhere: reported by whoever sees it, frozen everywhere, answered by an operator (safety rule R10).
+//! Tests of foreign signatures (safety rule R10). Any replica can report one, all replicas then freeze the attester, and an
+//! operator unfreezes it.
 
 use ollin_guard::{CommandRejection, Evidence, Sighting};
 use ollin_protocol::signature::{Signature, recover};
@@ -12,7 +13,8 @@ use crate::seen_signature::{NotReportable, SeenSignature};
 
 const SEEN: Sighting = Sighting::L1 { block: L1BlockNumber::new(7), transaction: alloy_primitives::B256::ZERO };
 
-/// A signature over the payload's root, of whoever it is of, and that attester.
+/// Makes up a signature over the payload's root. Returns it as evidence, with a duty for whichever attester address it recovers
+/// to.
 fn signed(payload: &DutyPayload) -> (SeenSignature, Duty) {
     let root = payload.signing_root();
     let some = |byte| Signature::new(alloy_primitives::B256::with_last_byte(byte), alloy_primitives::B256::with_last_byte(9), 27);
@@ -76,7 +78,7 @@ async fn what_the_cluster_has_bound_is_no_evidence_even_to_a_leader_that_is_told
     claim_for(&leader, duty.attester, 20).await.unwrap();
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();
     let before = leader.view().last_log;
-    // As a follower would report it that has not applied the claim yet.
+    // Send the report directly to the leader, as a follower would if it had not applied the claim yet.
     let told = follower.inner.client.call(
         leader.inner.shared.me.raft_id,
         ollin_link::Lane::Heartbeat,

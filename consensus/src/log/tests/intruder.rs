@@ -1,4 +1,4 @@
-//! What the transport refuses: other certificates, other clusters, other senders, other processes.
+//! Tests that the transport refuses wrong certificates, other clusters, false sender ids and duplicate processes.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ use crate::recovery::{Promise, Recovery};
 use crate::store::RetiredMark;
 use crate::transport::{AppendAsked, CallError, LocalProcess, Refused, Request};
 
-/// A client that says it is `replica` of `cluster` and shows the certificate in `files`.
+/// Creates a client that identifies itself as `replica` of `cluster` and presents the certificate in `files`.
 pub(super) fn intruder(cluster: [u8; 16], replica: u64, files: PathBuf, members: BTreeMap<RaftId, Member>) -> (Client, Shared) {
     let me = LocalProcess { cluster, name: ReplicaId::new(replica), raft_id: RaftId::new(replica), boot: 77 };
     let recovery = Recovery::whole(far_ahead());
@@ -34,7 +34,7 @@ pub(super) fn intruder(cluster: [u8; 16], replica: u64, files: PathBuf, members:
     (Client::new(shared.clone(), Arc::new(wire), RetiredMark::default()), shared)
 }
 
-/// No store lacks it: it is of a term that no replica has reached.
+/// Returns a durable state with a term far above any replica's term, so that the test client never appears to be rolled back.
 fn far_ahead() -> Promise {
     Promise { vote: Some(VoteRecord { term: 1 << 20, voted_for: RaftId::new(0), committed: false }), last: None }
 }
@@ -60,7 +60,8 @@ async fn only_the_members_own_certificate_speaks_for_it() {
     let error = refused(&client, 1, Request::Hello).await;
     assert!(matches!(error, CallError::Refused { refused: Refused::Cluster, .. }), "another cluster: {error}");
 
-    // The same CA, but a certificate that no member has: a second set of certificates stands in for a removed member's.
+    // A client that trusts the cluster's CA but has no member's certificate is refused. A certificate from a second set stands in
+    // for that of a removed member.
     let elsewhere = tempfile::tempdir().unwrap();
     let replicas = [certificates::NewReplica::full(ReplicaId::new(2), "127.0.0.1:1".to_owned())];
     certificates::create(elsewhere.path(), &replicas).unwrap();
@@ -70,14 +71,15 @@ async fn only_the_members_own_certificate_speaks_for_it() {
     let error = refused(&client, 1, Request::Hello).await;
     assert!(matches!(error, CallError::Broken { .. } | CallError::Unreachable { .. }), "another CA: {error}");
 
-    // And a client does not speak to a server whose certificate is not the recorded one.
+    // A client also refuses a server whose certificate differs from the certificate in the membership.
     let mut wrong = members.clone();
     wrong.get_mut(&RaftId::new(1)).unwrap().fingerprint = [0; 32];
     let (client, _) = intruder(id, 2, files(2), wrong);
     let error = refused(&client, 1, Request::Hello).await;
     assert!(matches!(error, CallError::Unreachable { .. }), "a server with another certificate: {error}");
 
-    // A second process with a member's own certificate: refused while the first is alive, taken for it once that one is gone.
+    // A second process with a member's real certificate is refused while the first process is alive, and accepted once the first
+    // is gone.
     let (client, _) = intruder(id, 2, files(2), members);
     let error = refused(&client, 1, Request::Hello).await;
     assert!(
@@ -90,7 +92,8 @@ async fn only_the_members_own_certificate_speaks_for_it() {
     cluster.shutdown().await;
 }
 
-/// They would leave no place for the members: each may take five seconds to say that it has no certificate.
+/// Checks that idle connections without a certificate cannot use up the server's connection limit. Each of them may take five
+/// seconds to fail the handshake.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn connections_without_a_certificate_do_not_keep_the_members_out() {
     let cluster = Cluster::created().await;
@@ -108,7 +111,8 @@ async fn connections_without_a_certificate_do_not_keep_the_members_out() {
     cluster.shutdown().await;
 }
 
-/// 128 of them would leave no place for the members.
+/// Checks that the server closes idle connections of non-members. Otherwise 128 of them would use up the connection limit and
+/// lock the members out.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_silent_connection_lasts_as_long_as_its_owner_is_a_member() {
     let mut cluster = Cluster::created().await;
@@ -122,7 +126,7 @@ async fn a_silent_connection_lasts_as_long_as_its_owner_is_a_member() {
         TlsConnector::from(Arc::new(tls)).connect(name, stream).await.unwrap()
     };
     let (mut of_member, mut of_stranger) = (connect(4).await, connect(5).await);
-    // Whatever the server says first, it ends.
+    // The server closes the non-member's connection. Any bytes that it sends first do not matter.
     let ended = timeout(SECOND * 20, of_stranger.read_to_end(&mut Vec::new())).await;
     assert!(ended.is_ok(), "it is still open");
     let open = timeout(SECOND, of_member.read_to_end(&mut Vec::new())).await;
@@ -133,7 +137,8 @@ async fn a_silent_connection_lasts_as_long_as_its_owner_is_a_member() {
     cluster.shutdown().await;
 }
 
-/// The schedule: a machine is stopped, a copy of it votes and acknowledges under its id and ends, and the machine goes on.
+/// Checks that a paused process halts if it was replaced in the meantime. A machine is paused, a copy of it votes and
+/// acknowledges entries under the same Raft id and exits, and the original resumes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_process_that_stood_still_while_another_one_took_its_place_stops() {
     let mut cluster = Cluster::created().await;
@@ -144,7 +149,7 @@ async fn a_process_that_stood_still_while_another_one_took_its_place_stops() {
     let (paused, shared) = intruder(id, 2, cluster.config(2).cluster_directory, members);
     cluster.kill(ReplicaId::new(2)).await;
     paused.hello(RaftId::new(1), SECOND * 5).await.unwrap();
-    // Another process takes part. Its promise is what the paused one has, and more.
+    // A copy joins under the same Raft id, with a durable state that is ahead of the paused process's state.
     let copy = LocalProcess { boot: 78, ..shared.me };
     let more = Promise { last: Some(Position { term: 1 << 20, index: 9, chain: Chain::default() }), ..far_ahead() };
     let copied = Shared::new(copy, shared.members(), Arc::default(), Recovery::whole(more), Halt::new());
@@ -172,14 +177,15 @@ async fn a_frame_with_another_chain_at_a_common_entry_is_refused_and_two_of_thre
         assert_eq!(first.view().halted, None, "one alone may be wrong");
         let files = cluster.config(replica).cluster_directory;
         let (client, shared) = intruder(first.inner.shared.me.cluster, replica, files, members.clone());
-        // The intruder takes the place of a replica that is gone.
+        // Kill the real replica, so that the test client is not refused as a duplicate process.
         cluster.kill(ReplicaId::new(replica)).await;
         let mut index = ChainIndex::default();
         index.push(Position { chain: Chain::from_bytes([1; 32]), ..known });
         *shared.chain.write() = index;
         let error = refused(&client, 1, Request::Hello).await;
         assert!(matches!(error, CallError::Refused { refused: Refused::Diverged { index: 1, .. }, .. }), "{error}");
-        // Beyond the end of the other log: nothing can be compared, and it is refused all the same.
+        // The client now reports an entry beyond the end of the server's log. No hash can be compared, but the client is still
+        // refused as diverged.
         shared.chain.write().push(Position { index: 1 << 40, ..known });
         let error = refused(&client, 1, Request::Hello).await;
         assert!(matches!(error, CallError::Refused { refused: Refused::Diverged { index: 1, .. }, .. }), "{error}");
@@ -196,9 +202,9 @@ async fn who_has_applied_what_a_later_leader_lacks_stops_and_says_what_heals_it(
     let first = cluster.log(1);
     let files = cluster.config(2).cluster_directory;
     let (client, _) = intruder(first.inner.shared.me.cluster, 2, files, first.inner.shared.members());
-    // The intruder takes the place of a replica that is gone, and was elected by others who had forgotten all.
+    // The test client replaces a killed replica, and poses as a leader elected by replicas that had lost their logs.
     cluster.kill(ReplicaId::new(2)).await;
-    // A last answer of the killed process may still arrive, and take the address back.
+    // Retry, because a late response from the killed process may make the server trust that process at the address again.
     let error = cluster::eventually("the intruder is heard", async || {
         first.inner.shared.hear_at_address(incarnation(2, 77));
         let (term, body) = (1 << 40, Body::Blank);
@@ -222,14 +228,14 @@ async fn a_frame_that_would_break_rafts_assertions_is_refused_before_raft_sees_i
     let first = cluster.log(1);
     let files = cluster.config(2).cluster_directory;
     let (client, _) = intruder(first.inner.shared.me.cluster, 2, files, first.inner.shared.members());
-    // The intruder takes the place of a replica that is gone.
+    // Kill the real replica, so that the test client is not refused as a duplicate process.
     cluster.kill(ReplicaId::new(2)).await;
     let entry = |index| Entry { term: 1, index, body: Body::Blank };
     let append = |term, entries| {
         let vote = VoteRecord { term, voted_for: RaftId::new(2), committed: true };
         Request::Append(AppendAsked { vote, prev: None, prev_chain: None, entries, commit: None, follows: false })
     };
-    // Who was not elected, and who another one was.
+    // These helpers build appends from a sender that is not the leader, because its vote is uncommitted or names another replica.
     let vote = |voted_for, committed| VoteRecord { term: 1 << 20, voted_for, committed };
     let leads =
         |vote| Request::Append(AppendAsked { vote, prev: None, prev_chain: None, entries: vec![], commit: None, follows: false });

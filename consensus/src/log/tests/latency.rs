@@ -1,4 +1,5 @@
-//! How long a claim takes, beside what it cannot be faster than. Prints; a loaded machine must not fail a build.
+//! A test that prints the latency of a claim next to its lower bound. It sets no time limit, so that a loaded machine cannot fail
+//! the build.
 
 use std::io::Write;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Leadership that moves: by hand, by a death that is seen, and away from a disk that hangs.
+//! Tests of leadership changes by hand-over, after a detected crash of the leader, and when the leader's disk stalls.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,8 @@ async fn leadership_goes_where_it_is_handed_without_waiting_for_a_lease() {
     cluster.shutdown().await;
 }
 
-/// Nobody else can win: the other one lacks an entry, and needs this vote.
+/// Checks that a replica with campaigning disabled still campaigns when no other replica can win. The only other running replica
+/// lacks an entry and so cannot get its vote.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn who_leaves_elections_to_others_campaigns_once_a_shorter_log_asks_for_its_vote() {
     let mut cluster = Cluster::created().await;
@@ -41,7 +42,8 @@ async fn who_leaves_elections_to_others_campaigns_once_a_shorter_log_asks_for_it
     let gone = leader.replica();
     drop(leader);
     cluster.kill(gone).await;
-    // Whoever sees the leader's process end campaigns for a moment, whatever it was told.
+    // Wait before starting the lagging replica. A follower that sees the leader's process exit campaigns briefly even if
+    // campaigning is disabled.
     cluster::until(|| cluster.log(unfit.get()).leadership().leaderless() > Some(SECOND)).await;
     cluster.start(behind).await.unwrap();
     assert_eq!(cluster.leader().await.replica(), unfit);
@@ -54,12 +56,14 @@ async fn a_transfer_that_nobody_takes_ends_in_an_election_and_the_cluster_acts_a
     let leader = cluster.leader().await;
     let dead = cluster.ids().into_iter().find(|id| *id != leader.replica()).unwrap();
     cluster.kill(dead).await;
-    // The third one votes and does not campaign: nobody is left to end the term but the leader that can do nothing in it.
+    // The third replica votes but does not campaign. Only the old leader, which is blocked by its failed transfer, can start a
+    // new term.
     let (mut leader, mut tries) = (leader, 0..20);
     let refused = loop {
         cluster.logs().iter().for_each(|log| log.leadership().set_campaigns(log.replica() == leader.replica()));
         match leader.leadership().hand_over(dead).await {
-            // For a moment after a shorter log has asked for its vote, as at the founding, it campaigns whatever it is told.
+            // Retry if the third replica took over. It campaigns briefly, even with campaigning disabled, after a candidate with
+            // a shorter log requests its vote. This happens during cluster creation.
             Ok(_) if tries.next().is_some() => leader = cluster.leader().await,
             answer => break answer,
         }
@@ -83,7 +87,7 @@ async fn claims_in_flight_when_leadership_moves_end_soon_and_the_successor_grant
             let log = leader.clone();
             tokio::spawn(async move {
                 let started = Instant::now();
-                // A deadline far away: it must not be what ends the wait.
+                // The deadline is far away, so that the test shows that the change of leader ends the wait.
                 let outcome = log.claim(vec![request(&attestation(slot, 1))], started + SECOND * 60).await;
                 (slot, outcome.map(|mut answers| answers.remove(0).unwrap()), started.elapsed())
             })
@@ -134,7 +138,7 @@ async fn a_broken_connection_to_a_living_leader_changes_nothing() {
                 .await;
         }
     }
-    // Longer than eight rounds of pre-votes take, with every stagger.
+    // Keep claiming for a second, which is longer than eight rounds of pre-votes including all their staggered delays.
     let looked = Instant::now();
     for slot in 10.. {
         cluster::claim_one(&leader, &attestation(slot, 1)).await.unwrap();
@@ -150,7 +154,8 @@ async fn a_broken_connection_to_a_living_leader_changes_nothing() {
 async fn a_leader_whose_sync_does_not_end_grants_nothing_and_gives_up_leadership() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
-    // As if the sync thread had begun and not come back; another one hangs before the process would end.
+    // Simulate a disk sync that starts and never returns. Replace it with a new stalled sync periodically, before the stall would
+    // end the process.
     let clock = leader.leadership().inner.sync_clock.clone();
     let mut hanging = None;
     let mut hang = || {
@@ -160,7 +165,7 @@ async fn a_leader_whose_sync_does_not_end_grants_nothing_and_gives_up_leadership
     };
     let others = |log: &crate::SigningLog| log.replica() != leader.replica();
     let acts = |log: &crate::SigningLog| log.role().borrow().active_term().is_some();
-    // Nobody takes over yet: what it does not grant, it does not for its disk.
+    // Block the hand-over for now, so that the stalled disk is the only reason why the leader refuses to grant.
     let leadership = leader.leadership();
     let turn = leadership.turn.lock().await;
     cluster::until(|| {

@@ -1,4 +1,4 @@
-//! Changing the members: real replicas, claims going on.
+//! Tests of membership changes on real replicas while claims continue.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -19,10 +19,10 @@ fn name(number: u64) -> ReplicaId {
 }
 
 impl Cluster {
-    /// Makes a replica's certificate, adds it as a learner and starts it.
+    /// Creates a replica's certificate, adds the replica as a learner and starts it.
     pub(super) async fn add(&mut self, id: u64, kind: MemberKind) -> SigningLog {
         let order = self.order_to_add(id, kind);
-        // Of one that does not lead, if there is one that may order: it passes the order on.
+        // Prefer to send the request to a follower that is not a witness, so that forwarding to the leader is tested too.
         let leader = self.leader().await;
         let other = self.logs().into_iter().find(|log| log.replica() != leader.replica() && !is_witness(log));
         let asked = other.unwrap_or(leader);
@@ -45,10 +45,10 @@ impl Cluster {
         cluster::eventually(&format!("{order:?}"), async || {
             match self.leader().await.change_members(order.clone()).await {
                 Ok(changed) => Some(changed),
-                // What passes by itself.
+                // These refusals are temporary, so retry.
                 Err(
                     MemberError::Refused(MemberRefusal::Lags { .. } | MemberRefusal::Recent { .. } | MemberRefusal::UnderWay)
-                    // An election on a slow machine: an order may be given again.
+                    // An election can happen on a slow machine, and the request is safe to repeat.
                     | MemberError::NotLeader { .. }
                     | MemberError::Unknown { .. },
                 ) => None,
@@ -58,7 +58,7 @@ impl Cluster {
         .await
     }
 
-    /// Has a replica lead; on a slow machine an election may come between.
+    /// Makes replica `id` the leader. Retries, because an election can interfere on a slow machine.
     async fn hand_to(&self, id: u64) {
         cluster::eventually(&format!("replica {id} leads"), async || {
             let leads = || self.log(id).role().borrow().active_term().map(|_| ());
@@ -98,7 +98,7 @@ async fn under_load_a_replica_is_added_promoted_demoted_and_removed_and_another_
     cluster.change(MemberOrder::Remove { replica: name(4) }).await;
     let again = cluster.change(MemberOrder::Remove { replica: name(4) }).await;
     assert!(again.already && again.raft_id == id && again.voters.len() == 3, "{again:?}");
-    // The removed one hears it from whom it greets, and stops for good.
+    // The removed replica learns of its removal from the members that it contacts, and halts permanently.
     cluster::until(|| fourth.view().halted.is_some_and(|reason| reason.contains("replica 4 was removed"))).await;
     let term = cluster.leader().await.view().term;
     drop(fourth);
@@ -126,7 +126,7 @@ async fn under_load_a_replica_is_added_promoted_demoted_and_removed_and_another_
     cluster.shutdown().await;
 }
 
-/// The change could neither be committed nor taken back.
+/// Checks that no voter can be removed right after another voter has died. Such a change could be neither committed nor undone.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn no_voter_leaves_while_another_one_that_was_heard_a_moment_ago_is_gone() {
     let mut cluster = Cluster::created().await;
@@ -149,8 +149,8 @@ async fn a_replica_that_catches_up_from_the_first_entry_takes_a_leader_that_join
     let fourth = cluster.add(4, MemberKind::Full).await;
     cluster.change(MemberOrder::Promote { replica: name(4) }).await;
     cluster.hand_to(4).await;
-    // The log still begins with the membership of 1, 2 and 3, and nobody but 4 sends it. This one is added while it leads; the next
-    // one is known to a replica only that was down when it joined.
+    // The log still starts with the membership of 1, 2 and 3, so replica 5 must accept it from leader 4, which that membership
+    // does not list. Replica 3 is down while 5 joins, and must then accept 5 as leader.
     let down = name(3);
     cluster.stop(down).await;
     let fifth = cluster.add(5, MemberKind::Full).await;
@@ -179,7 +179,7 @@ async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired(
     let emptied = cluster.start(victim).await.unwrap();
     assert!(emptied.view().halted.unwrap().contains(&format!("ollin cluster heal {victim}")));
     let changed = cluster.change(renew).await;
-    // It finds out by itself.
+    // The wiped replica detects by itself that a new Raft id was reserved for it.
     let mut admitted = emptied.admitted();
     tokio::time::timeout(PATIENCE, admitted.wait_for(|admitted| *admitted)).await.unwrap().unwrap();
     assert!(emptied.role().has_changed().is_ok(), "whoever watches a halted replica waits on");
@@ -192,7 +192,7 @@ async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired(
     cluster::until(|| healed.bound(&duty_of(&ours)).is_some()).await;
     assert!(matches!(cluster::claim_one(&leader, &other).await, Err(Refusal::Conflict { .. })));
 
-    // The same certificate, the old id: refused with the id under which the replica goes on.
+    // The certificate now maps to the replica's new Raft id, and its old id is retired.
     let testimony = Testimony::of(
         leader.inner.shared.me.cluster,
         &leader.inner.state.read(),
@@ -201,7 +201,7 @@ async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired(
     );
     assert_eq!(testimony.standing, crate::admission::Standing::Member { id: changed.raft_id, open: false });
     assert_eq!(leader.inner.state.read().roster().retirement(RaftId::new(victim.get())).unwrap().replica, victim);
-    // Emptied again, it may not take the same id again.
+    // If the store is wiped a second time, it must not take the same Raft id again.
     drop(healed);
     cluster.stop(victim).await;
     cluster.wipe(victim);
@@ -234,8 +234,8 @@ async fn an_emptied_replica_that_starts_before_the_others_takes_no_part_when_the
     cluster.shutdown().await;
 }
 
-/// Safety rule R11's own schedule: a full voter and the witness commit while the other full voter lags, and the first one dies. The witness
-/// alone holds the whole log: it leads, sends its snapshot, and hands over.
+/// Checks the scenario behind safety rule R11. A full voter and the witness commit entries while the other full voter lags, and
+/// then the first voter dies. Only the witness has the whole log, so it becomes leader, sends its snapshot and hands over.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_witness_brings_the_last_full_voter_up_to_date_and_hands_over_to_it() {
     let mut cluster = Cluster::created().await;
@@ -247,7 +247,7 @@ async fn a_witness_brings_the_last_full_voter_up_to_date_and_hands_over_to_it() 
     cluster.stop(old).await;
     cluster.kill(lagging).await;
     let held = cluster.log(first.get()).view().last_log;
-    // More than the distance between snapshots.
+    // Write more entries than the snapshot interval, so that the lagging replica needs a snapshot.
     for slot in 100..160 {
         cluster::claim_one(&cluster.leader().await, &attestation(slot, 1)).await.unwrap();
     }
@@ -295,7 +295,7 @@ async fn a_witness_votes_and_stores_but_never_acts() {
     cluster.stop(old).await;
     let (ours, other) = (attestation(10, 1), attestation(10, 2));
     cluster::claim_one(&leader, &ours).await.unwrap();
-    // Of two full voters and a witness one full one dies: the other acts, whoever was elected in between.
+    // One of the two full voters dies. The other full voter must become the active leader, even if the witness is elected first.
     let role = witness.role();
     let dead = leader.replica();
     drop(leader);
@@ -306,7 +306,7 @@ async fn a_witness_votes_and_stores_but_never_acts() {
     cluster::claim_one(&successor, &ours).await.unwrap();
     let refused = successor.leadership().hand_over(name(4)).await;
     assert!(matches!(refused, Err(crate::HandOverError::Refused(crate::HandOverRefusal::Witness { .. }))), "{refused:?}");
-    // Made leader, it hands over and grants nothing.
+    // If the witness is forced to become leader, it hands over and grants nothing.
     for round in 0..3 {
         let term = successor.view().term.get();
         successor.inner.raft.trigger().transfer_leader(witness.view().raft_id).await.unwrap();
@@ -319,11 +319,11 @@ async fn a_witness_votes_and_stores_but_never_acts() {
     }
     assert_eq!(*role.borrow(), Role::Standby);
     assert!(!role.has_changed().unwrap_or(false), "the witness acted for a moment");
-    // It passes no order on (safety rule R24).
+    // The leader refuses requests that a witness forwards (safety rule R24).
     let to = successor.inner.shared.me.raft_id;
     let refused = witness.inner.client.call(to, Lane::Heartbeat, Request::Upgrade, SECOND * 5).await;
     assert!(matches!(refused, Err(CallError::Refused { refused: Refused::NotPermitted { .. }, .. })), "{refused:?}");
-    // A second one would be half of a majority too many.
+    // A second witness is refused, because two witnesses would be a majority of the three voters.
     let third = cluster.add(6, MemberKind::Witness).await;
     let refused = cluster.leader().await.change_members(MemberOrder::Replace { old: dead, new: name(6) }).await;
     assert!(

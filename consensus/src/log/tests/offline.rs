@@ -1,4 +1,4 @@
-//! The log of a replica that does not run.
+//! Tests of reading the log of a stopped replica.
 
 use super::*;
 use crate::offline::{OfflineError, OfflineLog};
@@ -13,7 +13,7 @@ async fn a_stopped_replicas_log_shows_what_was_committed_and_its_export_covers_w
     let running = OfflineLog::read(&directory);
     assert!(matches!(running, Err(OfflineError::Directory(DirectoryError::InUse { .. }))), "{running:?}");
 
-    // Nobody answers the leader any more: what it proposes stays in its log, and may be committed or not.
+    // Halt the followers, so that the leader's next proposal stays in its log with an unknown outcome.
     let others: Vec<ReplicaId> = cluster.ids().into_iter().filter(|id| *id != leader.replica()).collect();
     for id in &others {
         cluster.log(id.get()).inner.shared.halt.halt("killed by the test".to_owned());
@@ -34,7 +34,7 @@ async fn a_stopped_replicas_log_shows_what_was_committed_and_its_export_covers_w
     let file = read.export(None).unwrap();
     assert!(!file.duties().contains_key(&duty_of(&tail)), "another root may be committed for it");
     assert_eq!(file.stop_line(), Slot::new(30), "it may have been signed");
-    // It was not changed: all of them go on.
+    // Reading the log did not change the store, so all replicas can start and continue.
     for id in cluster.ids() {
         cluster.start(id).await.unwrap();
     }

@@ -1,4 +1,4 @@
-//! Attempts: recorded by one leader, taken up by the next.
+//! Tests that L1 transaction attempts recorded by one leader are resumed by the next leader.
 
 use alloy_primitives::Address;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Restarts of every kind: of one process and of all, over the disk that was left and over older ones (safety rules R6, R7, R8).
+//! Tests of restarts of one replica or all replicas, with intact or rolled-back disks (safety rules R6, R7, R8).
 
 use std::collections::BTreeMap;
 
@@ -18,12 +18,12 @@ use crate::transport::{AppendAsked, CallError, Refused, Request, Response, VoteA
 
 const NEXT: u64 = 1001;
 
-/// What both sides of a gap claim: one duty, two payloads.
+/// Returns two conflicting payloads for the same duty, to be claimed before and after a loss of data.
 fn two_payloads() -> (DutyPayload, DutyPayload) {
     (attestation(10, 1), attestation(10, 2))
 }
 
-/// What a replica with a log as good as any would ask in that term, before it is elected and after.
+/// Returns the pre-vote, vote and append requests that `replica` would send in `term` if its log were fully up to date.
 fn frames_of_raft(term: u64, replica: u64) -> [Request; 3] {
     let vote = VoteRecord { term, voted_for: RaftId::new(replica), committed: false };
     let asked = || VoteAsked { vote, last: Some((term - 1, 1 << 40)), transfer: true };
@@ -39,7 +39,7 @@ async fn a_process_that_continues_the_one_before_asks_nobody() {
     for replica in cluster.ids() {
         cluster.kill(replica).await;
     }
-    // Alone: nobody could answer.
+    // Start only one replica. It must recover from its anchor, because no other replica could answer a roll call.
     let first = cluster.start(ReplicaId::new(1)).await.unwrap();
     assert_eq!(*first.memory().borrow(), Memory::Whole);
     drop(first);
@@ -59,18 +59,19 @@ async fn without_an_anchor_it_waits_for_all_others_and_nothing_is_closed() {
     assert_eq!(*restarted.memory().borrow(), Memory::Recovering, "it does not know what it has forgotten");
     until(|| restarted.view().waits_for == [other]).await;
     assert!(!restarted.leadership().condition().can_grant, "a replica that recovers is not fit to lead");
-    // Until then it takes no part in anything of Raft, whoever asks.
+    // A recovering replica refuses all Raft requests from other replicas.
     for request in frames_of_raft(1 << 40, 3) {
         let error = super::intruder::refused(&cluster.log(3).inner.client, 1, request).await;
         assert!(matches!(error, CallError::Refused { refused: Refused::NotServing { .. }, .. }), "{error}");
     }
-    // Nor does what it would ask of others itself.
+    // The other replicas also refuse Raft requests from a recovering replica.
     for request in frames_of_raft(1 << 40, 1) {
         let error = super::intruder::refused(&restarted.inner.client, 3, request).await;
         assert!(matches!(error, CallError::Refused { refused: Refused::Request { .. }, .. }), "{error}");
     }
     assert!(matches!(restarted.proceed_without(ReplicaId::new(3)), Err(ProceedError::NotMissing { .. })));
-    // Nobody leads: of the others only one runs. So the order is judged as a leader would, by what answers at the address.
+    // There is no leader, because only one other replica is running. Call the probe that a leader would use for a `Renew` request
+    // directly.
     let asked = cluster.log(3).answers_of(&MemberOrder::Renew { replica: victim }).await;
     assert_eq!(asked, [(RaftId::new(1), Answering::Recovers)].into());
     cluster.start(other).await.unwrap();
@@ -83,7 +84,8 @@ async fn without_an_anchor_it_waits_for_all_others_and_nothing_is_closed() {
     cluster.shutdown().await;
 }
 
-/// Who is told of an older one may go on without a voter that has seen what it forgot.
+/// Checks that a roll call response includes the newest membership in the log, even if it is not applied. With an older
+/// membership, the recovering replica could skip a voter that holds the entries that it lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn who_calls_the_roll_is_told_of_a_membership_that_is_in_the_log_and_not_applied() {
     let mut cluster = Cluster::created().await;
@@ -106,7 +108,8 @@ async fn who_calls_the_roll_is_told_of_a_membership_that_is_in_the_log_and_not_a
     cluster.shutdown().await;
 }
 
-/// Safety rule R6: no vote in a term that was heard of, since the process before may have given one.
+/// Checks that a recovering replica cannot vote in a term reported by the roll call. Its previous process may already have voted
+/// in that term (safety rule R6).
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_term_that_was_heard_of_is_raised_durably_by_a_vote_for_nobody() {
     let mut cluster = Cluster::created().await;
@@ -117,7 +120,7 @@ async fn a_term_that_was_heard_of_is_raised_durably_by_a_vote_for_nobody() {
     let heard = alone.view().term.get() + 50;
     let inner = &alone.inner;
     let recovery = inner.shared.recovery.clone();
-    // While the lease of the leader that is gone lasts, Raft votes for nobody else: that would be another's.
+    // Retry, because Raft refuses to vote for anybody else until the dead leader's lease expires.
     let deadline = Instant::now() + SECOND * 30;
     while let Err(reason) = recovery.raise_vote(&inner.raft, heard).await {
         assert!(Instant::now() < deadline, "{reason}");
@@ -129,8 +132,8 @@ async fn a_term_that_was_heard_of_is_raised_durably_by_a_vote_for_nobody() {
     cluster.shutdown().await;
 }
 
-/// A replica that takes part, and lacks what another held that has answered it; that one, which does not campaign; and what was heard of it.
-/// The third is gone.
+/// Sets up a recovered replica that lacks an entry that a second replica has. The second replica has campaigning disabled, and
+/// the third is down. Returns the cluster, the lagging replica, the second replica, and the second replica's durable state.
 async fn one_behind_another() -> (Cluster, SigningLog, SigningLog, Promise) {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
@@ -142,7 +145,8 @@ async fn one_behind_another() -> (Cluster, SigningLog, SigningLog, Promise) {
     claim_one(&leader, &ours).await.unwrap();
     until(|| cluster.log(alive.get()).bound(&duty_of(&ours)).is_some()).await;
     let heard = cluster.log(alive.get()).inner.shared.recovery.promise();
-    // Nobody leads from here on, and who is left, started anew, does not campaign: what the victim lacks does not reach it.
+    // Leave the cluster without a leader, so that the lagging replica cannot receive its missing entry. The remaining replica is
+    // restarted with campaigning disabled.
     let gone = leader.replica();
     drop(leader);
     for replica in [gone, alive] {
@@ -157,7 +161,8 @@ async fn one_behind_another() -> (Cluster, SigningLog, SigningLog, Promise) {
     (cluster, restarted, alive, heard)
 }
 
-/// Safety rule R6: no campaign before the log has come as far as the others' had.
+/// Checks that a recovered replica does not campaign until its log has caught up with the logs reported in the roll call (safety
+/// rule R6).
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn who_is_behind_what_it_heard_of_campaigns_only_once_its_log_has_come_as_far() {
     let (cluster, restarted, alive, heard) = one_behind_another().await;
@@ -228,7 +233,8 @@ async fn no_leader_closes_before_it_knows_which_slot_it_is() {
     cluster.shutdown().await;
 }
 
-/// A machine that stood still knows the past only, by its clock and of L1.
+/// Checks that the leader also closes the slots that only another replica knows to have begun. A machine that was paused has an
+/// outdated clock and an outdated view of L1.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn what_another_replica_knows_to_have_begun_is_closed_too() {
     let mut cluster = Cluster::created().await;
@@ -264,7 +270,7 @@ async fn a_disk_that_was_rolled_back_is_refused_by_the_anchor_and_by_who_has_see
     let caught_up = cluster.log(victim.get());
     cluster::durably_bound(&caught_up, &later).await;
     drop(caught_up);
-    // Every other replica hears of it in the next greeting.
+    // Wait until every other replica has learned this replica's log position from its next `Hello` request.
     let own_place = cluster.log(victim.get()).inner.shared.recovery.promise().place();
     let others: Vec<SigningLog> = cluster.logs().into_iter().filter(|log| log.replica() != victim).collect();
     let heard =
@@ -274,13 +280,14 @@ async fn a_disk_that_was_rolled_back_is_refused_by_the_anchor_and_by_who_has_see
     cluster.restore(victim);
     let refused = cluster.start(victim).await.err().unwrap();
     assert!(matches!(refused, OpenError::Start(StartRefusal::RolledBack { .. })), "{refused}");
-    // The machine was restored too: only the others can tell.
+    // Simulate a restore of the whole machine, which loses the anchor. Only the other replicas can detect the rollback now.
     cluster.forget_anchor(victim);
     let restored = cluster.start(victim).await.unwrap();
     until(|| restored.view().halted.is_some()).await;
     let reason = restored.view().halted.unwrap();
     assert!(reason.contains("rolled back") && reason.contains(&format!("ollin cluster heal {victim}")), "{reason}");
-    // While it runs over that store a new Raft id would wait for it in vain; the order says what has to be done first.
+    // The replica cannot take a new Raft id while it runs on the rolled-back store. The request is refused, with instructions on
+    // what to do first.
     let renew = MemberOrder::Renew { replica: victim };
     let answer = cluster.leader().await.change_members(renew).await;
     let Err(MemberError::Refused(MemberRefusal::InDoubt { replica, reason: says })) = answer else { panic!("{answer:?}") };
@@ -289,7 +296,8 @@ async fn a_disk_that_was_rolled_back_is_refused_by_the_anchor_and_by_who_has_see
     cluster.shutdown().await;
 }
 
-/// The backup holds all that was promised, so that only the process that it never had tells.
+/// Checks that a restored backup is refused even if it has all votes and entries. The only sign of the restore is that the store
+/// lacks the last process's boot nonce.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_store_that_the_last_process_never_had_is_refused_by_the_anchor_and_by_who_has_heard_that_process() {
     let mut cluster = Cluster::created().await;
@@ -313,8 +321,8 @@ async fn a_store_that_the_last_process_never_had_is_refused_by_the_anchor_and_by
     cluster.shutdown().await;
 }
 
-/// Safety rule R6's own schedule: {1, 3} commit while 2 lags; 3 goes down; 1 comes back over an older disk; {1, 2} would elect, and
-/// bind the duty anew.
+/// Checks the scenario behind safety rule R6. Replicas 1 and 3 commit a claim while 2 lags, then 3 goes down and 1 restarts on an
+/// older disk. Without the rule, 1 and 2 would elect a leader and bind the duty to another root.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn what_a_rolled_back_disk_and_a_lagging_one_have_forgotten_is_not_granted_anew() {
     let mut cluster = Cluster::created().await;
@@ -368,7 +376,7 @@ async fn a_vote_counts_only_for_the_process_at_the_members_address() {
     let (members, id) = (voter.inner.shared.members(), voter.inner.shared.me.cluster);
     let last = voter.view().term.get();
     cluster.kill(candidate).await;
-    // It has the certificate and a log as good as any, but it does not listen at the address.
+    // The test client has the member's certificate and reports an up-to-date log, but does not listen at the member's address.
     let (client, _) = super::intruder::intruder(id, 2, cluster.config(2).cluster_directory, members);
     for request in frames_of_raft(last + 100, 2) {
         let error = super::intruder::refused(&client, 1, request).await;

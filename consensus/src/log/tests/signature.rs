@@ -1,4 +1,5 @@
-//! Signatures that no signer would make again: recorded by one leader, released by all that follow (safety rule R18).
+//! Tests for signers that sign the same root differently each time. Every later leader must release the signature that was
+//! recorded first (safety rule R18).
 
 use std::time::Instant;
 
@@ -28,7 +29,8 @@ async fn every_leader_releases_the_signature_that_was_recorded_first() {
     let successor = cluster.leader().await;
     let grant = cluster::claim_one(&successor, &payload).await.unwrap();
     assert_eq!(grant.recorded().as_ref(), Some(&first), "there is no need to sign again");
-    // One that was asked for before it was elected comes late.
+    // A second signature, requested before the successor was elected, arrives late. The first signature is still the one
+    // released.
     let late = unrecorded(&grant, 2).record(deadline()).await.unwrap();
     assert_eq!(late, first);
     let other = attestation(11, 1);

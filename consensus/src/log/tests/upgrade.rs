@@ -1,4 +1,4 @@
-//! Raising the version of the rules in a cluster whose programs differ (safety rule R13).
+//! Tests of raising the rules version in a cluster whose replicas run different releases (safety rule R13).
 
 use super::cluster::{Cluster, attestation, claim_one, until};
 use super::*;
@@ -18,17 +18,17 @@ pub(super) async fn under_todays_rules() -> Cluster {
     cluster
 }
 
-/// Starts a replica again with a program that knows the next version.
+/// Restarts a replica with support for the next rules version.
 async fn exchange(cluster: &mut Cluster, id: u64) {
     cluster.stop(name(id)).await;
     cluster.set_rules(id, Supported::BUILD);
     cluster.start(name(id)).await.unwrap();
 }
 
-/// Asks until every member has been heard.
+/// Requests an upgrade, and retries until every member has reported its supported versions.
 async fn upgrade(cluster: &Cluster) -> Result<Upgraded, UpgradeError> {
     let attempt = async || match cluster.leader().await.upgrade().await {
-        // What passes by itself, after a start or an election.
+        // These errors are temporary after a start or an election, so retry.
         Err(
             UpgradeError::NotLeader { .. }
             | UpgradeError::Unknown { .. }
@@ -61,7 +61,7 @@ async fn the_version_is_raised_only_when_every_member_supports_it() {
     let lacking = vec![(name(3), Supported::RELEASED)];
     let expected = UpgradeRefusal::Unsupported { version: RulesVersion::NEXT, lacking };
     assert!(matches!(&refused, Err(UpgradeError::Refused(refusal)) if *refusal == expected), "{refused:?}");
-    // A silent one may have any program.
+    // A stopped member blocks the upgrade, because the leader cannot know which release it runs.
     cluster.stop(name(3)).await;
     cluster.set_rules(3, Supported::BUILD);
     until(|| cluster.logs().iter().all(|log| log.view().members[2].program.as_ref().map(|program| program.rules).is_none()))
@@ -104,17 +104,17 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
     drop(behind);
     cluster.stop(follower).await;
     cluster.set_rules(follower.get(), Supported::RELEASED);
-    // By the entry in its own log.
+    // The old release fails to start when it reaches the `Upgrade` entry in its own log.
     let refused = cluster.start(follower).await.err().expect("the old program goes on");
     assert!(matches!(refused, OpenError::Apply { .. }), "{refused}");
     let reason = refused.to_string();
     assert!(reason.contains("raises the rules to version 4") && reason.contains("supports versions 1 to 3"), "{reason}");
-    // By a snapshot of the others.
+    // Wipe the replica and write enough entries that it can catch up only from a snapshot.
     cluster.wipe(follower);
     for slot in 100..150 {
         claim_one(&cluster.leader().await, &attestation(slot, 1)).await.unwrap();
     }
-    // And as a new member: it is not let in.
+    // The old release is also refused when it tries to join as a new member.
     let order = MemberOrder::Renew { replica: follower };
     cluster::eventually("a new id", async || cluster.leader().await.change_members(order.clone()).await.ok()).await;
     let old = cluster.start(follower).await.unwrap();
@@ -125,7 +125,7 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
     cluster.set_rules(follower.get(), Supported::BUILD);
     let exchanged = cluster.start(follower).await.unwrap();
     until(|| exchanged.rules() == RulesVersion::NEXT && exchanged.view().floor == Some(Slot::new(147))).await;
-    // It has the others' snapshot now: an old program is not even opened on it.
+    // The store now holds a snapshot under the new rules version, so the old release cannot even open it.
     drop(exchanged);
     cluster.stop(follower).await;
     cluster.set_rules(follower.get(), Supported::RELEASED);
@@ -134,7 +134,8 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
     cluster.shutdown().await;
 }
 
-/// A learner counts as a voter does, and one that has no store yet may have any program.
+/// Checks that an upgrade needs the support of learners as well as voters. The release of a learner that has not started yet is
+/// unknown.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_learner_is_waited_for_too() {
     let mut cluster = under_todays_rules().await;
@@ -170,7 +171,7 @@ async fn a_learner_is_waited_for_too() {
     assert!(matches!(refused, Err(UpgradeError::Refused(UpgradeRefusal::Unsupported { .. }))), "{refused:?}");
     exchange(&mut cluster, 4).await;
     let attempt = async || match upgrade(&cluster).await {
-        // What it reported before it was stopped.
+        // The leader may still have the learner's report from before its restart, so retry.
         Err(UpgradeError::Refused(UpgradeRefusal::Unsupported { .. })) => None,
         answer => Some(answer.unwrap()),
     };

@@ -16,7 +16,7 @@ fn member(number: u64) -> Member {
 const WELL: Health = Health { behind: Some(0), silent_ms: Some(10) };
 const GONE: Health = Health { behind: Some(0), silent_ms: Some(60_000) };
 
-/// Three voters of which 1 leads, and the learner 4 under Raft id 40; all are well.
+/// Returns a healthy cluster with voters 1, 2 and 3, of which 1 is the leader, and learner 4 under Raft id 40.
 fn four() -> Situation {
     let mut members: BTreeMap<RaftId, Member> = (1..=3).map(|id| (RaftId::new(id), member(id))).collect();
     members.insert(RaftId::new(40), member(4));
@@ -132,22 +132,23 @@ fn an_order_whose_answer_was_lost_is_answered_again_and_changes_nothing() {
     assert_eq!(plan(&demote(4), &now), Ok(Plan::Already(RaftId::new(40))));
     assert_eq!(plan(&remove(9), &now), Ok(Plan::Already(RaftId::new(9))));
     assert_eq!(plan(&replace(9, 3), &now), Ok(Plan::Already(RaftId::new(3))));
-    // Gone, but its successor has no vote yet; and one that came back after its removal.
+    // These requests do not count as already done. Replica 9 is gone but its replacement has no vote yet, and replica 3 rejoined
+    // after an earlier removal.
     assert!(matches!(plan(&replace(9, 4), &now), Err(MemberRefusal::Unknown { .. })));
     assert_eq!(plan(&remove(3), &now), Ok(voters(&[], &[3])));
-    // A learner beside an old id that votes is not promoted yet, nor demoted.
+    // A replica with a new learner id and an old voting id counts as neither promoted nor demoted yet.
     now.members.insert(RaftId::new(50), member(3));
     now.health.insert(RaftId::new(50), WELL);
     assert_eq!(plan(&promote(3), &now), Ok(voters(&[50], &[3])));
     assert!(matches!(plan(&demote(3), &now), Ok(Plan::Voters { .. })));
-    // A leader died in the middle of a joint change: what was to leave is left as a learner, and leaves.
+    // A leader died during a joint change and left the outgoing member as a learner. Repeating the request removes that learner.
     now.configurations = vec![raft_ids([1, 2, 50])];
     assert_eq!(plan(&promote(3), &now), Ok(Plan::Dropped(raft_ids([3]))));
     now.configurations = vec![raft_ids([1, 2, 40])];
     now.members.remove(&RaftId::new(50));
     assert_eq!(plan(&replace(3, 4), &now), Ok(Plan::Dropped(raft_ids([3]))));
     assert_eq!(plan(&remove(3), &now), Ok(Plan::Dropped(raft_ids([3]))));
-    // Not while another change is under way.
+    // Even a request that is already done is refused while another change is in progress.
     assert_eq!(plan(&remove(9), &Situation { committed: false, ..now }), Err(MemberRefusal::UnderWay));
 }
 
@@ -231,7 +232,7 @@ fn a_lost_member_is_renewed_beside_its_old_id_which_leaves_when_it_is_promoted()
     now.untaken.insert(RaftId::new(50));
     assert_eq!(plan(&renew(3), &now), Err(MemberRefusal::Renewed { replica: name(3), raft_id: RaftId::new(50) }));
     now.untaken.clear();
-    // The new store was lost too.
+    // If the new store is lost too, its Raft id is replaced by yet another id.
     assert_eq!(plan(&renew(3), &now), Ok(Plan::Learner { member: member(3), dropped: raft_ids([50]) }));
     now.health.insert(RaftId::new(50), WELL);
     now.answers.insert(RaftId::new(50), Answering::Serves);
@@ -246,7 +247,7 @@ fn a_lost_member_is_renewed_beside_its_old_id_which_leaves_when_it_is_promoted()
         plan(&remove(3), &now),
         Ok(Plan::Voters { added: [].into(), removed: raft_ids([3]), dropped: raft_ids([50]), keep: false })
     );
-    // A learner is no voter under its old id: that one leaves at once.
+    // When a learner is renewed, its old Raft id has no vote and is removed immediately.
     now.health.insert(RaftId::new(40), GONE);
     assert_eq!(plan(&renew(4), &now), Ok(Plan::Learner { member: member(4), dropped: raft_ids([40]) }));
 }
@@ -268,7 +269,8 @@ fn a_process_that_answers_is_not_healed_over_its_store_unless_that_takes_the_new
     }
     now.answers.insert(RaftId::new(3), halted(false));
     assert_eq!(plan(&renew(3), &now), Ok(Plan::Learner { member: member(3), dropped: BTreeSet::new() }), "an emptied store");
-    // Renewed while it was down, then started over its old store: the new id would wait for it for ever.
+    // The replica was renewed while it was down, and is later started on its old store. That store would never take the new Raft
+    // id.
     now.members.insert(RaftId::new(50), member(3));
     now.untaken.insert(RaftId::new(50));
     let lags = MemberRefusal::Lags { replica: name(3), behind: None, limit: LAG_MAX };
@@ -314,7 +316,8 @@ prop_compose! {
 }
 
 proptest! {
-    /// Whatever is asked of whatever cluster: what is planned leaves a majority of present voters, among them a full one and the leader.
+    /// Checks that, for any request and cluster, a planned change leaves a majority of the voters available. The voters must
+    /// still include the leader and a full replica.
     #[test]
     fn no_planned_change_costs_the_quorum(now in situations(), which in 0u8..5, one in 1u64..9, other in 1u64..9) {
         let order = match which {

@@ -23,7 +23,7 @@ pub(crate) fn duty(slot: u64) -> Duty {
     Duty { slot: Slot::new(slot), kind: DutyKind::Attestation, attester: ATTESTER }
 }
 
-/// In 5/6, of the hash of that byte.
+/// Returns the signing root, in versions 5 and 6, of the message hash that repeats the byte `hash`.
 pub(crate) fn root(hash: u8) -> SigningRoot {
     SigningRoot::new(B256::repeat_byte(hash))
 }
@@ -37,7 +37,7 @@ pub(crate) fn binding() -> Binding {
     Binding { chain_id: 1, rollup: Address::ZERO, attesters: [(ATTESTER, Usage::DropIn), (NATIVE, Usage::Native)].into() }
 }
 
-/// Executes a command outside of any log.
+/// Executes a command directly on the state, without a log entry.
 pub(crate) fn execute(state: &mut State, command: Command) -> Reply {
     state.execute(&command, 0)
 }

@@ -10,10 +10,10 @@ use crate::signature::tests::signed;
 use crate::state::drop_in::tests::{duty, execute, open, root, word};
 
 const SLOT: u64 = 9;
-/// The number of blocks that a node of the model builds at most.
+/// The maximum number of blocks that a node builds in the model.
 const BLOCKS: u8 = 3;
 
-/// A block with its index, or the checkpoint that ends with that block.
+/// A proposal in the model, which is either the block with this index or the checkpoint that ends with that block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Proposal {
     Block(u8),
@@ -29,7 +29,8 @@ impl Proposal {
         Duty { kind, ..duty(SLOT) }
     }
 
-    /// Returns the byte that stands for its message hash. All nodes build the same blocks, which is the dangerous case.
+    /// Returns the byte that stands for the proposal's message hash. All nodes build the same blocks, which is the dangerous
+    /// case.
     const fn hash(self) -> u8 {
         match self {
             Self::Block(index) => index + 1,
@@ -47,7 +48,7 @@ impl Proposal {
     }
 }
 
-/// Checks and applies a claim as the leader does, and tells whether it was granted.
+/// Checks and applies a claim as the leader does. Returns true if it was granted.
 fn propose(state: &mut State, hold: &Hold) -> bool {
     state.keeps_one_builder(hold) && state.hold(hold, 0).is_ok()
 }
@@ -92,7 +93,8 @@ fn no_new_block_follows_the_checkpoint() {
     assert_eq!(refusal(&state, 1), Some(BuilderRefusal::AfterCheckpoint));
 }
 
-/// Nodes of 4.x sign the checkpoint before its last block, and have no such offence.
+/// Checks that safety rule R28 does not apply to 4.x. Those nodes sign the checkpoint before its last block, and are not slashed
+/// for a block after the checkpoint.
 #[test]
 fn nodes_of_4_may_sign_in_any_order() {
     let mut state = open(Family::V4);
@@ -100,17 +102,18 @@ fn nodes_of_4_may_sign_in_any_order() {
     assert!(propose(&mut state, &Proposal::Block(1).claim_by("b")));
 }
 
-/// Two honest nodes that want to build the same slot, and the log.
+/// The state of the model, with the log and two honest official nodes that want to build the same slot.
 #[derive(Clone)]
 struct World {
     state: State,
-    /// The proposal that each node asks for next; `None` once the node has left the slot.
+    /// The proposal that each node claims next, or `None` once the node has stopped building the slot.
     wanted: [Option<Proposal>; 2],
     signed: BTreeSet<Proposal>,
 }
 
 impl World {
-    /// Returns everything that can follow a node's next insert. Any holder may seem silent to it.
+    /// Returns all states that can follow a node's next claim. The node may consider any current holder unresponsive and try to
+    /// replace it.
     fn after_insert_of(&self, index: usize, node: &str) -> Vec<Self> {
         let Some(proposal) = self.wanted[index] else { return Vec::new() };
         let silent = self.state.holders.token(&proposal.duty()).cloned();
@@ -124,7 +127,7 @@ impl World {
         granted.flat_map(|world| world.after_grant(index, node, proposal)).chain([left.clone()]).collect()
     }
 
-    /// Returns everything that can follow a grant: the signer fails, or the node signs and its update is recorded or lost.
+    /// Returns all states that can follow a grant. Either the signer fails, or the node signs and its update is recorded or lost.
     fn after_grant(mut self, index: usize, node: &str, proposal: Proposal) -> Vec<Self> {
         let mut failed = self.clone();
         execute(&mut failed.state, proposal.give_back_by(node));
@@ -146,7 +149,7 @@ impl World {
         going_on.chain([failed]).collect()
     }
 
-    /// Tells whether the signatures are the offence of 5 and 6.
+    /// Checks whether a checkpoint and the block after its last block were both signed, which versions 5 and 6 slash.
     fn is_slashable(&self) -> bool {
         (0..BLOCKS)
             .any(|last| self.signed.contains(&Proposal::Checkpoint(last)) && self.signed.contains(&Proposal::Block(last + 1)))

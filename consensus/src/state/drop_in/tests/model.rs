@@ -1,7 +1,8 @@
-//! Two official nodes and two hashes for one duty, on the real state machine: every order of events.
+//! A model test that explores every order of events for two official nodes and two message hashes for one duty. It runs the real
+//! state machine.
 //!
-//! A change of leader is what it does to a request: it is applied late, twice or never, with or without an answer. A crash is a node that
-//! begins anew, while its requests and its signer's call are still under way.
+//! A change of leader is modelled by its effect on a request, which is applied late, twice or never, with or without a response.
+//! A crash is modelled as a node that starts over while its earlier requests and its signer call are still in flight.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,8 @@ use crate::sealed;
 use crate::state::{Family, State};
 
 const SLOT: u64 = 9;
-/// One insert of each node, and one more after a crash, a failure or a poll.
+/// The tokens of the model's three claims (SQL inserts). Each node makes one claim, and one more follows a crash, a failure or a
+/// poll.
 const TOKENS: [&str; 3] = ["a", "b", "c"];
 
 #[derive(Clone)]
@@ -31,9 +33,9 @@ struct Insert {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Progress {
     Asked,
-    /// It was told to sign, and has sent its update.
+    /// The node was granted the duty and has sent the SQL update with its signature.
     Signed,
-    /// It was told to sign, and has sent its delete; its signer may have signed all the same.
+    /// The node was granted the duty, but has sent an SQL delete to give it back. Its signer may have signed anyway.
     Failed,
 }
 
@@ -41,7 +43,7 @@ impl World {
     fn successors(&self) -> Vec<Self> {
         let mut next = Vec::new();
         if self.inserts.len() < TOKENS.len() {
-            // A replica that lags may take any earlier insert for a silent holder.
+            // A lagging replica may treat any earlier claim as the unresponsive holder to replace.
             for replaces in TOKENS[..self.inserts.len()].iter().map(|token| Some(word(token))).chain([None]) {
                 let asked = |hash| Insert { hash, replaces: replaces.clone(), progress: Progress::Asked };
                 next.extend([1, 2].map(|hash| self.after(|world| world.inserts.push(asked(hash)))));
@@ -51,7 +53,7 @@ impl World {
         next
     }
 
-    /// What follows if a request of one insert is applied now.
+    /// Returns all states that can result if a request of claim `number` is applied now.
     fn deliveries(&self, number: usize) -> Vec<Self> {
         let Insert { hash, replaces, progress } = self.inserts[number].clone();
         let mut unanswered = self.clone();
