@@ -16,16 +16,18 @@ use crate::store::{DEFAULT_CACHE_BYTES, Store, move_aside};
 use crate::sync::Synchronizer;
 use crate::view::{ArchiverHandle, ArchiverView};
 
-/// Pause between looks at L1. Source: npm @aztec/archiver 4.1.2, `ARCHIVER_POLLING_INTERVAL_MS`.
+/// The default interval between polls of L1. Source: npm @aztec/archiver 4.1.2, `ARCHIVER_POLLING_INTERVAL_MS`.
 const POLL: Duration = Duration::from_millis(500);
-/// The same where L1 blocks come every second or two: half a second would be half a block.
+/// The poll interval for an L1 that makes a block every second or two. There, the default of 500 ms could be half a block time.
 const POLL_FAST: Duration = Duration::from_millis(200);
-/// L1 slots up to this many seconds count as fast.
+/// The longest L1 slot duration, in seconds, for which L1 counts as fast and is polled at `POLL_FAST`.
 const FAST_L1_SLOT: u64 = 2;
-/// The longest pause while no block is due, or blobs are not to be had. Providers bill every request; but clocks differ, and reorgs are never due.
+/// The longest pause in polling while no L1 block is due, or while blobs are unavailable. Pausing saves requests, which providers
+/// bill. The pause is capped because clocks differ and a reorg can happen at any time.
 const REST: Duration = Duration::from_secs(2);
 
-/// How many L1 slots a head below the one that was read is not believed: an endpoint that is behind looks like a reorg.
+/// The number of L1 slots to wait before accepting an L1 head that is lower than the head already synced. An endpoint that lags
+/// behind looks like a reorg at first.
 const LOWER_HEAD_L1_SLOTS: u64 = 2;
 
 fn begin(l1: &L1, store: Store) -> Result<(Arc<Store>, Synchronizer), ArchiverError> {
@@ -34,7 +36,7 @@ fn begin(l1: &L1, store: Store) -> Result<(Arc<Store>, Synchronizer), ArchiverEr
     Ok((store, synchronizer))
 }
 
-/// Follows L1. Owns the store; others read through an [`ArchiverHandle`].
+/// The task that follows L1 and writes to the store. Other components read the store through an [`ArchiverHandle`].
 #[derive(Debug)]
 pub struct Archiver {
     synchronizer: Synchronizer,
@@ -42,27 +44,28 @@ pub struct Archiver {
     store: Arc<Store>,
     view: watch::Sender<Arc<ArchiverView>>,
     poll: Duration,
-    /// Somebody cannot wait for the next look.
+    /// A signal from an `ArchiverHandle` to poll L1 at once instead of waiting for the next interval.
     wanted: Arc<Notify>,
-    /// Since when L1's head has been below the one that was read.
+    /// The time since which the reported L1 head has been lower than the head already synced.
     lower_since: Option<Instant>,
-    /// Before this no look is worth its request.
+    /// The time until which periodic polls are skipped, because they would most likely find nothing new.
     rests_until: Instant,
 }
 
 impl Archiver {
-    /// Opens the store in `directory`, or creates it, for the rollup that `l1` found.
+    /// Opens or creates the store in `directory`, for the rollup that `l1` is connected to. A damaged store is moved aside and
+    /// replaced with an empty store.
     ///
     /// # Errors
-    /// [`ArchiverError`]: in use, of another rollup, or of a later release. A damaged store is moved aside, and a new one is begun.
+    /// [`ArchiverError`] if the store is in use, belongs to another rollup, or was written by a later release.
     pub fn open(directory: &Path, l1: L1, genesis: &Genesis) -> Result<Self, ArchiverError> {
         Self::open_with_cache(directory, l1, genesis, DEFAULT_CACHE_BYTES)
     }
 
-    /// Does the same as [`Self::open`], with `cache_bytes` of memory for what is read.
+    /// Opens the store like [`Self::open`], with a read cache of `cache_bytes`.
     ///
     /// # Errors
-    /// As [`Self::open`].
+    /// The same as for [`Self::open`].
     pub fn open_with_cache(directory: &Path, l1: L1, genesis: &Genesis, cache_bytes: usize) -> Result<Self, ArchiverError> {
         let constants = l1.constants();
         let binding = StoreBinding {
@@ -75,7 +78,7 @@ impl Archiver {
         let (store, synchronizer) = match open() {
             Err(error) if error.is_unreadable() => {
                 let aside = move_aside(directory)?;
-                tracing::warn!(%error, aside = %aside.display(), "the archive is moved aside and begun anew: delete the old one when L1 has been read again");
+                tracing::warn!(%error, aside = %aside.display(), "the archiver's store is unreadable, so it is moved aside and begun anew: delete the old store once L1 has been synced again");
                 open()?
             }
             opened => opened?,
@@ -85,14 +88,14 @@ impl Archiver {
         Ok(Self { synchronizer, l1, store, view, poll, wanted: Arc::default(), lower_since: None, rests_until: Instant::now() })
     }
 
-    /// Looks at L1 this often instead of the default (500 ms, or 200 ms where L1 blocks come every one or two seconds).
+    /// Sets the interval between polls of L1. The default is 500 ms, or 200 ms if L1 makes a block every one or two seconds.
     #[must_use]
     pub fn with_poll_interval(mut self, interval: Duration) -> Self {
         self.poll = interval;
         self
     }
 
-    /// A reader of this archiver.
+    /// Returns a handle through which other components read this archiver.
     pub fn handle(&self) -> ArchiverHandle {
         ArchiverHandle {
             store: self.store.clone(),
@@ -102,7 +105,8 @@ impl Archiver {
         }
     }
 
-    /// Follows L1 until `shutdown`. A pass that was begun is dropped at its next wait: the store holds whole checkpoints only.
+    /// Follows L1 until `shutdown` is cancelled. A sync pass in progress is dropped at its next await point. This is safe because
+    /// each checkpoint is written atomically.
     pub async fn run(mut self, shutdown: CancellationToken) {
         let mut tick = tokio::time::interval(self.poll);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -119,7 +123,7 @@ impl Archiver {
         }
     }
 
-    /// One look at L1, and a pass if there is something new.
+    /// Fetches the L1 head, and runs a sync pass unless that head has already been synced without error.
     async fn look(&mut self) {
         let seen = self.view.borrow().clone();
         let head = match self.l1.head().await {
@@ -135,7 +139,8 @@ impl Archiver {
         if let Some(read) = seen.synced_at.filter(|read| read.number > head.number)
             && (head.timestamp < read.timestamp || self.is_too_early_for_lower_head())
         {
-            let error = format!("L1 endpoint is behind: its head is {}, {} was read before", head.number, read.number);
+            let error =
+                format!("L1 endpoint is behind: its head is {}, but block {} was already synced", head.number, read.number);
             return self.publish_error(&seen, seen.l1_head, error);
         }
         self.lower_since = None;
@@ -167,23 +172,29 @@ impl Archiver {
         }
     }
 
-    /// A reorg may lower L1's height, but not for long, and its new blocks are of now: an older head is that of an endpoint which still syncs.
+    /// Checks whether an L1 head that is lower than the synced head should still be ignored, because it may come from a lagging
+    /// endpoint. A lower head is accepted as a reorg once it has lasted for `LOWER_HEAD_L1_SLOTS`.
+    ///
+    /// The caller always ignores a lower head whose timestamp is older too, because the blocks of a real reorg have current
+    /// timestamps.
     fn is_too_early_for_lower_head(&mut self) -> bool {
         let since = *self.lower_since.get_or_insert_with(Instant::now);
         let patience = self.l1.schedule().ethereum_slot_duration.saturating_mul(LOWER_HEAD_L1_SLOTS).max(2);
         since.elapsed() < Duration::from_secs(patience)
     }
 
-    /// Keeps what was known, with the reason why it is not newer. The reason is logged when it changes.
+    /// Publishes the previous view again, together with the error that kept it from advancing. The error is logged only when it
+    /// changes.
     fn publish_error(&self, seen: &ArchiverView, l1_head: Option<L1Head>, error: String) {
         if seen.last_error.as_ref() != Some(&error) {
-            tracing::warn!(error, "L1 not read to its head");
+            tracing::warn!(error, "failed to sync to the L1 head, will retry");
         }
         metrics::counter!("ollin_archiver_failed_passes_total").increment(1);
         self.view.send_modify(|view| *view = Arc::new(ArchiverView { l1_head, last_error: Some(error), ..(**view).clone() }));
     }
 
-    /// Under the view's lock, so that a block which is proposed meanwhile stays among the tips.
+    /// Publishes a new view. The proposed tip is computed under the view's lock, so that a block that is proposed concurrently is
+    /// not lost from the tips.
     fn publish(&self, mut next: ArchiverView) {
         self.view.send_modify(|view| {
             next.follow_proposed(&self.store, &self.l1.schedule());
@@ -192,7 +203,8 @@ impl Archiver {
     }
 }
 
-/// How long L1 is left alone at `now` when its head, of second `head`, has been read.
+/// Returns how long polling can pause until the next L1 block is due, at most `REST`. `head` is the timestamp of the synced L1
+/// block and `l1_slot` is the L1 slot duration, both in seconds.
 fn rest(head: u64, l1_slot: u64, now: Duration) -> Duration {
     if l1_slot <= FAST_L1_SLOT {
         return Duration::ZERO;
@@ -202,13 +214,13 @@ fn rest(head: u64, l1_slot: u64, now: Duration) -> Duration {
 
 fn report_fault(seen: &ArchiverView, fault: Option<&str>) {
     match (seen.fault.as_deref(), fault) {
-        (before, Some(now)) if before != Some(now) => tracing::error!(fault = now, "archiver stands still"),
-        (Some(before), None) => tracing::info!(fault = before, "archiver goes on: L1 dropped the checkpoint"),
+        (before, Some(now)) if before != Some(now) => tracing::error!(fault = now, "archiver stopped at a faulty checkpoint"),
+        (Some(before), None) => tracing::info!(fault = before, "archiver resumed: L1 dropped the faulty checkpoint"),
         (_, Some(_)) | (None, None) => {}
     }
 }
 
-/// A height as a gauge takes it: whole up to 2^32, which no chain here reaches.
+/// Converts a block or checkpoint number to a gauge value. The result is exact below 2^32, which none of these chains reaches.
 fn gauge(number: u64) -> f64 {
     f64::from(u32::try_from(number).unwrap_or(u32::MAX))
 }

@@ -1,4 +1,5 @@
-//! Whether keys sign on L1 right now: asked before a cluster begins to sign with them (safety rule R9).
+//! Searches L1 for recent attestations by given keys. A cluster runs this search before it starts signing, to detect that its
+//! keys are in use elsewhere (safety rule R9).
 
 use std::collections::BTreeSet;
 
@@ -10,32 +11,35 @@ use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
 
 use crate::calldata::fetch_propose;
 
-/// L1 blocks in one request for logs.
+/// The number of L1 blocks covered by one request for logs.
 const BATCH: u64 = 1_000;
 
 /// An attestation in a checkpoint that was proposed on L1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AtWork {
-    /// Who signed.
+    /// The attester that signed.
     pub attester: Address,
-    /// For which slot.
+    /// The slot of the attested checkpoint.
     pub slot: Slot,
-    /// What.
+    /// The signing root that was signed.
     pub root: SigningRoot,
-    /// The L1 block that holds it.
+    /// The L1 block that contains the attestation.
     pub l1_block: L1BlockNumber,
-    /// The L1 transaction that carried it.
+    /// The hash of the L1 transaction that carried the attestation.
     pub transaction: B256,
 }
 
-/// The attestations of `attesters` in the checkpoints that were proposed for slots from `since` on, whatever became of those, newest
-/// first. An attestation bears its slot; the proposer's signature over the bundle does not, and the rollup takes no checkpoint without
-/// the proposer's attestation.
+/// Returns the attestations by `attesters` in all checkpoints proposed on L1 for slot `since` or later, newest first. Checkpoints
+/// that L1 later dropped are included.
 ///
-/// A signature that never came to L1 is not seen. The result is partial if logs are missing, or the trace of a proposal that a contract has assembled.
+/// Only attestations are searched, because an attestation covers its slot and the proposer's signature over the bundle does not.
+/// No proposer is missed, as the rollup accepts no checkpoint without the proposer's attestation.
+///
+/// A signature that never reached L1 is not found. The result is marked partial if logs are missing, or if a contract assembled a
+/// proposal and no trace of it is available.
 ///
 /// # Errors
-/// [`L1Error`].
+/// [`L1Error`] if L1 cannot be read.
 pub async fn keys_at_work(l1: &L1, attesters: &BTreeSet<Address>, since: Slot) -> Result<Shown<AtWork>, L1Error> {
     let head = l1.head().await?;
     let mut from = l1.first_block_from(l1.schedule().slot_start(since), head.number).await?;

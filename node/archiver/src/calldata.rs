@@ -1,4 +1,4 @@
-//! The `propose` call behind a `CheckpointProposed` log.
+//! Finds the `propose` call that emitted a `CheckpointProposed` log.
 
 use alloy_primitives::{Address, B256};
 use ollin_l1::{CheckpointProposed, L1, L1Error, L1Transaction, SourceFailure};
@@ -6,10 +6,10 @@ use ollin_protocol::multicall::{MULTICALL3, decode_aggregate3};
 use ollin_protocol::propose::{PROPOSE_SELECTOR, RawProposeCall};
 use tokio::task::spawn_blocking;
 
-/// Most places in one transaction's calldata at which the call is looked for.
+/// The maximum number of offsets in one transaction's calldata at which a `propose` call is tried.
 const PLACES: usize = 1024;
 
-/// A proposal that is neither in its transaction's calldata nor in a trace that could be had.
+/// An error for a `propose` call that was found neither in its transaction's calldata nor in any available trace.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "transaction {transaction} does not hold the proposal in its calldata, and no endpoint gave a trace that does ({}): name an endpoint \
@@ -21,16 +21,19 @@ pub struct CalldataError {
     failures: Vec<SourceFailure>,
 }
 
-/// Finds the call whose attestations and payload the rollup has logged: in the transaction's calldata, or else in its trace.
+/// Finds the `propose` call that matches the attestations hash and payload digest in `event`. The transaction's calldata is
+/// searched first, then its trace.
 ///
 /// # Errors
-/// [`L1Error`] if the transaction cannot be read, and inside [`CalldataError`]. Both may pass.
+/// The outer error is an [`L1Error`] if the transaction cannot be read. The inner error is a [`CalldataError`] if the call is not
+/// found. Both may be temporary.
 ///
 /// Source: npm @aztec/archiver 4.1.2, `src/l1/calldata_retriever.ts`.
 pub async fn fetch_propose(l1: &L1, event: &CheckpointProposed) -> Result<Result<RawProposeCall, CalldataError>, L1Error> {
     let transaction = l1.logged_transaction(event.l1_block, event.transaction).await?;
     let (rollup, logged) = (l1.contracts().rollup, event.clone());
-    // The sender decides how long this takes, so it does not run on the runtime's threads, which the log's heartbeats share.
+    // The transaction's sender controls how long the search takes. It runs on a blocking thread so that it cannot delay Raft
+    // heartbeats.
     if let Ok(Some(call)) = spawn_blocking(move || recover_propose(&transaction, rollup, &logged)).await {
         return Ok(Ok(call));
     }
@@ -39,8 +42,9 @@ pub async fn fetch_propose(l1: &L1, event: &CheckpointProposed) -> Result<Result
     Ok(traced.await.map_err(|failures| CalldataError { transaction: event.transaction, failures }))
 }
 
-/// Finds the logged call in a transaction's calldata. A bundle may hold several proposals. Any contract may pass a proposal on (a safe, a
-/// proxy, an account with code), and it is then found at the place of its selector.
+/// Finds the `propose` call that matches `event` in a transaction's calldata. A Multicall3 bundle may hold several proposals. Any
+/// other contract (a Safe, a proxy, an account with code) may also forward a proposal, so the calldata is scanned for the
+/// `propose` selector too.
 pub fn recover_propose(transaction: &L1Transaction, rollup: Address, event: &CheckpointProposed) -> Option<RawProposeCall> {
     let input = &transaction.input;
     let in_bundle = if transaction.to == Some(MULTICALL3) { bundled(input, rollup) } else { Vec::new() };
@@ -49,7 +53,8 @@ pub fn recover_propose(transaction: &L1Transaction, rollup: Address, event: &Che
     in_bundle.iter().map(Vec::as_slice).chain(anywhere).find_map(|calldata| decode_logged(calldata, event))
 }
 
-/// Decodes a call if it has the logged hashes. The payload's digest covers the archive and the whole header.
+/// Decodes a `propose` call, and returns it only if its hashes match those in `event`. The payload digest covers the archive root
+/// and the whole header.
 fn decode_logged(calldata: &[u8], event: &CheckpointProposed) -> Option<RawProposeCall> {
     let call = RawProposeCall::decode(calldata).ok()?;
     (call.payload_digest == event.payload_digest && call.attestations.attestations_hash() == event.attestations_hash)
@@ -166,7 +171,7 @@ mod tests {
     fn a_proposal_that_any_other_contract_passed_on_is_recovered() {
         let Fixture { rollup, proposals } = fixture();
         for proposal in proposals {
-            // As the argument of another call, with something before and behind it.
+            // The proposal is embedded as the argument of another call, with unrelated bytes before and after it.
             let input = [&[0xab; 37][..], &PROPOSE_SELECTOR, &proposal.propose_calldata, &[0xcd; 61]].concat();
             let through = L1Transaction { to: Some(Address::repeat_byte(9)), input: input.into() };
             let call = recover_propose(&through, rollup, &proposal.event()).unwrap();
@@ -177,7 +182,7 @@ mod tests {
     #[test]
     fn no_cut_calldata_is_taken_for_the_whole() {
         let Fixture { rollup, proposals } = fixture();
-        // Behind the call in a bundle is padding.
+        // Only direct calls are truncated. In a bundle the call is followed by padding, which can be cut without harm.
         for proposal in proposals.iter().filter(|proposal| proposal.to == rollup) {
             for end in (0..proposal.input.len() - 32).step_by(7) {
                 let cut = L1Transaction { input: proposal.input.slice(..end), ..proposal.transaction() };

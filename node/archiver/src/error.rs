@@ -1,4 +1,4 @@
-//! What can go wrong with the store, and in a pass over L1.
+//! The errors of the archiver's store and of a sync pass over L1.
 
 use std::path::PathBuf;
 
@@ -8,15 +8,13 @@ use ollin_world_state::ReadError;
 
 use crate::inbox::InboxFault;
 
-/// Why the store cannot be opened or read.
+/// An error from opening or reading the archiver's store.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiverError {
-    /// RocksDB refuses: no space, no rights, or another process has the directory.
+    /// RocksDB failed, for example because the disk is full, permission is denied, or another process has the directory open.
     #[error("the archiver's store at {} cannot be used: {source}", .path.display())]
     Store {
-        /// The directory.
         path: PathBuf,
-        /// RocksDB's reason.
         #[source]
         source: rocksdb::Error,
     },
@@ -27,62 +25,49 @@ pub enum ArchiverError {
         .path.display()
     )]
     OtherRollup {
-        /// The directory.
         path: PathBuf,
-        /// Which property.
+        /// The name of the property that differs.
         what: &'static str,
-        /// In the store.
+        /// The value in the store.
         found: String,
-        /// On L1, or of this version.
+        /// The value that L1 or this release requires.
         expected: String,
     },
-    /// Stored bytes are not what was written.
+    /// The stored data is damaged.
     #[error("the archiver's store at {} is corrupt ({what}): stop the replica, move this directory away, and start it again. It then reads L1 anew, which needs BLOB_FILE_STORE_URLS for blobs older than 18 days", .path.display())]
     Corrupt {
-        /// The directory.
         path: PathBuf,
-        /// Which record.
+        /// A description of the damaged record.
         what: String,
     },
-    /// A later release has written the store.
+    /// A later release of Ollin has written the store.
     #[error(
         "the archiver's store at {} has {what} {found}, and this release knows up to {newest}: run the newer release again, or move this \
          directory away to have L1 read anew, which needs BLOB_FILE_STORE_URLS for blobs older than 18 days",
         .path.display()
     )]
     Newer {
-        /// The directory.
         path: PathBuf,
-        /// The kind of version.
+        /// The name of the version number, such as "schema".
         what: &'static str,
         /// The version in the store.
         found: u32,
-        /// The newest version of this release.
+        /// The newest version that this release supports.
         newest: u32,
     },
-    /// The store is of a release that kept neither blocks nor state, so that there is nothing to migrate.
+    /// The store was written by a release that kept neither blocks nor world state, so there is nothing to migrate.
     #[error("the archiver's store at {} has schema {schema}, which holds no blocks", .path.display())]
-    WithoutBlocks {
-        /// The directory.
-        path: PathBuf,
-        /// Its schema.
-        schema: u32,
-    },
-    /// A store that cannot be used could not be renamed either.
+    WithoutBlocks { path: PathBuf, schema: u32 },
+    /// The store is unusable, and moving it aside failed too.
     #[error("the archiver's store at {} cannot be read, and cannot be moved aside ({source}): move its files elsewhere", .path.display())]
-    NotMoved {
-        /// The directory.
-        path: PathBuf,
-        /// The file system's reason.
-        source: std::io::Error,
-    },
-    /// The state that was asked for is not there, or no longer.
+    NotMoved { path: PathBuf, source: std::io::Error },
+    /// The requested world state does not exist yet, or is no longer kept.
     #[error(transparent)]
     State(ReadError),
 }
 
 impl ArchiverError {
-    /// Tells whether no release could go on with the store, so that it is moved aside.
+    /// Checks whether no release could use the store. Such a store is moved aside.
     pub(crate) fn is_unreadable(&self) -> bool {
         match self {
             Self::Store { source, .. } => source.kind() == rocksdb::ErrorKind::Corruption,
@@ -92,7 +77,7 @@ impl ArchiverError {
     }
 }
 
-/// Why a pass ended early. The next one tries again.
+/// An error that ends a sync pass early. The next pass retries.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SyncError {
     #[error(transparent)]
@@ -103,28 +88,30 @@ pub(crate) enum SyncError {
     Blobs(#[from] BlobError),
     #[error(transparent)]
     Inbox(#[from] InboxFault),
-    /// The inbox has more messages than its logs show.
+    /// The inbox contract counts more messages than were found in its logs.
     #[error("the inbox has {expected} messages, its logs show {found}")]
     MessagesMissing { expected: u64, found: u64 },
-    /// The rollup has more checkpoints than its logs show.
+    /// The rollup contract counts more checkpoints than were found in its logs.
     #[error("the rollup's chain has {expected} checkpoints, its logs show {found}")]
     CheckpointsMissing { expected: CheckpointNumber, found: CheckpointNumber },
-    /// The genesis archive is not ours: the compatibility check was left out, or L1 answers for another chain.
-    #[error("the rollup's archive at checkpoint 0 is not the genesis that the store began with")]
+    /// The rollup's genesis archive root differs from the store's. Either the compatibility check was skipped, or the endpoint
+    /// serves another chain.
+    #[error("the rollup's archive root at checkpoint 0 differs from the genesis of the archiver's store")]
     Genesis,
-    /// An endpoint is days behind or answers for another chain, or L1 took back what it had called final.
+    /// Following L1 would require unwinding past the history that the store keeps. An endpoint is days behind or serves another
+    /// chain, or L1 reverted finalized blocks.
     #[error(
-        "L1 shows another chain at checkpoint {checkpoint}, and what came before {kept_from} is pruned here: nothing is dropped. Is the L1 \
+        "L1 shows another chain at checkpoint {checkpoint}, and this replica has pruned its history before {kept_from}, so nothing is unwound. Is the L1 \
          endpoint days behind? If L1 has really gone back, stop the replica, move data/archiver away and start it again"
     )]
     Pruned { checkpoint: CheckpointNumber, kept_from: CheckpointNumber },
-    /// An endpoint does not know a block below the head that another one gave.
+    /// An endpoint does not know a block below the head that another endpoint reported.
     #[error("L1 block {block} is not known, though the head is {head}: an endpoint is behind")]
     BlockUnknown { block: ollin_protocol::units::L1BlockNumber, head: ollin_protocol::units::L1BlockNumber },
-    /// L1 moved while it was read.
+    /// A reorg removed the checkpoint's L1 block during the pass.
     #[error("L1 block {block} of checkpoint {checkpoint} is gone")]
     BlockGone { checkpoint: CheckpointNumber, block: ollin_protocol::units::L1BlockNumber },
-    /// A task that verified a checkpoint or wrote to the store ended without an answer.
-    #[error("the work on the archive was interrupted")]
+    /// A background task that was verifying a checkpoint or writing to the store ended without a result.
+    #[error("a background task of the archiver was interrupted")]
     Interrupted,
 }

@@ -1,4 +1,4 @@
-//! Why the archiver stops in front of a checkpoint.
+//! The faults in a checkpoint that make the archiver stop before it.
 
 use ollin_protocol::blob::BlobError as DecodingError;
 use ollin_protocol::chain::ChainError;
@@ -7,84 +7,52 @@ use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
 
 use crate::calldata::CalldataError;
 
-/// A checkpoint of L1's chain that cannot be verified, or is wrong. It is not stored; the archiver stands still in front of it until
-/// L1 drops it.
+/// The reason why a checkpoint on L1 is wrong or cannot be verified. The archiver does not store such a checkpoint, and does not
+/// advance until L1 drops it.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
-    /// A block's effects cannot enter the trees.
+    /// A block's effects cannot be applied to the state trees.
     #[error("block {block} of checkpoint {checkpoint} does not follow from the state before it: {reason}")]
-    Effects {
-        /// The checkpoint.
-        checkpoint: CheckpointNumber,
-        /// The block.
-        block: BlockNumber,
-        /// Why.
-        reason: String,
-    },
-    /// The blobs say of a block what its effects do not give.
+    Effects { checkpoint: CheckpointNumber, block: BlockNumber, reason: String },
+    /// A value that the blobs state for a block differs from the value computed from the block's effects.
     #[error("block {block} of checkpoint {checkpoint} is wrong: {what} is {found}, its inputs give {expected}")]
     Block {
-        /// The checkpoint.
         checkpoint: CheckpointNumber,
-        /// The block.
         block: BlockNumber,
-        /// Which value.
+        /// The name of the value that differs.
         what: &'static str,
-        /// In the blobs.
+        /// The value in the blobs.
         found: String,
-        /// Computed here.
+        /// The value that this replica computed.
         expected: String,
     },
-    /// The calldata is not where it can be read.
+    /// The checkpoint's `propose` call was found neither in calldata nor in a trace.
     #[error("calldata of checkpoint {checkpoint} not recovered: {source}")]
-    Calldata {
-        /// The checkpoint.
-        checkpoint: CheckpointNumber,
-        /// Why.
-        source: CalldataError,
-    },
+    Calldata { checkpoint: CheckpointNumber, source: CalldataError },
     /// The checkpoint holds values that no node can parse. Nobody can invalidate it, because its attestations are valid or not needed.
     #[error("checkpoint {checkpoint} (slot {slot}) cannot be read, and cannot be invalidated either: {source}")]
     Words {
-        /// The checkpoint.
         checkpoint: CheckpointNumber,
-        /// Its slot.
         slot: Slot,
-        /// The word that is out of range.
+        /// The error for the 32-byte word that is out of range.
         source: ProposeError,
     },
-    /// The blobs hold no checkpoint.
+    /// The blobs do not decode as a checkpoint.
     #[error("blobs of checkpoint {checkpoint} (slot {slot}) do not decode: {source}")]
-    Blobs {
-        /// The checkpoint.
-        checkpoint: CheckpointNumber,
-        /// Its slot.
-        slot: Slot,
-        /// Why.
-        source: DecodingError,
-    },
-    /// The checkpoint cannot follow our state.
+    Blobs { checkpoint: CheckpointNumber, slot: Slot, source: DecodingError },
+    /// The checkpoint cannot be built on top of this replica's state.
     #[error("checkpoint {checkpoint} (slot {slot}) cannot be executed: {source}")]
-    Execution {
-        /// The checkpoint.
-        checkpoint: CheckpointNumber,
-        /// Its slot.
-        slot: Slot,
-        /// Why.
-        source: Box<ChainError>,
-    },
-    /// A value differs from the one that the inputs give.
+    Execution { checkpoint: CheckpointNumber, slot: Slot, source: Box<ChainError> },
+    /// A value that L1 holds for the checkpoint differs from the value computed from the checkpoint's inputs.
     #[error("checkpoint {checkpoint} (slot {slot}) is wrong: {what} is {found}, its inputs give {expected}")]
     Mismatch {
-        /// The checkpoint.
         checkpoint: CheckpointNumber,
-        /// Its slot.
         slot: Slot,
-        /// Which value.
+        /// The name of the value that differs.
         what: &'static str,
-        /// On L1.
+        /// The value on L1.
         found: String,
-        /// By execution.
+        /// The value that this replica computed.
         expected: String,
     },
 }

@@ -1,4 +1,5 @@
-//! Hostile calldata and records. The store can be rebuilt, so its records bear no checksum: what is read must hold by itself.
+//! Fuzz tests for `propose` calldata and for stored records. Records have no checksum because the store can be rebuilt, so any
+//! bytes that decode must be safe to use.
 
 use std::fmt::Debug;
 
@@ -28,7 +29,7 @@ fn of<T: DeserializeOwned>(value: &Value) -> T {
     serde_json::from_value(value.clone()).unwrap()
 }
 
-/// Real transactions of a proposer: whatever is changed in one, only the call that L1 logged is taken.
+/// Mutates real proposer transactions, and checks that a call is recovered only if it matches the hashes that L1 logged.
 #[test]
 fn calldata_is_taken_only_for_the_call_that_was_logged() {
     let fixture = fixture();

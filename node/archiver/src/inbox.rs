@@ -1,4 +1,4 @@
-//! The chain of messages: what may follow what.
+//! Validates that each L1-to-L2 message from the inbox follows the previous message, by index and by rolling hash.
 
 use alloy_primitives::FixedBytes;
 use ollin_l1::MessageSent;
@@ -7,46 +7,47 @@ use ollin_protocol::units::CheckpointNumber;
 
 use crate::record::StoredMessage;
 
-/// Messages in the tree of one checkpoint. Source: npm @aztec/constants 4.1.2, `NUMBER_OF_L1_L2_MESSAGES_PER_ROLLUP`.
+/// The number of leaves in one checkpoint's message tree. Source: npm @aztec/constants 4.1.2,
+/// `NUMBER_OF_L1_L2_MESSAGES_PER_ROLLUP`.
 pub(crate) const MESSAGES_PER_TREE: u64 = 1024;
 
-/// Why a message cannot follow those before it.
+/// An error for an inbox message that cannot follow the messages before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InboxFault {
-    /// Not in the tree that its event names.
-    #[error("message {index} is not one of checkpoint {checkpoint}")]
+    /// The message's index is outside the message tree of the checkpoint that its event names.
+    #[error("message {index} is outside the message tree of checkpoint {checkpoint}")]
     OtherTree {
-        /// Place of the message.
+        /// The index of the message.
         index: u64,
-        /// Checkpoint in the event.
+        /// The checkpoint that the event names.
         checkpoint: CheckpointNumber,
     },
-    /// A gap in a tree, or a step back.
+    /// The message's index leaves a gap within a tree, or is not higher than the previous index.
     #[error("message {index} cannot follow message {previous:?}")]
     Order {
-        /// Place of the message.
+        /// The index of the message.
         index: u64,
-        /// Place of the one before.
+        /// The index of the previous message, if any.
         previous: Option<u64>,
     },
-    /// The running hash does not continue.
+    /// The message's rolling hash does not follow from the previous rolling hash.
     #[error("rolling hash of message {index} is {found}, expected {expected}")]
     RollingHash {
-        /// Place of the message.
+        /// The index of the message.
         index: u64,
-        /// In the event.
+        /// The hash in the event.
         found: FixedBytes<16>,
-        /// Computed.
+        /// The hash that this replica computed.
         expected: FixedBytes<16>,
     },
 }
 
-/// First place of a checkpoint's tree; none for checkpoint 0.
+/// Returns the index of the first message in a checkpoint's message tree, or `None` for checkpoint 0.
 pub(crate) fn tree_start(checkpoint: CheckpointNumber) -> Option<u64> {
     checkpoint.previous()?.get().checked_mul(MESSAGES_PER_TREE)
 }
 
-/// The record of a message that follows `previous`.
+/// Validates that the message `sent` follows `previous`, and returns the record to store for it.
 ///
 /// Source: npm @aztec/archiver 4.1.2, `src/store/message_store.ts`.
 pub(crate) fn follow(previous: Option<&StoredMessage>, sent: &MessageSent) -> Result<StoredMessage, InboxFault> {

@@ -1,28 +1,32 @@
-//! How much history the store keeps. Checkpoints, messages and states far below the finalized tip are pruned.
+//! The limits on how much history the store keeps. Checkpoints, messages and world states far below the finalized tip are pruned.
 //!
-//! Nothing here reads them again: the state at a tip takes the checkpoints of its epoch, a reorg those above the finalized tip, and the
-//! record of missed duties those of the slots since the replica last ran. Blocks and their effects stay: a wallet finds its notes
-//! there, however old they are.
+//! Nothing in the replica needs them again. Rebuilding the state at a tip reads only the checkpoints of that tip's epoch. A reorg
+//! affects only checkpoints above the finalized tip. The record of missed duties reads only the slots since the replica last ran.
+//!
+//! Blocks and their effects are never pruned, because a wallet must find its notes in them however old they are.
 
 use ollin_protocol::units::CheckpointNumber;
 
-/// Checkpoints that stay below the finalized one: eight days of slots of 72 s, some 50 MB with a committee of 48.
+/// The number of checkpoints kept below the finalized checkpoint. This is eight days of 72 s slots, and about 50 MB with a
+/// committee of 48.
 const KEPT: u64 = 10_000;
 
-/// Checkpoints below the finalized one whose states stay. Source: npm @aztec/world-state 4.1.2, `WS_NUM_HISTORIC_CHECKPOINTS`.
+/// The number of checkpoints below the finalized checkpoint whose world state is kept. Source: npm @aztec/world-state 4.1.2,
+/// `WS_NUM_HISTORIC_CHECKPOINTS`.
 const HISTORY: u64 = 64;
 
-/// The first checkpoint whose state stays once `finalized` is final.
+/// Returns the oldest checkpoint whose world state is kept, given the finalized checkpoint.
 pub(crate) fn history_from(finalized: CheckpointNumber) -> CheckpointNumber {
     finalized.saturating_sub(HISTORY)
 }
 
-/// The first checkpoint that stays once `finalized` is final.
+/// Returns the oldest checkpoint whose record is kept, given the finalized checkpoint.
 pub(crate) fn kept_from(finalized: CheckpointNumber) -> CheckpointNumber {
     finalized.saturating_sub(KEPT)
 }
 
-/// The lowest checkpoint to which the chain can be unwound: what the state there is made of is kept. `None` if nothing was pruned.
+/// Returns the lowest checkpoint to which the chain can be unwound, or `None` if nothing has been pruned. It is one epoch above
+/// `kept_from`, because rebuilding a tip's state needs the earlier checkpoints of its epoch.
 pub(crate) fn lowest(kept_from: CheckpointNumber, epoch_duration: u64) -> Option<CheckpointNumber> {
     (kept_from > CheckpointNumber::new(1)).then(|| kept_from.saturating_add(epoch_duration))
 }
@@ -50,7 +54,7 @@ pub(crate) mod tests {
 
     const SCHEDULE: Schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
 
-    /// Its root takes some time to hash.
+    /// The genesis state and its archive snapshot, cached because the root is slow to hash.
     static GENESIS: OnceLock<(ChainState, Snapshot)> = OnceLock::new();
 
     fn open(place: &Path) -> Store {
@@ -58,7 +62,8 @@ pub(crate) mod tests {
         Store::open(place, &binding, &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap()
     }
 
-    /// One of a committee of 48 of which 33 signed, in the slot of its number. No two are alike, nor can be compressed.
+    /// Returns a checkpoint of realistic size, signed by 33 of a committee of 48, whose slot equals its number. Its attestation
+    /// bytes are unique and incompressible.
     pub(crate) fn checkpoint(number: u64) -> StoredCheckpoint {
         let words = (0..306).map(|word| (number * 1_000 + word).wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let (state, archive) = GENESIS.get_or_init(|| (ChainState::genesis(), ChainState::genesis().archive()));
@@ -84,7 +89,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// The only message of a checkpoint.
+    /// Returns a message that is the only message of the given checkpoint.
     fn message(checkpoint: u64) -> StoredMessage {
         StoredMessage {
             index: tree_start(CheckpointNumber::new(checkpoint)).unwrap(),
@@ -97,7 +102,7 @@ pub(crate) mod tests {
     }
 
     fn disk_bytes(place: &Path) -> u64 {
-        // RocksDB takes files away meanwhile.
+        // RocksDB may delete files during the listing, so unreadable entries are skipped.
         std::fs::read_dir(place).unwrap().filter_map(|entry| Some(entry.ok()?.metadata().ok()?.len())).sum()
     }
 
@@ -120,7 +125,7 @@ pub(crate) mod tests {
         assert!(store.checkpoint(first).unwrap().is_some() && store.checkpoint(first.previous().unwrap()).unwrap().is_none());
         assert_eq!(store.messages_of(first).unwrap().len(), 1);
         assert_eq!(store.messages_of(CheckpointNumber::new(2)).unwrap(), []);
-        // Files are put together in the background.
+        // RocksDB compacts files in the background, so the size shrinks only after a while.
         let deadline = Instant::now() + Duration::from_secs(60);
         while disk_bytes(place.path()) > LIMIT {
             assert!(Instant::now() < deadline, "{} bytes on disk", disk_bytes(place.path()));
@@ -158,7 +163,8 @@ pub(crate) mod tests {
         assert_eq!(in_slot(210), InSlot::Checkpoint(Box::new(checkpoint(210))));
         assert_eq!((in_slot(199), in_slot(233)), (InSlot::Pruned, InSlot::Nothing));
         assert_eq!(whole.checkpoint_in(Slot::new(0)).unwrap(), InSlot::Nothing, "before the first one");
-        // A reorg that takes the last message finds the one that the next must follow.
+        // After a reorg removes the last message, the store must still have the message before it, whose rolling hash the next
+        // message continues.
         assert_eq!(pruned.messages_of(CheckpointNumber::new(250)).unwrap(), [Fr::from_u64(250)]);
         pruned.unwind_messages(message(250).index).unwrap();
         assert_eq!(pruned.last_message().unwrap(), Some(message(20)));

@@ -1,17 +1,23 @@
-//! L1's history as checkpoints, blocks, messages and tips.
+//! Follows the rollup on L1, and stores its checkpoints, blocks, inbox messages and tips for the rest of the replica.
 //!
-//! The archiver follows the newest L1 block. Each pass is pinned to one block and reads what that block makes true: the inbox, the
-//! pending chain, a prune that is due. Nothing is believed because a log says so. A checkpoint enters the store only after its
-//! calldata was found and matches the hashes in the log, its attestations are those of the slot's committee, its blobs decode, and
-//! every root in its header is the one that its inputs give on top of our own state.
+//! The archiver polls L1 for its newest block. It then runs a *pass*, which reads the inbox, the rollup's pending chain and any
+//! due prune as of that one L1 block. An L1 log alone is never trusted. A new checkpoint takes this path:
 //!
-//! Blocks are derived from the blobs and applied to the world state, which shares the store: a checkpoint, its blocks and the state
-//! after them are one atomic batch. Transactions are not executed again: their effects are what the committee attested to.
+//! 1. [`Archiver`] owns the store and runs the polling loop. A pass finds the checkpoint's `CheckpointProposed` log.
+//! 2. [`fetch_propose`] finds the `propose` call, which must match the hashes in the log.
+//! 3. The attestations are validated against the slot's committee. If they are invalid, the checkpoint is skipped and recorded as
+//!    an [`InvalidCheckpoint`].
+//! 4. The blobs are decoded into blocks, and the blocks' effects are applied to this replica's world state. Transactions are not
+//!    executed again, because the committee attested to their effects.
+//! 5. Every root in the header must equal the root computed here. Otherwise the archiver stops before the checkpoint and reports
+//!    a [`Fault`].
+//! 6. The checkpoint, its blocks and the world state after them are written in one atomic batch. The world state shares the
+//!    archiver's database.
+//! 7. The rest of the replica reads the result through an [`ArchiverHandle`]. The handle also serves the [`Proposed`] blocks,
+//!    which are not on L1 yet, until their slot ends.
 //!
-//! - [`Archiver`]: opens the store, runs the loop.
-//! - [`ArchiverHandle`]: what the rest of the replica reads.
-//! - [`Proposed`]: our own claimed blocks, which it shows on top of L1's while their slot lasts.
-//! - The store can be read from L1 again only while a source has the blobs. So it is migrated or moved aside, and never deleted.
+//! The store can be rebuilt from L1 only while some source still has the blobs. It is therefore migrated or moved aside, and
+//! never deleted.
 
 mod archiver;
 mod at_work;

@@ -1,14 +1,14 @@
-//! Where a transaction is in the chain.
+//! The position of a transaction in the L2 chain.
 
 use ollin_protocol::units::BlockNumber;
 
-/// A transaction's place. It ends the key of all that the transaction brought: what a hostile history brings twice has two rows, and
-/// unwinding the later one leaves the earlier.
+/// The position of a transaction in the L2 chain. It is the suffix of the database key of everything that the transaction added.
+/// If a hostile chain adds the same item twice, the item has two rows, and unwinding the later row leaves the earlier row intact.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// Its block.
+    /// The block that contains the transaction.
     pub block: BlockNumber,
-    /// Its place there, from 0.
+    /// The transaction's index in the block, from 0.
     pub index: u16,
 }
 
@@ -17,7 +17,7 @@ impl Place {
         (0..=u16::MAX).map(move |index| Self { block, index })
     }
 
-    /// The key that begins with `prefix` and ends with this place.
+    /// Returns a database key made of `prefix` followed by this position.
     pub(crate) fn behind(self, mut prefix: Vec<u8>) -> Vec<u8> {
         prefix.extend(self.block.get().to_be_bytes());
         prefix.extend(self.index.to_be_bytes());

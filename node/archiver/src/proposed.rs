@@ -1,4 +1,5 @@
-//! Blocks whose claims are applied and that L1 does not hold yet. They lie in memory, on top of the store, and go with their slot.
+//! The proposed blocks, which this replica has executed but L1 does not hold yet. They are kept in memory on top of the stored
+//! chain, and are dropped when their slot ends.
 
 use std::sync::Arc;
 
@@ -11,35 +12,35 @@ use crate::place::Place;
 use crate::record::{MinedTx, StoredBlock};
 use crate::topic::Topic;
 
-/// A block that was executed here.
+/// A block that this replica has executed and that is not on L1 yet.
 #[derive(Debug)]
 pub struct ProposedBlock {
-    /// Its header and its place.
+    /// The block's header and its position in the chain.
     pub record: StoredBlock,
-    /// What its transactions did.
+    /// The effects of the block's transactions.
     pub effects: Vec<TxEffect>,
-    /// The trees after it.
+    /// The state trees after the block.
     pub state: Arc<Closed>,
 }
 
-/// The first blocks of one checkpoint, in order. Cheap to clone.
+/// The blocks proposed so far for one checkpoint that is not on L1 yet, in order. It is cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Proposed {
     blocks: Vec<Arc<ProposedBlock>>,
     published: Arc<Published>,
 }
 
-/// What the next block stands on.
+/// The state on which the next block is built.
 #[derive(Clone, Debug)]
 pub struct Latest {
-    /// The trees after the newest block, proposed or on L1.
+    /// The state trees after the newest block, whether that block is only proposed or already on L1.
     pub state: View,
-    /// The blocks in it that L1 does not hold.
+    /// The blocks that are included in `state` but are not on L1 yet.
     pub proposed: Proposed,
 }
 
 impl Proposed {
-    /// Adds the block that follows.
+    /// Appends the next block.
     pub fn push(&mut self, block: ProposedBlock) {
         let published = Published::of(&block.effects);
         if !published.is_empty() {
@@ -53,12 +54,12 @@ impl Proposed {
         self.blocks.iter().map(Arc::as_ref)
     }
 
-    /// The newest of them.
+    /// Returns the newest block.
     pub fn last(&self) -> Option<&ProposedBlock> {
         self.blocks.last().map(Arc::as_ref)
     }
 
-    /// The contracts that they publish.
+    /// Returns the contracts that these blocks publish.
     pub const fn published(&self) -> &Arc<Published> {
         &self.published
     }
@@ -79,7 +80,7 @@ impl Proposed {
         self.find(|block| block.number() == number)
     }
 
-    /// Where a transaction is among them.
+    /// Returns the position of a transaction, if one of these blocks contains it.
     pub fn place_of(&self, hash: TxHash) -> Option<Place> {
         self.effects().find(|(_, effect)| effect.tx_hash == hash.get()).map(|(place, _)| place)
     }

@@ -1,4 +1,5 @@
-//! What L1 holds of one logged checkpoint. None of it depends on our state, so that it is fetched ahead of its turn.
+//! Fetches the calldata and blobs of a checkpoint that L1 has logged, and validates its attestations. None of this depends on the
+//! world state, so later checkpoints can be fetched while earlier checkpoints are being verified.
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt, stream};
@@ -15,42 +16,42 @@ use crate::error::SyncError;
 use crate::fault::Fault;
 use crate::store::Store;
 
-/// Number of checkpoints for which requests are under way at once.
+/// The number of checkpoints that are fetched concurrently.
 pub(crate) const CONCURRENT_FETCHES: usize = 4;
 
-/// A checkpoint of L1's pending chain.
+/// The result of fetching a checkpoint of L1's pending chain.
 pub(crate) enum Published {
     /// The `propose` call cannot be found or parsed, and we cannot invalidate the checkpoint.
     Unreadable(Fault),
-    /// Its attestations do not hold.
+    /// The checkpoint's attestations are invalid.
     Unattested { slot: Slot, reason: String, invalidation: Option<Invalidation> },
-    /// The committee stands behind it.
+    /// The checkpoint's attestations are valid, or are not needed because the escape hatch is open.
     Attested(Box<Attested>),
 }
 
-/// A checkpoint that is to be verified.
+/// A checkpoint that has passed the attestation check, and whose contents still have to be verified.
 pub(crate) struct Attested {
     pub(crate) call: ProposeCall,
     pub(crate) block: L1Block,
-    /// The versioned hashes of its blobs, as logged.
+    /// The versioned hashes of the checkpoint's blobs, from the L1 log.
     pub(crate) blob_hashes: Vec<B256>,
-    /// `None` before [`download_blobs`]. It stays so where no mana was used: an empty checkpoint is made again without its blob, also when
-    /// L1 has long dropped that.
+    /// The checkpoint's blobs, or `None` until [`download_blobs`] runs. It remains `None` if the checkpoint used no mana. Such an
+    /// empty checkpoint is rebuilt without its blob, which works even after L1 has dropped the blob.
     pub(crate) blobs: Option<Result<Vec<Blob>, BlobError>>,
 }
 
 impl Attested {
-    /// Returns the commitments in the calldata, if they are those of the logged hashes.
+    /// Returns the blob commitments from the calldata, if they match the versioned hashes in the L1 log.
     fn commitments(&self) -> Option<Vec<BlobCommitment>> {
         let commitments = decode_blob_input(&self.call.blob_input).ok()?;
         commitments.iter().map(BlobCommitment::versioned_hash).eq(self.blob_hashes.iter().copied()).then_some(commitments)
     }
 }
 
-/// Reads a checkpoint as of the L1 block `head`; `None` if L1 has dropped it by then.
+/// Fetches the checkpoint of `event` as of the L1 block `head`. Returns `None` if L1 has dropped the checkpoint by that block.
 ///
-/// The attestations are judged before the header is parsed. One committee member alone can put any words on L1, and such a checkpoint
-/// must be invalidated like any other that lacks attestations.
+/// The attestations are validated before the header is parsed. A single committee member can put an unparsable header on L1, and
+/// such a checkpoint must be invalidated like any other that lacks attestations.
 ///
 /// Source: npm @aztec/archiver 4.1.2, `src/modules/validation.ts`.
 pub(crate) async fn fetch(
@@ -68,7 +69,8 @@ pub(crate) async fn fetch(
         Err(source) => return Ok(Some(Published::Unreadable(Fault::Calldata { checkpoint, source }))),
     };
     let slot = raw.slot;
-    // The logged hashes do not cover the list in the calldata, so the sender could have placed a false copy before the real call.
+    // The list of signers in the calldata is not trusted. The logged hashes do not cover it, so the sender could have placed a
+    // copy of the call with a false list before the real call.
     raw.signers.clear();
     if !l1.escape_hatch_open(head, l1.schedule().epoch_of(slot)).await? {
         let committee = l1.committee(slot).await?;
@@ -88,7 +90,7 @@ pub(crate) async fn fetch(
     Ok(Some(Published::Attested(Box::new(Attested { call, block, blob_hashes: event.versioned_blob_hashes.clone(), blobs }))))
 }
 
-/// Downloads and checks the blobs of those checkpoints that have transactions and were not executed here.
+/// Downloads and checks the blobs of the checkpoints that have transactions and that this replica has not executed itself.
 pub(crate) async fn download_blobs(l1: &L1, mut checkpoints: Vec<&mut Attested>) {
     checkpoints.retain(|attested| attested.blobs.is_none() && !attested.call.args.header.total_mana_used.is_zero());
     let together = if checkpoints.len() > 1 { download_together(l1, &checkpoints).await } else { None };
@@ -104,7 +106,8 @@ pub(crate) async fn download_blobs(l1: &L1, mut checkpoints: Vec<&mut Attested>)
     }
 }
 
-/// Returns the blobs of each checkpoint, checked with one commitment for all. Returns `None` if any is missing or wrong.
+/// Downloads the blobs of several checkpoints and checks them in one batch, which computes a single KZG commitment. Returns
+/// `None` if any blob is missing or wrong.
 async fn download_together(l1: &L1, checkpoints: &[&mut Attested]) -> Option<Vec<Vec<Blob>>> {
     let commitments = checkpoints.iter().map(|attested| attested.commitments()).collect::<Option<Vec<_>>>()?;
     let downloads: Vec<_> =
@@ -120,7 +123,7 @@ async fn download_together(l1: &L1, checkpoints: &[&mut Attested]) -> Option<Vec
     checked.await.ok()?
 }
 
-/// Returns the members whose signatures are in valid attestations.
+/// Returns the committee members that signed. The attestations must already have been validated.
 fn signers(attestations: &CommitteeAttestations, committee: Vec<Address>) -> Vec<Address> {
     let entries = attestations.unpack(committee.len()).unwrap_or_default();
     committee

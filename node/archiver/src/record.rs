@@ -1,4 +1,4 @@
-//! What the store holds.
+//! The records that the archiver's store holds.
 
 use alloy_primitives::{Address, B256, FixedBytes};
 use ollin_l1::CheckpointProposed;
@@ -16,55 +16,56 @@ use serde::{Deserialize, Serialize};
 /// A verified checkpoint of the pending chain, and the state after it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredCheckpoint {
-    /// Its number.
+    /// The checkpoint's number.
     pub number: CheckpointNumber,
-    /// Its header.
+    /// The checkpoint's header.
     pub header: CheckpointHeader,
-    /// The archive after it.
+    /// The root and size of the archive tree after the checkpoint.
     pub archive: Snapshot,
-    /// Number of its first block.
+    /// The number of the checkpoint's first block.
     pub first_block: BlockNumber,
-    /// Header of its last block.
+    /// The header of the checkpoint's last block.
     pub block_header: BlockHeader,
-    /// Hash of that header.
+    /// The hash of `block_header`.
     pub block_hash: Fr,
-    /// The checkpoint's own out hash.
+    /// The out hash (the root of the L2-to-L1 messages) of this checkpoint alone, as opposed to the epoch's out hash in the
+    /// header.
     pub out_hash: Fr,
-    /// Change of the fee-asset price, basis points.
+    /// The change of the fee asset's price, in basis points.
     pub fee_asset_price_modifier: i64,
     /// The committee's attestations, as published.
     pub attestations: CommitteeAttestations,
-    /// The members that signed.
+    /// The committee members that signed.
     pub signers: Vec<Address>,
-    /// The L1 block that carried it when it was read.
+    /// The L1 block that contained the checkpoint when the archiver read it.
     pub l1_block: L1BlockNumber,
-    /// Its hash.
+    /// The hash of `l1_block`.
     pub l1_block_hash: B256,
-    /// Its timestamp, seconds.
+    /// The timestamp of `l1_block`, in Unix seconds.
     pub l1_timestamp: u64,
-    /// The L1 transaction.
+    /// The hash of the L1 transaction that proposed the checkpoint.
     pub transaction: B256,
-    /// The state after the checkpoint: unwinding to it is a look-up.
+    /// The chain state after the checkpoint. It is stored so that unwinding to this checkpoint needs only a lookup.
     pub state: ChainState,
 }
 
 impl StoredCheckpoint {
-    /// Number of its last block.
+    /// Returns the number of the checkpoint's last block.
     pub fn block(&self) -> BlockNumber {
         self.block_header.global_variables.block_number
     }
 
-    /// Numbers of all its blocks.
+    /// Returns the numbers of all blocks in the checkpoint.
     pub fn blocks(&self) -> impl DoubleEndedIterator<Item = BlockNumber> + use<> {
         (self.first_block.get()..=self.block().get()).map(BlockNumber::new)
     }
 
-    /// Its slot.
+    /// Returns the checkpoint's slot.
     pub fn slot(&self) -> Slot {
         self.header.slot
     }
 
-    /// Tells whether a log is of this payload with these attestations.
+    /// Checks whether `event` has the same payload digest and attestations hash as this checkpoint.
     pub(crate) fn is_logged_by(&self, event: &CheckpointProposed) -> bool {
         let args = ProposeArgs {
             archive: self.archive.root,
@@ -78,22 +79,22 @@ impl StoredCheckpoint {
 /// A block of the pending chain, without the effects of its transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredBlock {
-    /// Its header.
+    /// The block's header.
     pub header: BlockHeader,
-    /// Hash of the header.
+    /// The hash of the header.
     pub hash: Fr,
-    /// The archive after it.
+    /// The root and size of the archive tree after the block.
     pub archive: Snapshot,
-    /// Its checkpoint.
+    /// The checkpoint that contains the block.
     pub checkpoint: CheckpointNumber,
-    /// Its place in the checkpoint.
+    /// The block's position in its checkpoint.
     pub index: BlockIndex,
-    /// Its transactions, in order.
+    /// The hashes of the block's transactions, in order.
     pub transactions: Vec<TxHash>,
 }
 
 impl StoredBlock {
-    /// Its height.
+    /// Returns the block number.
     pub const fn number(&self) -> BlockNumber {
         self.header.global_variables.block_number
     }
@@ -102,77 +103,78 @@ impl StoredBlock {
 /// A transaction of the pending chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MinedTx {
-    /// Its block.
+    /// The block that contains the transaction.
     pub block: StoredBlock,
-    /// Its place there, from 0.
+    /// The transaction's index in the block, from 0.
     pub index: u16,
-    /// What it did.
+    /// The transaction's effect on the state.
     pub effect: TxEffect,
 }
 
-/// What the pending chain holds for a slot.
+/// The result of looking up a slot's checkpoint in the pending chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InSlot {
-    /// Its checkpoint.
+    /// The slot has this checkpoint.
     Checkpoint(Box<StoredCheckpoint>),
-    /// None.
+    /// The slot has no checkpoint.
     Nothing,
-    /// It lies before the history that is kept: not known any more.
+    /// The slot is older than the history that the store keeps, so the result is unknown.
     Pruned,
 }
 
-/// A message from L1.
+/// An L1-to-L2 message from the inbox contract.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredMessage {
-    /// Its place over all checkpoints.
+    /// The message's leaf index, counted across the message trees of all checkpoints.
     pub index: u64,
-    /// How many messages there are up to this one.
+    /// The total number of messages up to and including this message.
     pub count: u64,
-    /// Its hash.
+    /// The message's hash, which is its leaf in the message tree.
     pub leaf: Fr,
-    /// Running hash up to this one.
+    /// The rolling hash of all messages up to and including this message.
     pub rolling_hash: FixedBytes<16>,
-    /// The L1 block that carried it when it was read.
+    /// The L1 block that contained the message when the archiver read it.
     pub l1_block: L1BlockNumber,
-    /// Its hash.
+    /// The hash of `l1_block`.
     pub l1_block_hash: B256,
 }
 
-/// A checkpoint that L1 took and we skip: its attestations are not valid, or it stands on such a one.
+/// A checkpoint that L1 accepted but the archiver skips. Either its attestations are invalid, or it builds on a checkpoint whose
+/// attestations are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvalidCheckpoint {
-    /// Its number.
+    /// The checkpoint's number.
     pub number: CheckpointNumber,
-    /// The archive root that its proposer claims, which need not be a field element.
+    /// The archive root that the proposer stated. It is kept as raw bytes because it may not be a valid field element.
     pub archive: [u8; 32],
-    /// Its slot, if its calldata was read.
+    /// The checkpoint's slot, if its calldata was read.
     pub slot: Option<Slot>,
-    /// What is wrong.
+    /// The reason why the checkpoint is invalid.
     pub reason: String,
-    /// What makes L1 drop it; none for one that only stands on another such.
+    /// The call that makes L1 drop the checkpoint. It is `None` if the checkpoint is invalid only because an ancestor is.
     pub invalidation: Option<Invalidation>,
-    /// The L1 block that carried it.
+    /// The L1 block that contains the checkpoint.
     pub l1_block: L1BlockNumber,
-    /// The L1 transaction.
+    /// The hash of the L1 transaction that proposed the checkpoint.
     pub transaction: B256,
 }
 
 impl InvalidCheckpoint {
-    /// Tells whether this is the checkpoint of that log.
+    /// Checks whether `event` is the L1 log of this checkpoint.
     pub(crate) fn is_logged_by(&self, event: &CheckpointProposed) -> bool {
         (self.number, self.archive, self.l1_block, self.transaction)
             == (event.checkpoint, event.archive.0, event.l1_block, event.transaction)
     }
 }
 
-/// A block up to which logs have been read.
+/// The L1 block up to which `CheckpointProposed` logs have been read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SyncPoint {
     pub(crate) block: L1BlockNumber,
     pub(crate) hash: B256,
 }
 
-/// Which chain and rollup a store is for.
+/// The identity of the L1 chain and the rollup that a store belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoreBinding {
     pub(crate) chain_id: u64,

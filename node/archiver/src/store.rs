@@ -1,4 +1,5 @@
-//! The archiver's RocksDB. Batches are atomic. They are not synced, because L1 still has whatever a power cut takes.
+//! The archiver's RocksDB store. Write batches are atomic. They are not fsynced, because whatever a power cut loses can be read
+//! from L1 again.
 
 mod block;
 mod contract;
@@ -31,16 +32,18 @@ use crate::proposed::Proposed;
 use crate::record::{InSlot, InvalidCheckpoint, StoredCheckpoint, StoredMessage, SyncPoint};
 use crate::verification::VerifiedBlock;
 
-/// Most checkpoints that are pruned at once. After a long absence, the rest goes with the next passes.
+/// The maximum number of checkpoints pruned in one call. After a long downtime, later sync passes prune the rest.
 const PRUNED_AT_ONCE: u64 = 256;
 
-/// Number of deleted rows after which pruning states pauses until the next pass. A block of 100 transfers has about 2,000.
+/// The number of deleted rows after which pruning of old world states pauses until the next sync pass. A block of 100 transfers
+/// has about 2,000 rows.
 const PRUNED_ROWS_AT_ONCE: usize = 50_000;
 
-/// Messages that are looked through for one that no checkpoint has taken yet: those of 16 full checkpoints.
+/// The maximum number of messages scanned when searching for a message that no checkpoint has included yet. It equals the
+/// messages of 16 full checkpoints.
 const WAITING_MESSAGES: usize = 16 << 10;
 
-/// First byte of a key: which table.
+/// A logical table in the database, identified by the first byte of its keys.
 #[derive(Clone, Copy, Debug)]
 struct Table(u8);
 
@@ -53,19 +56,20 @@ impl Table {
     const EFFECT: Self = Self(b'e');
     const CLASS: Self = Self(b'k');
     const INSTANCE: Self = Self(b'a');
-    /// The announcements of upgrades as schema 3 had them. Only the migration reads it.
+    /// The table of contract upgrade announcements in schema 3. Only the migration reads it.
     const UPDATE_OF_SCHEMA_3: Self = Self(b'u');
     const UPDATE: Self = Self(b'v');
     const EXECUTED: Self = Self(b'x');
     const TOPIC: Self = Self(b't');
     const ROOT: Self = Self(b'r');
 
-    /// Key of what a transaction has brought under a name.
+    /// Returns the key of an item that the transaction at `place` added. `name` identifies the item, and is a transaction hash, a
+    /// class id or an address.
     fn row(self, name: Fr, place: Place) -> Vec<u8> {
         place.behind(key(self, &name.to_be_bytes()))
     }
 
-    /// First key behind the table.
+    /// Returns the first key after this table, for use as an exclusive upper bound.
     fn end(self) -> Vec<u8> {
         vec![self.0.saturating_add(1)]
     }
@@ -80,14 +84,15 @@ fn key(table: Table, rest: &[u8]) -> Vec<u8> {
     [&[table.0], rest].concat()
 }
 
-/// Checkpoints, blocks, the world state, messages, and how far L1 has been read.
+/// The database of checkpoints, blocks, world state and inbox messages. It also records how far L1 has been read.
 #[derive(Debug)]
 pub(crate) struct Store {
     db: Arc<DB>,
     state: WorldState,
     genesis: Genesis,
     path: PathBuf,
-    /// The archiver and whoever executes claimed blocks both change it. Held for one clone, or while the tip moves.
+    /// The blocks that are not on L1 yet. Both the archiver and the tasks that execute proposed blocks change them. The lock is
+    /// held only for a clone, or while the stored tip changes.
     proposed: RwLock<Proposed>,
 }
 
@@ -112,14 +117,14 @@ impl Store {
         self.last(Table::CHECKPOINT)
     }
 
-    /// The checkpoint of a slot: slots rise with the numbers.
+    /// Finds the checkpoint of a slot by binary search, which works because slots increase with checkpoint numbers.
     pub(crate) fn checkpoint_in(&self, slot: Slot) -> Result<InSlot, ArchiverError> {
         let Some(last) = self.last_checkpoint()? else { return Ok(InSlot::Nothing) };
         let first = self.kept_from()?;
         let (mut low, mut high) = (first.get(), last.number.get().saturating_add(1));
         while low < high {
             let middle = low.midpoint(high);
-            // Unwound since.
+            // A missing checkpoint has been unwound since the search began.
             let Some(checkpoint) = self.checkpoint(CheckpointNumber::new(middle))? else { return Ok(InSlot::Nothing) };
             match checkpoint.slot().cmp(&slot) {
                 Ordering::Less => low = middle.saturating_add(1),
@@ -131,7 +136,7 @@ impl Store {
         Ok(if is_before_all { InSlot::Pruned } else { InSlot::Nothing })
     }
 
-    /// Writes a checkpoint, its blocks and the state after them, all or nothing.
+    /// Writes a checkpoint, its blocks and the world state after them in one atomic batch.
     pub(crate) fn insert_checkpoint(&self, checkpoint: &StoredCheckpoint, blocks: &[VerifiedBlock]) -> Result<(), ArchiverError> {
         let mut batch = WriteBatch::default();
         let states: Vec<_> = blocks.iter().map(|block| Arc::clone(&block.state)).collect();
@@ -146,9 +151,10 @@ impl Store {
         self.move_tip(batch)
     }
 
-    /// Drops every checkpoint above `last`, and the point up to which L1 has been read: numbers may come again in read blocks.
+    /// Deletes every checkpoint above `last`. It also clears the sync point, because L1 blocks that were already read may hold
+    /// other checkpoints with the same numbers.
     ///
-    /// One by one, so that a batch stays small and the store is whole after each.
+    /// Checkpoints are deleted one at a time, so that each batch stays small and leaves the store consistent.
     pub(crate) fn unwind_checkpoints(&self, last: CheckpointNumber) -> Result<(), ArchiverError> {
         self.set_sync_point(None)?;
         while let Some(checkpoint) = self.last_checkpoint()?.filter(|newest| newest.number > last) {
@@ -163,13 +169,14 @@ impl Store {
         Ok(())
     }
 
-    /// The lowest checkpoint whose state is kept: the chain cannot be unwound further.
+    /// Returns the lowest checkpoint whose world state is kept. The chain cannot be unwound below it.
     pub(crate) fn history_from(&self) -> Result<CheckpointNumber, ArchiverError> {
         let oldest = self.state.oldest().map_err(|error| self.unread(error))?;
         Ok(self.block(oldest)?.map(|block| block.checkpoint).unwrap_or_default())
     }
 
-    /// Forgets some of the states before the one after `checkpoint`, a block at a time. Returns whether none of them is left.
+    /// Prunes world states that are older than the state after `checkpoint`, one block at a time. Returns `true` if all are
+    /// pruned, and `false` if it stopped at the limit of `PRUNED_ROWS_AT_ONCE`.
     pub(crate) fn prune_history(&self, checkpoint: CheckpointNumber) -> Result<bool, ArchiverError> {
         let Some(checkpoint) = self.checkpoint(checkpoint)? else { return Ok(true) };
         let (oldest, mut rows) = (self.state.oldest().map_err(|error| self.unread(error))?, 0);
@@ -185,12 +192,13 @@ impl Store {
         Ok(true)
     }
 
-    /// The first checkpoint that has not been pruned.
+    /// Returns the oldest checkpoint that has not been pruned.
     pub(crate) fn kept_from(&self) -> Result<CheckpointNumber, ArchiverError> {
         Ok(self.get(&key(Table::META, KEPT_FROM_KEY), "first kept checkpoint")?.unwrap_or(CheckpointNumber::new(1)))
     }
 
-    /// Drops the checkpoints before `kept_from` and their messages. The newest of those stays: the next message continues its hash.
+    /// Deletes the checkpoints before `kept_from` and their messages. The newest of these messages is kept, because the next
+    /// message continues its rolling hash.
     pub(crate) fn prune(&self, kept_from: CheckpointNumber) -> Result<(), ArchiverError> {
         let from = self.kept_from()?;
         let kept_from = kept_from.min(from.saturating_add(PRUNED_AT_ONCE));
@@ -211,7 +219,7 @@ impl Store {
         self.last(Table::MESSAGE)
     }
 
-    /// The newest message before `index`.
+    /// Returns the newest message whose index is below `index`.
     pub(crate) fn message_before(&self, index: u64) -> Result<Option<StoredMessage>, ArchiverError> {
         self.last_below(Table::MESSAGE, &key(Table::MESSAGE, &index.to_be_bytes()))
     }
@@ -224,14 +232,14 @@ impl Store {
         self.write(batch)
     }
 
-    /// Drops every message at or above `index`.
+    /// Deletes every message at or above `index`.
     pub(crate) fn unwind_messages(&self, index: u64) -> Result<(), ArchiverError> {
         let mut batch = WriteBatch::default();
         self.delete_from(&mut batch, Table::MESSAGE, Some(index));
         self.write(batch)
     }
 
-    /// The messages of a checkpoint, in order.
+    /// Returns the hashes of a checkpoint's L1-to-L2 messages, in order.
     pub(crate) fn messages_of(&self, checkpoint: CheckpointNumber) -> Result<Vec<Fr>, ArchiverError> {
         let Some(start) = tree_start(checkpoint) else {
             return Ok(Vec::new());
@@ -248,7 +256,7 @@ impl Store {
             .collect()
     }
 
-    /// The checkpoint that has taken a message, or must take it.
+    /// Returns the checkpoint that has included the L1-to-L2 message `leaf`, or that will have to include it.
     pub(crate) fn checkpoint_of_message(&self, leaf: Fr) -> Result<Option<CheckpointNumber>, ArchiverError> {
         let checkpoint = |index: u64| CheckpointNumber::new(index / MESSAGES_PER_TREE + 1);
         let tip = self.state.tip().map_err(|error| self.unread(error))?;
@@ -291,7 +299,7 @@ impl Store {
         self.get(&key(Table::META, SYNC_POINT_KEY), "sync point")
     }
 
-    /// Sets or forgets the block up to which checkpoints have been read.
+    /// Sets or clears the sync point, which is the L1 block up to which checkpoints have been read.
     pub(crate) fn set_sync_point(&self, point: Option<SyncPoint>) -> Result<(), ArchiverError> {
         let mut batch = WriteBatch::default();
         match point {
@@ -355,7 +363,8 @@ impl Store {
         ArchiverError::Store { path: self.path.clone(), source }
     }
 
-    /// Damage is told with the directory and its remedy.
+    /// Converts a world state read error into an `ArchiverError`. For damaged data, the result names the store's directory and
+    /// the fix.
     pub(crate) fn unread(&self, error: ReadError) -> ArchiverError {
         match error {
             ReadError::Database(source) => self.failed(source),

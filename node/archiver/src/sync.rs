@@ -1,4 +1,4 @@
-//! One pass over L1: what the chain is at one L1 block.
+//! Runs a sync pass, which brings the store in line with the rollup's state at one L1 block.
 
 mod judge;
 mod messages;
@@ -20,13 +20,15 @@ use crate::record::{InvalidCheckpoint, StoredCheckpoint};
 use crate::store::Store;
 use crate::tip::{Tip, TipState, Tips};
 
-/// Checkpoints' worth of L1 blocks in one request for logs. Source: npm @aztec/archiver 4.1.2, `ARCHIVER_BATCH_SIZE`.
+/// The range of L1 blocks in one request for logs, measured in L2 slots (one checkpoint each). Source: npm @aztec/archiver 4.1.2,
+/// `ARCHIVER_BATCH_SIZE`.
 const BATCH_CHECKPOINTS: u64 = 100;
-/// How far before the tip's L1 block logs are read again when the sync point is lost: a reorg may have moved the tip's own
-/// transaction to an earlier block. Source: npm @aztec/archiver 4.1.2, `src/modules/l1_synchronizer.ts`.
+/// The number of L1 blocks before the newest checkpoint's L1 block from which logs are read again when the sync point is lost. A
+/// reorg may have moved that checkpoint's transaction to an earlier block. Source: npm @aztec/archiver 4.1.2,
+/// `src/modules/l1_synchronizer.ts`.
 const REWIND_BLOCKS: u64 = 64;
 
-/// What a pass found out besides the tip.
+/// The results of a completed sync pass, apart from the tip state, which the `Synchronizer` keeps.
 #[derive(Clone, Debug)]
 pub(crate) struct Passed {
     pub(crate) tips: Tips,
@@ -35,28 +37,29 @@ pub(crate) struct Passed {
     pub(crate) fault: Option<String>,
 }
 
-/// Brings the store in line with one L1 block after another.
+/// The state machine that runs sync passes. Each pass brings the store in line with one L1 block.
 #[derive(Debug)]
 pub(crate) struct Synchronizer {
     l1: L1,
     store: Arc<Store>,
     schedule: Schedule,
     tip: TipState,
-    /// The L1 block up to which messages have been read. A hint: whether it was right is told by the inbox's hash.
+    /// The L1 block up to which inbox messages have been read. This is only a hint, as the inbox's rolling hash shows whether any
+    /// message was missed.
     messages_read: L1BlockNumber,
-    /// Since when the inbox has had more than was found.
+    /// The time since which the inbox contract has counted more messages than were found in its logs.
     missed_since: Option<Instant>,
     obstacle: Option<Obstacle>,
     /// The L1 block of the last pass that ended without an error.
     last_head: Option<L1Head>,
-    /// Logs are believed until the contracts show that some are missing.
+    /// The level of checking for log queries. Logs are trusted until the contracts' state shows that some are missing.
     scrutiny: Scrutiny,
     proven: Tip,
     finalized: Tip,
 }
 
 impl Synchronizer {
-    /// Goes on from what the store holds.
+    /// Creates a synchronizer that resumes from the last checkpoint in the store.
     pub(crate) fn new(l1: L1, store: Arc<Store>) -> Result<Self, ArchiverError> {
         let schedule = l1.schedule();
         let tip = tip_state(&store, &schedule, store.last_checkpoint()?)?;
@@ -77,16 +80,17 @@ impl Synchronizer {
         })
     }
 
-    /// The state at the tip of the pending chain.
+    /// Returns the state at the tip of the pending chain.
     pub(crate) fn tip(&self) -> &TipState {
         &self.tip
     }
 
-    /// Reads everything that L1 says at `head`.
+    /// Runs one sync pass, which brings the store in line with L1 as of the block `head`.
     pub(crate) async fn pass(&mut self, head: &L1Head) -> Result<Passed, SyncError> {
         let passed = self.read(head).await;
         if matches!(passed, Err(SyncError::CheckpointsMissing { .. })) {
-            // Logs before the sync point were missed: the next pass reads them again from before the tip.
+            // Logs before the sync point were missed. Clearing it makes the next pass read them again, starting before the tip's
+            // L1 block.
             self.store.set_sync_point(None)?;
         }
         match &passed {
@@ -104,14 +108,17 @@ impl Synchronizer {
         let status = self.unwind_to_common(head).await?;
         let next_l1_block = head.timestamp.saturating_add(self.schedule.ethereum_slot_duration);
         let is_prune_due = self.l1.can_prune_at(head.hash, next_l1_block).await?;
-        // A due prune happens in the next proposal: the chain to build on is the proven one already now.
+        // The rollup performs a due prune as part of the next proposal, so the next checkpoint must already be built on the
+        // proven chain.
         let target = if is_prune_due { status.proven } else { status.pending };
         if self.tip.checkpoint > target {
             tracing::warn!(tip = %self.tip.checkpoint, proven = %status.proven, "unproven checkpoints are dropped: a prune is due");
             self.unwind(target).await?;
         }
         let target_archive = if is_prune_due { status.proven_archive } else { status.pending_archive };
-        // A pass sees a prune coming only one L1 slot ahead. After a longer gap, our tip may have been pruned and its root copied.
+        // A matching tip is trusted only if no L1 slot was skipped since the last pass, because a pass detects a due prune only
+        // one L1 slot ahead. After a longer gap, our tip may have been pruned and replaced by a checkpoint that copies its
+        // archive root.
         let is_up_to_date =
             self.is_at(target, target_archive) && (self.follows_last_pass(head) || target == CheckpointNumber::new(0));
         let fault = if is_up_to_date { None } else { self.sync_checkpoints(head, target).await? };
@@ -121,7 +128,7 @@ impl Synchronizer {
         Ok(Passed { tips: self.tips()?, inbox_in_progress, invalid, fault })
     }
 
-    /// Tells whether `head` is the block of the last pass, or the block of the very next L1 slot.
+    /// Checks whether `head` is the L1 block of the last pass, or the block of the very next L1 slot.
     fn follows_last_pass(&self, head: &L1Head) -> bool {
         self.last_head.as_ref().is_some_and(|last| {
             let next_slot = last.timestamp.saturating_add(self.schedule.ethereum_slot_duration);
@@ -129,12 +136,13 @@ impl Synchronizer {
         })
     }
 
-    /// Tells whether that is our tip. The number counts too, because a proposer may repeat its parent's root.
+    /// Checks whether the stored tip has this checkpoint number and archive root. The root alone is not enough, because a
+    /// proposer may repeat the parent's root.
     fn is_at(&self, checkpoint: CheckpointNumber, archive: B256) -> bool {
         self.tip.checkpoint == checkpoint && self.tip.archive_root().to_word() == archive
     }
 
-    /// Works on the store without holding up the runtime's threads, which the log's heartbeats share.
+    /// Runs `work` on a blocking thread, so that store access cannot delay Raft heartbeats on the async runtime.
     async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Store) -> Result<T, ArchiverError> + Send + 'static,
@@ -143,7 +151,8 @@ impl Synchronizer {
         Ok(spawn_blocking(move || work(&store)).await.map_err(|_| SyncError::Interrupted)??)
     }
 
-    /// Drops checkpoints from the tip down to the last one whose archive L1 still has: after a prune, an invalidation, a reorg.
+    /// Unwinds the store to the newest checkpoint whose archive root L1 still has, and returns the rollup's status. This undoes
+    /// checkpoints lost to a prune, an invalidation or a reorg.
     async fn unwind_to_common(&mut self, head: &L1Head) -> Result<RollupStatus, SyncError> {
         let status = self.l1.rollup_status(head.hash, self.tip.checkpoint).await?;
         if status.archive_of_asked == self.tip.archive_root().to_word() {
@@ -166,8 +175,9 @@ impl Synchronizer {
         Ok(status)
     }
 
-    /// Where L1 has nothing of what is kept here, nothing is unwound: most likely an endpoint is days behind, and what is dropped could not be
-    /// read again once its blobs are gone.
+    /// Fails if L1 disagrees even with the lowest checkpoint to which the store can be unwound. Nothing should be unwound in that
+    /// case. Most likely an endpoint is days behind, and unwound checkpoints could not be read again once their blobs have
+    /// expired.
     async fn require_common(&self, head: &L1Head) -> Result<(), SyncError> {
         let checkpoint = self.lowest()?;
         let Some(kept) = self.store.checkpoint(checkpoint)? else { return Ok(()) };
@@ -177,7 +187,7 @@ impl Synchronizer {
         Err(SyncError::Pruned { checkpoint, kept_from: checkpoint })
     }
 
-    /// The lowest checkpoint to which the chain can be unwound.
+    /// Returns the lowest checkpoint to which the chain can be unwound.
     fn lowest(&self) -> Result<CheckpointNumber, ArchiverError> {
         let of_records = kept::lowest(self.store.kept_from()?, self.schedule.epoch_duration);
         Ok(self.store.history_from()?.max(of_records.unwrap_or_default()))
@@ -189,7 +199,7 @@ impl Synchronizer {
             return Err(SyncError::Pruned { checkpoint: to, kept_from });
         }
         let unwound = self.blocking(move |store| store.unwind_checkpoints(to)).await;
-        // Also if only some of them went.
+        // Reload the tip even after an error, because some checkpoints may have been deleted by then.
         self.tip = tip_state(&self.store, &self.schedule, self.store.last_checkpoint()?)?;
         unwound
     }
@@ -200,14 +210,16 @@ impl Synchronizer {
         from.saturating_add(BATCH_CHECKPOINTS.saturating_mul(per_checkpoint) - 1).min(head)
     }
 
-    /// Forgets invalid checkpoints that L1 has dropped since; gives those that are still in its pending chain.
+    /// Deletes the records of invalid checkpoints that L1 has since dropped, and returns the invalid checkpoints that are still
+    /// in its pending chain.
     async fn settle_invalid(&self, head: &L1Head, target: CheckpointNumber) -> Result<Vec<InvalidCheckpoint>, SyncError> {
         let mut remaining = Vec::new();
         for invalid in self.store.invalid_checkpoints()? {
-            // Above its tip the rollup answers with the root zero, which a proposer may have chosen too.
+            // Compare numbers as well as roots. For a number above its tip the rollup returns a zero root, which a proposer may
+            // also have chosen as its root.
             let is_dropped = invalid.number > target;
-            // The first must follow our tip. A lower one has come again with valid attestations, and a higher one was skipped for an
-            // ancestor that is gone.
+            // The first invalid checkpoint must directly follow our tip. A lower number has since been proposed again with valid
+            // attestations. A higher number was skipped because of an ancestor that is now gone.
             let is_outdated = remaining.is_empty() && self.tip.checkpoint.next() != Some(invalid.number);
             if !is_dropped && !is_outdated && self.l1.archive_at(head.hash, invalid.number).await? == invalid.archive {
                 remaining.push(invalid);
@@ -218,7 +230,7 @@ impl Synchronizer {
         Ok(remaining)
     }
 
-    /// Everything that L1 has is ours, or there is a known reason why not.
+    /// Fails if the stored tip is not the `target` checkpoint, unless a fault or an invalid checkpoint explains the gap.
     fn check_complete(
         &self,
         target: CheckpointNumber,
@@ -232,18 +244,19 @@ impl Synchronizer {
         Err(SyncError::CheckpointsMissing { expected: target, found: self.tip.checkpoint })
     }
 
-    /// The proven tip, believed if its archive is ours; the finalized one, as far as it is proven here.
+    /// Updates the proven and finalized tips, and prunes old history. L1's proven tip is adopted only if its archive root matches
+    /// the stored checkpoint. The finalized tip never passes this replica's proven tip.
     async fn follow_proven(&mut self, status: &RollupStatus) -> Result<(), SyncError> {
         if let Some(proven) = self.tip_at(status.proven, Some(status.proven_archive))? {
             self.proven = proven;
         } else if self.proven.checkpoint > self.tip.checkpoint {
             self.proven = self.tip_at(self.tip.checkpoint, None)?.unwrap_or(self.proven);
         }
-        // An endpoint without that history refuses: the tip then stays where it was.
+        // An endpoint without the state of the finalized L1 block returns an error. The finalized tip then does not advance.
         let finalized = match self.l1.proven_at_finalized().await {
             Ok(number) => number.min(self.proven.checkpoint),
             Err(error) => {
-                tracing::debug!(%error, "finalized tip not read");
+                tracing::debug!(%error, "failed to read the finalized tip");
                 self.finalized.checkpoint.min(self.proven.checkpoint)
             }
         };
@@ -258,7 +271,8 @@ impl Synchronizer {
         Ok(())
     }
 
-    /// A tip of ours, if we have that checkpoint and its archive is the expected one.
+    /// Returns the tip at a stored checkpoint. Returns `None` if the checkpoint is not stored, or if `archive` is given and
+    /// differs from its archive root.
     fn tip_at(&self, number: CheckpointNumber, archive: Option<B256>) -> Result<Option<Tip>, SyncError> {
         if number == CheckpointNumber::new(0) {
             return Ok(Some(Tip::genesis()));
@@ -273,7 +287,7 @@ impl Synchronizer {
     }
 }
 
-/// The state at a stored checkpoint, or at genesis.
+/// Returns the tip state after a stored checkpoint, or the genesis state for `None`.
 pub(crate) fn tip_state(
     store: &Store,
     schedule: &Schedule,

@@ -1,4 +1,4 @@
-//! Where the chain stands.
+//! The tips of the L2 chain, and the state on which the next checkpoint is built.
 
 use ollin_protocol::chain::ChainState;
 use ollin_protocol::field::Fr;
@@ -8,24 +8,25 @@ use ollin_protocol::units::{BlockNumber, CheckpointNumber, Epoch, Slot};
 
 use crate::record::StoredCheckpoint;
 
-/// Hash of the genesis block's header. Source: npm @aztec/constants 4.1.2, `GENESIS_BLOCK_HEADER_HASH`.
+/// The hash of the genesis block's header. Source: npm @aztec/constants 4.1.2, `GENESIS_BLOCK_HEADER_HASH`.
 const GENESIS_BLOCK_HASH: &str = "0x2ff681dd7730c7b9e5650c70afa57ee81377792dfc95d98c11817b8c761ff965";
 
-/// One tip, as `node_getL2Tips` shows it.
+/// One tip of the L2 chain, as `node_getL2Tips` reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tip {
-    /// Height of the block.
+    /// The number of the block at this tip.
     pub block: BlockNumber,
-    /// Hash of its header.
+    /// The hash of the block's header.
     pub block_hash: Fr,
-    /// The checkpoint that it ends.
+    /// The last checkpoint at or before the block.
     pub checkpoint: CheckpointNumber,
-    /// Hash of the checkpoint's header.
+    /// The hash of the checkpoint's header.
     pub checkpoint_hash: Fr,
 }
 
 impl Tip {
-    /// Before the first block. Official nodes name the hash of the unfunded genesis here, whoever is funded.
+    /// Returns the tip before the first block. Like official nodes, it reports the hash of the genesis block without funded
+    /// accounts, even if the actual genesis funds some.
     ///
     /// Source: npm @aztec/stdlib 4.1.2, `src/block/l2_block_source.ts`.
     pub fn genesis() -> Self {
@@ -37,7 +38,7 @@ impl Tip {
         }
     }
 
-    /// After a stored checkpoint.
+    /// Returns the tip at the last block of a stored checkpoint.
     pub(crate) fn of(checkpoint: &StoredCheckpoint) -> Self {
         Self {
             block: checkpoint.block(),
@@ -48,46 +49,47 @@ impl Tip {
     }
 }
 
-/// The four tips. Never decreasing from proposed to finalized.
+/// The four tips of the L2 chain. Each tip is at or behind the tip listed before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tips {
-    /// Newest block known: one of ours whose claim is applied, else that of L1. Its checkpoint is the last one on L1.
+    /// The newest known block. This is the last proposed block if there is any, and otherwise the last block on L1. Its
+    /// checkpoint fields always name the last checkpoint on L1.
     pub proposed: Tip,
-    /// On L1, pending.
+    /// The newest checkpoint of L1's pending chain, which may not be proven yet.
     pub checkpointed: Tip,
-    /// Proven on L1.
+    /// The newest checkpoint that is proven on L1.
     pub proven: Tip,
-    /// Proven in a finalized block of L1.
+    /// The newest checkpoint whose proof is in a finalized L1 block.
     pub finalized: Tip,
 }
 
 impl Tips {
-    /// Before the first block.
+    /// Returns the tips before the first block.
     pub fn genesis() -> Self {
         let genesis = Tip::genesis();
         Self { proposed: genesis, checkpointed: genesis, proven: genesis, finalized: genesis }
     }
 }
 
-/// The state at the tip of the pending chain: what the next checkpoint is built on.
+/// The state at the tip of the pending chain, on which the next checkpoint is built.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TipState {
-    /// Number of the last checkpoint; 0 at genesis.
+    /// The number of the last checkpoint, or 0 at genesis.
     pub checkpoint: CheckpointNumber,
-    /// Number of the last block; 0 at genesis.
+    /// The number of the last block, or 0 at genesis.
     pub block: BlockNumber,
-    /// Slot of the last checkpoint; none at genesis.
+    /// The slot of the last checkpoint, or `None` at genesis.
     pub slot: Option<Slot>,
-    /// The trees after it.
+    /// The state of the trees after the last checkpoint.
     pub chain: ChainState,
-    /// Own out hashes of the pending chain's checkpoints in [`Self::epoch`], in order.
+    /// The out hash (the root of the L2-to-L1 messages) of each checkpoint so far in [`Self::epoch`], in order.
     pub epoch_out_hashes: Vec<Fr>,
-    /// Epoch of the last checkpoint; none at genesis.
+    /// The epoch of the last checkpoint, or `None` at genesis.
     pub epoch: Option<Epoch>,
 }
 
 impl TipState {
-    /// Before the first checkpoint.
+    /// Returns the state before the first checkpoint.
     pub fn genesis(genesis: &Genesis) -> Self {
         Self {
             checkpoint: CheckpointNumber::new(0),
@@ -99,12 +101,13 @@ impl TipState {
         }
     }
 
-    /// Own out hashes of the checkpoints that precede the next one in `epoch`: none if the tip is of an earlier epoch.
+    /// Returns the out hashes of the checkpoints that precede a new checkpoint in `epoch`. The list is empty if the tip is in an
+    /// earlier epoch.
     pub fn previous_out_hashes(&self, epoch: Epoch) -> Vec<Fr> {
         if self.epoch == Some(epoch) { self.epoch_out_hashes.clone() } else { Vec::new() }
     }
 
-    /// Archive root at the tip.
+    /// Returns the archive root at the tip.
     pub fn archive_root(&self) -> Fr {
         self.chain.archive().root
     }

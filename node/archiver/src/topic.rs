@@ -1,4 +1,4 @@
-//! What logs are looked up by.
+//! The topics by which the logs of L2 transactions are indexed and looked up.
 
 use std::collections::BTreeMap;
 
@@ -6,26 +6,28 @@ use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
 use serde::Serialize;
 
-/// A kind of log, narrowed by contract and by tag. A log's tag is its first field.
+/// A lookup key for L2 logs. It selects a kind of log, optionally narrowed by contract and by tag. A log's tag is its first
+/// field.
 ///
-/// Its encoding is part of keys on disk: variants and fields keep their order.
+/// The encoding of this type is part of database keys, so the order of variants and fields must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum Topic {
-    /// Private logs.
+    /// The topic selects private logs with one tag.
     Private {
-        /// The kernels have siloed it with the contract.
+        /// The log's tag. The kernel circuits have already hashed it with the contract's address ("siloing"), so no contract
+        /// field is needed.
         tag: Fr,
     },
-    /// Public logs.
+    /// The topic selects public logs.
     Public {
-        /// `None` for those of any contract.
+        /// The contract that emitted the log, or `None` to match any contract.
         contract: Option<Fr>,
-        /// `None` for those with any tag, or without fields.
+        /// The log's tag, or `None` to match any log, including a log without fields.
         tag: Option<Fr>,
     },
-    /// Contract class logs.
+    /// The topic selects contract class logs.
     Class {
-        /// `None` for those of any contract.
+        /// The contract that emitted the log, or `None` to match any contract.
         contract: Option<Fr>,
     },
 }
@@ -33,21 +35,21 @@ pub enum Topic {
 /// One log of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Log<'a> {
-    /// Its place among the transaction's logs of its kind.
+    /// The log's index among the transaction's logs of the same kind.
     pub index: usize,
-    /// The contract that emitted it. A private log does not tell.
+    /// The contract that emitted the log. It is `None` for a private log, which does not reveal its contract.
     pub contract: Option<Fr>,
-    /// What was emitted.
+    /// The contents of the log.
     pub fields: &'a [Fr],
 }
 
 impl Topic {
-    /// The logs of a transaction that belong to this topic, in order.
+    /// Returns the logs of a transaction that match this topic, in order.
     pub fn logs_in(self, effect: &TxEffect) -> impl Iterator<Item = Log<'_>> {
         filed(effect).filter_map(move |(topic, log)| (topic == self).then_some(log))
     }
 
-    /// How many logs a transaction has of each topic.
+    /// Counts a transaction's logs by topic.
     pub(crate) fn count_in(effect: &TxEffect) -> BTreeMap<Self, usize> {
         let mut counts = BTreeMap::new();
         filed(effect).for_each(|(topic, _)| *counts.entry(topic).or_default() += 1);
@@ -55,7 +57,7 @@ impl Topic {
     }
 }
 
-/// Each log once for every topic that it belongs to.
+/// Returns each log of a transaction once for every topic that it matches, paired with that topic.
 fn filed(effect: &TxEffect) -> impl Iterator<Item = (Topic, Log<'_>)> {
     let private = effect.private_logs.iter().enumerate().map(|(index, fields)| {
         (Topic::Private { tag: fields.first().copied().unwrap_or_default() }, Log { index, contract: None, fields })

@@ -1,4 +1,4 @@
-//! A checkpoint of L1 against the one that its inputs give.
+//! Verifies a checkpoint from L1 by rebuilding it from its inputs and comparing the two.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -21,33 +21,33 @@ use crate::fault::Fault;
 use crate::proposed::Proposed;
 use crate::record::StoredBlock;
 
-/// Everything by which a checkpoint is judged, but for its blobs.
+/// The data needed to verify a checkpoint, except for its blobs.
 #[derive(Clone, Debug)]
 pub(crate) struct Verification {
-    /// What L1 dictates, and the proposer's choices.
+    /// The inputs for rebuilding the checkpoint. L1 fixes some of them, and the proposer chose the rest.
     pub(crate) inputs: CheckpointInputs,
-    /// What was proposed.
+    /// The arguments of the `propose` call, which are the values to verify.
     pub(crate) args: ProposeArgs,
-    /// Versioned hashes of its blobs, as logged.
+    /// The versioned hashes of the checkpoint's blobs, from the L1 log.
     pub(crate) versioned_blob_hashes: Vec<B256>,
-    /// Commitments as the calldata names them.
+    /// The blob commitments from the calldata.
     pub(crate) commitments: Vec<BlobCommitment>,
-    /// Our chain before it.
+    /// This replica's chain state before the checkpoint.
     pub(crate) parent: ChainState,
-    /// The blocks that were executed here, which it may hold.
+    /// The proposed blocks that this replica has already executed. If the checkpoint contains them, their state trees are reused.
     pub(crate) executed: Proposed,
-    /// Our trees before it.
+    /// This replica's state trees before the checkpoint.
     pub(crate) state: View,
 }
 
-/// A checkpoint that is what its inputs give.
+/// A checkpoint that matched the result of rebuilding it from its inputs.
 #[derive(Debug)]
 pub(crate) struct Verified {
     pub(crate) built: BuiltCheckpoint,
     pub(crate) blocks: Vec<VerifiedBlock>,
 }
 
-/// One of its blocks, ready to be stored.
+/// A block of a verified checkpoint, ready to be stored.
 #[derive(Debug)]
 pub(crate) struct VerifiedBlock {
     pub(crate) record: StoredBlock,
@@ -55,18 +55,18 @@ pub(crate) struct VerifiedBlock {
     pub(crate) state: Arc<Closed>,
 }
 
-/// Why a checkpoint was not verified.
+/// An error from verifying a checkpoint.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unverified {
-    /// It is wrong, for good.
+    /// The checkpoint is wrong, and a retry cannot change that.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// Our own state cannot be read, which says nothing of the checkpoint.
+    /// This replica's world state could not be read. The checkpoint may still be valid.
     #[error(transparent)]
     State(#[from] ReadError),
 }
 
-/// A value that is not the one that its inputs give.
+/// A named value on L1 that differs from the value computed by this replica.
 struct Difference {
     what: &'static str,
     found: String,
@@ -74,8 +74,11 @@ struct Difference {
 }
 
 impl Verification {
-    /// Derives the blocks from `blobs`, which have the logged hashes, applies them to our own state, and compares everything that L1
-    /// holds with what comes out. Without blobs it is taken for one empty block: a hash binds its blob, so that a wrong guess shows.
+    /// Decodes the blocks from `blobs`, applies them to this replica's state, and compares the result with everything that L1
+    /// holds. The caller must have checked the blobs against the logged hashes.
+    ///
+    /// Without blobs, the checkpoint is assumed to be one empty block. If that assumption is wrong, verification fails, because
+    /// the rebuilt blob does not have the logged hash.
     pub(crate) fn verify(&self, blobs: Option<&[Blob]>) -> Result<Verified, Unverified> {
         let mut builder = CheckpointBuilder::begin(&self.parent, self.inputs.clone()).map_err(|error| self.unbuilt(error))?;
         self.compare_start().map_err(|difference| self.mismatch(difference))?;
@@ -130,11 +133,13 @@ impl Verification {
         let number = fork.parent().block().saturating_add(1);
         let (sealed, built) = match self.executed.block(number) {
             Some(executed) => match builder.add(content) {
-                // The hash covers the parent, the effects and the roots, so these trees are the ones that hashing again would give.
+                // The block hash covers the parent, the effects and the roots. If it matches, the trees from the earlier
+                // execution are correct and need not be hashed again.
                 Ok(built) if built.hash == executed.record.hash => return Ok((built, Arc::clone(&executed.state))),
                 built => (self.apply(number, fork, &content.effects), built),
             },
-            // The header takes the trees as the blobs say them, so that its sponge, which one core must fill, runs beside their hashing.
+            // The header is built from the tree roots stated in the blobs, which are checked below. This lets its sponge hash,
+            // which is sequential, run in parallel with hashing the trees.
             None => rayon::join(|| self.apply(number, fork, &content.effects), || builder.add(content)),
         };
         let sealed = sealed?;
@@ -157,7 +162,8 @@ impl Verification {
         fork.seal().map_err(|error| self.unsealed(block, error))
     }
 
-    /// A blob that was fetched by its hash is not committed to a second time.
+    /// Returns the KZG commitment of a rebuilt blob. If the blob equals a fetched blob, whose hash was already checked, the
+    /// commitment from the calldata is reused instead of computed again.
     fn commitment(&self, blob: &Blob, fetched: &[Blob]) -> Result<BlobCommitment, BlobError> {
         let mut known = fetched.iter().zip(&self.versioned_blob_hashes).zip(&self.commitments);
         match known.find(|((fetched, hash), commitment)| *fetched == blob && commitment.versioned_hash() == **hash) {
@@ -166,7 +172,8 @@ impl Verification {
         }
     }
 
-    /// What every block depends on: a difference here is the cause of those that would follow.
+    /// Compares the header values that every block depends on. They are checked first because a difference here would cause many
+    /// later differences.
     fn compare_start(&self) -> Result<(), Difference> {
         let header = &self.args.header;
         same("the archive before it", header.last_archive_root, self.state.state().archive.root)?;

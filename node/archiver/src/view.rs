@@ -1,4 +1,4 @@
-//! What the rest of the replica sees.
+//! The read interface of the archiver, used by the rest of the replica.
 
 use std::sync::Arc;
 
@@ -23,34 +23,38 @@ use crate::store::{Durability, Store};
 use crate::tip::{Tip, TipState, Tips};
 use crate::topic::Topic;
 
-/// The archiver after one look at L1. Everything in it belongs to one L1 block, except `l1_head`, which may be newer.
+/// The archiver's status after a poll of L1. All chain data in it is as of one L1 block, except `l1_head`, which may be newer.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ArchiverView {
     /// The newest L1 block seen.
     pub l1_head: Option<L1Head>,
-    /// The L1 block that everything here was read at; none before the first complete pass.
+    /// The L1 block at which this view's data was read, or `None` before the first complete sync pass.
     pub synced_at: Option<L1Head>,
-    /// The four tips.
+    /// The proposed, checkpointed, proven and finalized tips.
     pub tips: Tips,
-    /// The state to build on.
+    /// The state on which the next checkpoint is built.
     pub tip: TipState,
-    /// The checkpoint whose message tree the inbox is filling: every tree below is sealed.
+    /// The checkpoint whose message tree the inbox contract is currently filling. The trees of all earlier checkpoints are sealed
+    /// and accept no more messages.
     pub inbox_in_progress: CheckpointNumber,
-    /// Checkpoints of L1's pending chain that were skipped as invalid, the first one first. Empty: the pending chain is valid.
+    /// The checkpoints of L1's pending chain that were skipped as invalid, oldest first. The list is empty if the whole pending
+    /// chain is valid.
     pub invalid: Vec<InvalidCheckpoint>,
-    /// Why the archiver stands still in front of a checkpoint. It does not go on until L1 drops that checkpoint.
+    /// The fault of the checkpoint at which the archiver has stopped, if any. The archiver does not advance until L1 drops that
+    /// checkpoint.
     pub fault: Option<String>,
-    /// Why the last pass ended early; the next one tries again.
+    /// The error that ended the last sync pass early, if any. The next pass retries.
     pub last_error: Option<String>,
 }
 
 impl ArchiverView {
-    /// What must go before the next checkpoint in its transaction, for L1 to take it on top of [`Self::tip`].
+    /// Returns the call that removes the invalid checkpoints from L1, if there are any. It must precede the next `propose` call
+    /// in the same transaction, so that L1 accepts a checkpoint built on [`Self::tip`].
     pub fn invalidation(&self) -> Option<&Invalidation> {
         self.invalid.first()?.invalidation.as_ref()
     }
 
-    /// Brings the proposed tip in line with the store, after blocks that L1 can no longer take have left it.
+    /// Drops the proposed blocks whose slot has passed on L1, then sets the proposed tip from the blocks that remain.
     pub(crate) fn follow_proposed(&mut self, store: &Store, schedule: &Schedule) {
         if let Some(open) = self.synced_at.and_then(|head| schedule.slot_of_next_block(head.timestamp)) {
             store.expire_proposed(open);
@@ -61,7 +65,7 @@ impl ArchiverView {
             last.map_or(checkpointed, |last| Tip { block: last.number(), block_hash: last.hash, ..checkpointed });
     }
 
-    /// Before anything was read.
+    /// Creates the view that is published before L1 has been read.
     pub(crate) fn new(tip: TipState) -> Self {
         Self {
             l1_head: None,
@@ -76,17 +80,17 @@ impl ArchiverView {
     }
 }
 
-/// The messages of one checkpoint.
+/// The L1-to-L2 messages of one checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageTree {
-    /// In order, unpadded.
+    /// The message hashes in order, without padding.
     pub leaves: Vec<Fr>,
-    /// Whether the inbox has closed the tree: only then may the checkpoint take it.
+    /// True if the inbox contract has closed the tree to new messages. Only then may the checkpoint include it.
     pub is_sealed: bool,
 }
 
-/// Reads the archiver. Cheap to clone. Blocks, transactions, logs and contracts are those of L1's pending chain and of the proposed
-/// blocks on top of it; as [`Contracts`] it answers for L1's alone.
+/// A handle for reading the archiver, which is cheap to clone. Lookups of blocks, transactions, logs and contracts cover L1's
+/// pending chain and the proposed blocks on top of it. The [`Contracts`] implementation covers only the blocks on L1.
 #[derive(Clone, Debug)]
 pub struct ArchiverHandle {
     pub(crate) store: Arc<Store>,
@@ -96,17 +100,18 @@ pub struct ArchiverHandle {
 }
 
 impl ArchiverHandle {
-    /// The view after each look at L1.
+    /// Returns a receiver for the view that the archiver publishes after polling L1.
     pub fn view(&self) -> watch::Receiver<Arc<ArchiverView>> {
         self.view.subscribe()
     }
 
-    /// Has the archiver look at L1 now, and not only when its turn comes.
+    /// Makes the archiver poll L1 now instead of waiting for the next interval.
     pub fn look_now(&self) {
         self.wanted.notify_one();
     }
 
-    /// The messages that a checkpoint must take, `None` as long as its tree is open or L1 has not been read.
+    /// Returns the L1-to-L2 messages that a checkpoint must include. Returns `None` while the inbox is still filling the
+    /// checkpoint's message tree, or if L1 has not been read yet.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store cannot be read.
@@ -115,7 +120,7 @@ impl ArchiverHandle {
         Ok(tree.is_sealed.then_some(tree.leaves))
     }
 
-    /// The messages of a checkpoint as of the L1 block of the view, sealed or not.
+    /// Returns the L1-to-L2 messages of a checkpoint as of the current view's L1 block, even if the inbox may still add more.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store cannot be read.
@@ -124,7 +129,7 @@ impl ArchiverHandle {
         Ok(MessageTree { leaves: self.store.messages_of(checkpoint)?, is_sealed })
     }
 
-    /// What the pending chain holds for a slot.
+    /// Looks up the checkpoint of a slot in the pending chain.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store cannot be read.
@@ -132,7 +137,7 @@ impl ArchiverHandle {
         self.store.checkpoint_in(slot)
     }
 
-    /// A checkpoint of the pending chain; `None` too if it is so old that it was pruned.
+    /// Returns a checkpoint of the pending chain, or `None` if it does not exist or is so old that the store has pruned it.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store cannot be read.
@@ -140,7 +145,8 @@ impl ArchiverHandle {
         self.store.checkpoint(number)
     }
 
-    /// Shows claimed blocks until L1 has their checkpoint, or can no longer take it. Blocks that do not follow L1's are passed over.
+    /// Makes proposed blocks visible to readers until their checkpoint is on L1 or their slot has passed. Blocks that do not
+    /// build on the last block from L1 are ignored.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store cannot be read.
@@ -155,17 +161,17 @@ impl ArchiverHandle {
         Ok(())
     }
 
-    /// What the next block stands on.
+    /// Returns the state on which the next block is built, including the proposed blocks.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the world state cannot be read.
     pub fn latest(&self) -> Result<Latest, ReadError> {
         let proposed = self.store.proposed();
         let state = proposed.last().map_or_else(|| self.state().tip(), |last| Ok(last.state.view()))?;
         Ok(Latest { state, proposed })
     }
 
-    /// The trees after a block, proposed or on L1.
+    /// Returns the state trees after a block, whether the block is only proposed or already on L1.
     ///
     /// # Errors
     /// [`ReadError::Outside`] for a block that was pruned or is not there yet.
@@ -173,17 +179,18 @@ impl ArchiverHandle {
         self.store.proposed().block(block).map_or_else(|| self.state().at(block), |block| Ok(block.state.view()))
     }
 
-    /// The five trees after each block on L1 that is kept. They may be ahead of the view while L1 is being read.
+    /// Returns the world state, which has the five trees after each block from L1 that is still kept. During a sync pass it may
+    /// be ahead of the published view.
     pub fn state(&self) -> &WorldState {
         self.store.state()
     }
 
-    /// The state before the first block.
+    /// Returns the state before the first block.
     pub fn genesis(&self) -> &Genesis {
         self.store.genesis()
     }
 
-    /// A block, from 1 on.
+    /// Returns the block with this number. Block numbers start at 1.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -191,7 +198,7 @@ impl ArchiverHandle {
         self.either(|proposed| Some(proposed.block(number)?.record.clone()), |store| store.block(number))
     }
 
-    /// What a block's transactions did; `None` if it has left the chain since.
+    /// Returns the effects of a block's transactions, or `None` if the block has left the chain since the caller read it.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -199,7 +206,7 @@ impl ArchiverHandle {
         self.either(|proposed| Some(proposed.find(|one| one.hash == block.hash)?.effects.clone()), |store| store.effects(block))
     }
 
-    /// The block that holds a transaction.
+    /// Returns the number of the block that contains a transaction.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -207,7 +214,7 @@ impl ArchiverHandle {
         self.either(|proposed| Some(proposed.place_of(hash)?.block), |store| store.block_of(hash))
     }
 
-    /// A transaction in a block.
+    /// Returns the transaction with this hash, together with its block and its effect.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -215,7 +222,7 @@ impl ArchiverHandle {
         self.either(|proposed| proposed.transaction_at(proposed.place_of(hash)?), |store| store.transaction(hash))
     }
 
-    /// The transaction at a place.
+    /// Returns the transaction at a position in the chain.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -223,17 +230,19 @@ impl ArchiverHandle {
         self.either(|proposed| proposed.transaction_at(place), |store| store.transaction_at(place))
     }
 
-    /// The transactions from a place on that have logs of a topic, in the chain's order, each with the number of those logs.
+    /// Returns the positions of the transactions that have logs matching `topic`, in chain order and starting at `from`. Each
+    /// position comes with the number of matching logs.
     pub fn places_of(&self, topic: Topic, from: Place) -> impl Iterator<Item = Result<(Place, usize), ArchiverError>> {
         let proposed = self.store.proposed();
-        // The proposed blocks may reach the disk while it is read.
+        // The proposed blocks may be written to the database during the iteration. Stop reading the database where they begin, so
+        // that none is listed twice.
         let end = proposed.first().map(StoredBlock::number);
         let is_before =
             move |row: &Result<(Place, usize), _>| !matches!((row, end), (Ok((place, _)), Some(end)) if place.block >= end);
         self.store.places_of(topic, from).take_while(is_before).chain(proposed.places_of(topic, from).into_iter().map(Ok))
     }
 
-    /// The block after which the archive has this root.
+    /// Returns the block after which the archive tree has this root.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -242,7 +251,7 @@ impl ArchiverHandle {
         self.either(among, |store| store.block_by_archive(root))
     }
 
-    /// The checkpoint that has taken a message from L1, or must take it.
+    /// Returns the checkpoint that has included the L1-to-L2 message `leaf`, or that will have to include it.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -250,7 +259,7 @@ impl ArchiverHandle {
         self.store.checkpoint_of_message(leaf)
     }
 
-    /// A class that a transaction has published.
+    /// Returns the contract class with this id, if a transaction has published it.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -258,7 +267,7 @@ impl ArchiverHandle {
         self.either(|proposed| proposed.published().classes.get(&id).cloned(), |store| store.contract_class(id))
     }
 
-    /// An instance that a transaction has published.
+    /// Returns the contract instance at this address, if a transaction has published it.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -266,7 +275,7 @@ impl ArchiverHandle {
         self.either(|proposed| proposed.published().instances.get(&address).copied(), |store| store.contract_instance(address))
     }
 
-    /// Returns the announced upgrade that counts for a contract in the next block.
+    /// Returns the upgrade announcement that applies to a contract in the next block.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -277,7 +286,7 @@ impl ArchiverHandle {
         )
     }
 
-    /// Keeps the blob fields of a checkpoint that was executed here.
+    /// Stores the blob fields of a checkpoint that this replica has executed.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -285,7 +294,7 @@ impl ArchiverHandle {
         self.store.keep_executed(header, fields, durability)
     }
 
-    /// The blob fields of the checkpoint with this header, if it was executed here in one of the latest slots.
+    /// Returns the blob fields of the checkpoint with this header, if this replica executed it in a recent slot.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -293,7 +302,7 @@ impl ArchiverHandle {
         self.store.executed(header)
     }
 
-    /// Keeps the effects of a block that was executed here.
+    /// Stores the effects of a block that this replica has executed.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -301,7 +310,7 @@ impl ArchiverHandle {
         self.store.keep_executed_block(block, durability)
     }
 
-    /// The content of the block with this header, if it was executed here in one of the latest slots.
+    /// Returns the content of the block with this header, if this replica executed it in a recent slot.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
@@ -309,7 +318,7 @@ impl ArchiverHandle {
         self.store.executed_block(header)
     }
 
-    /// What the proposed blocks have, else what the disk has.
+    /// Looks a value up in the proposed blocks first, and then in the database.
     fn either<T>(
         &self,
         proposed: impl FnOnce(&Proposed) -> Option<T>,
@@ -337,7 +346,8 @@ impl Contracts for ArchiverHandle {
     }
 }
 
-/// Contracts and trees share a database, and to an execution both are state.
+/// Converts a store error from a contract lookup into a world state `ReadError`. Contracts and trees share one database, and
+/// transaction execution treats both as state.
 fn unread(error: ArchiverError, name: Fr) -> ReadError {
     match error {
         ArchiverError::Store { source, .. } => source.into(),

@@ -1,8 +1,8 @@
-//! The search for a checkpoint's attestations in the calldata of a transaction, for a rollup of any release.
+//! Finds a checkpoint's attestations in a transaction's calldata, for a rollup of any release.
 //!
-//! The selector of `propose` and the checkpoint's header differ between releases. The attestations do not: they are an ABI-encoded
-//! `(bytes, bytes)`, and the rollup logs its hash. The search therefore tries every position of the calldata as the start of that tuple.
-//! It needs no knowledge of a contract that forwards the call, as long as the call is in the calldata unchanged.
+//! The selector of `propose` and the checkpoint's header differ between releases. The attestations are always an ABI-encoded
+//! `(bytes, bytes)` tuple, whose hash the rollup logs. The search therefore tries every offset in the calldata as the start of
+//! that tuple. It needs no knowledge of a contract that forwards the call, as long as the call appears unchanged in the calldata.
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -10,16 +10,17 @@ pub(crate) mod tests;
 use alloy::primitives::B256;
 use ollin_protocol::attestations::CommitteeAttestations;
 
-/// Size of an ABI word.
+/// The size of an ABI word, in bytes.
 const WORD_BYTES: usize = 32;
-/// Size of the entry of a member that did not sign, which is its address.
+/// The size of the attestation entry of a committee member that did not sign. The entry is the member's address.
 const ENTRY_BYTES_MIN: usize = 20;
-/// Size of the entry of a member that signed, which is its signature.
+/// The size of the attestation entry of a committee member that signed. The entry is the member's signature.
 const ENTRY_BYTES_MAX: usize = 65;
-/// Maximum number of bytes that one search hashes. This is enough for 4,800 candidates of a committee of 48, which is more than fit
-/// into the 128 KiB that transaction pools accept.
+/// The maximum number of bytes that one search hashes. This covers 4,800 candidate tuples for a committee of 48, which is more
+/// than fit into the 128 KiB that transaction pools accept.
 const HASHED_BYTES_MAX: usize = 16 << 20;
-/// Upper bound of what the ABI encoding adds to the two byte strings: three offsets, two lengths and two paddings.
+/// An upper bound on the bytes that ABI encoding adds to the two byte strings of the attestations (three offsets, two lengths and
+/// two paddings).
 const ENCODING_BYTES_MAX: usize = 7 * WORD_BYTES;
 
 /// Finds the attestations of a committee of `members` whose hash is `attestations_hash`, the value in the `CheckpointProposed` log.
@@ -41,7 +42,8 @@ pub fn find_attestations(calldata: &[u8], members: usize, attestations_hash: B25
     None
 }
 
-/// Reads the bitmap and the entries from the start of `tuple`, if their lengths are possible for a committee of `members`.
+/// Reads a possible attestations tuple (the bitmap of signers and the members' entries) from the start of `tuple`. Returns `None`
+/// if the lengths are impossible for a committee of `members`.
 fn candidate(tuple: &[u8], members: usize) -> Option<(&[u8], &[u8])> {
     let bitmap = byte_string(tuple, 0).filter(|bitmap| bitmap.len() == members.div_ceil(8))?;
     let possible = members.saturating_mul(ENTRY_BYTES_MIN)..=members.saturating_mul(ENTRY_BYTES_MAX);

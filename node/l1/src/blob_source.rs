@@ -1,6 +1,6 @@
-//! Blobs by versioned hash: from file stores, from beacon nodes, and on the development chain from anvil.
+//! Downloads blobs by versioned hash from file stores, from beacon nodes, and on the development chain from anvil.
 //!
-//! No source is trusted: a blob counts only if the commitment recomputed from its bytes has the wanted hash.
+//! No source is trusted. A blob is accepted only if the commitment computed from its bytes has the requested hash.
 
 pub(crate) mod beacon;
 pub(crate) mod file_store;
@@ -19,27 +19,27 @@ use crate::redaction::redact;
 use beacon::BeaconNode;
 use file_store::FileStore;
 
-/// Chain id of anvil and hardhat.
+/// The chain id of anvil and hardhat.
 const DEVELOPMENT_CHAIN: u64 = 31337;
 
-/// What one source answered for the blobs that were still missing.
+/// The reason why one source did not supply the requested data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceFailure {
-    /// Scheme, host and port, or the RPC method.
+    /// The name of the source, which is its scheme, host and port, or an RPC method.
     pub source: String,
-    /// Why it gave nothing, or not all.
+    /// A description of the failure.
     pub reason: String,
 }
 
-/// Why blobs were not found.
+/// An error from downloading a checkpoint's blobs.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BlobError {
-    /// No source has them (yet).
+    /// No source has some of the blobs, at least not yet.
     #[error("{} of the checkpoint's blobs not found, first {}: {}", .missing.len(), first(.missing), list(.sources))]
     Missing {
-        /// Versioned hashes.
+        /// The versioned hashes of the missing blobs.
         missing: Vec<B256>,
-        /// What each source said.
+        /// The failure of each source that was tried.
         sources: Vec<SourceFailure>,
     },
     /// No source is configured, and the chain is not the development chain.
@@ -55,7 +55,7 @@ fn list(sources: &[SourceFailure]) -> String {
     sources.iter().map(|source| format!("{} ({})", source.source, source.reason)).collect::<Vec<_>>().join(", ")
 }
 
-/// Why one source gave nothing.
+/// An error from a single blob source.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SourceError {
     #[error(transparent)]
@@ -76,11 +76,11 @@ pub(crate) enum SourceError {
     NotFound { what: &'static str },
     #[error("{said}; since Fulu a beacon node keeps whole blobs only with --semi-supernode or --supernode, and for 18 days")]
     NotKept { said: String },
-    #[error("the L1 block is older than the beacon chain, or the beacon chain has no clock")]
+    #[error("the L1 block is older than the beacon chain, or the beacon genesis time or slot duration is invalid")]
     BeaconTime,
 }
 
-/// The blobs that are wanted and those found so far, in order.
+/// The requested versioned hashes in order, each with its blob once that has been found.
 struct Wanted {
     blobs: Vec<(B256, Option<Blob>)>,
 }
@@ -90,15 +90,17 @@ impl Wanted {
         self.blobs.iter().filter(|(_, blob)| blob.is_none()).map(|(hash, _)| *hash).collect()
     }
 
-    /// All blobs, unless one is missing.
+    /// Returns all blobs, or `None` if any is still missing.
     fn complete(&self) -> Option<Vec<Blob>> {
         self.blobs.iter().map(|(_, blob)| blob.clone()).collect()
     }
 
-    /// Checks candidates and keeps those that are wanted. Returns how many were of no use.
+    /// Computes the versioned hash of each candidate and keeps the blobs that are still missing. Returns the number of candidates
+    /// that were not used.
     async fn take(&mut self, candidates: Vec<Blob>) -> usize {
         let count = candidates.len();
-        // A commitment takes 10 ms, and the first one of a process loads the trusted setup.
+        // Hash on a blocking thread. A commitment takes 10 ms, and the first commitment in a process also loads the trusted
+        // setup.
         let hashed = tokio::task::spawn_blocking(move || {
             let hashed = candidates.into_iter().filter_map(|blob| Some((blob.versioned_hash().ok()?, blob)));
             hashed.collect::<Vec<_>>()
@@ -114,18 +116,18 @@ impl Wanted {
     }
 }
 
-/// One look for the blobs of a checkpoint, source by source.
+/// The progress of one search for a checkpoint's blobs, which tries the sources one after another.
 struct Search {
     wanted: Wanted,
     failures: Vec<SourceFailure>,
 }
 
 impl Search {
-    /// Takes what a source gave; the blobs when none is missing any more.
+    /// Records the response of one source. Returns all blobs once none is missing.
     async fn settle(&mut self, source: String, fetched: Result<Vec<Blob>, SourceError>) -> Option<Vec<Blob>> {
         let reason = match fetched {
             Ok(candidates) => match self.wanted.take(candidates).await {
-                0 => "not all".to_owned(),
+                0 => "some blobs are missing".to_owned(),
                 useless => format!("{useless} blobs that were not asked for"),
             },
             Err(error) => error.to_string(),
@@ -136,10 +138,12 @@ impl Search {
 }
 
 impl L1 {
-    /// The blobs of a checkpoint, in the order of `versioned_hashes`; `block` is the L1 block that carried them.
+    /// Downloads and checks the blobs of a checkpoint, and returns them in the order of `versioned_hashes`. `block` is the L1
+    /// block that carried them.
     ///
     /// # Errors
-    /// [`BlobError`]: try again later, file stores are filled by whoever publishes.
+    /// [`BlobError`] if the blobs are not found. A later retry may succeed, because the checkpoint's publisher may not have
+    /// uploaded them to a file store yet.
     ///
     /// Source: npm @aztec/blob-client 4.1.2, `src/client/http.ts`.
     pub async fn blobs(&self, block: &L1Block, versioned_hashes: &[B256]) -> Result<Vec<Blob>, BlobError> {
@@ -171,7 +175,7 @@ impl L1 {
         Err(BlobError::Missing { missing: search.wanted.missing(), sources: search.failures })
     }
 
-    /// Returns the answer of the first source that gives as many blobs as were asked for. The caller must check their commitments.
+    /// Downloads blobs from the first source that returns as many as were requested. The caller must check their commitments.
     pub async fn unchecked_blobs(&self, block: &L1Block, versioned_hashes: &[B256]) -> Option<Vec<Blob>> {
         let complete =
             |fetched: Result<Vec<Blob>, SourceError>| fetched.ok().filter(|blobs| blobs.len() == versioned_hashes.len());
@@ -188,7 +192,8 @@ impl L1 {
         None
     }
 
-    /// Asks every configured source by itself for the blobs of a checkpoint: the name of one that has them all, or why it has not.
+    /// Requests a checkpoint's blobs from every configured source separately. Returns, for each source, its name if it has all
+    /// the blobs, or else its failure.
     pub async fn blobs_at_each(&self, block: &L1Block, hashes: &[B256]) -> Vec<Result<String, SourceFailure>> {
         let (config, mut answers) = (&self.inner.config, Vec::new());
         let mut judge = async |source: String, fetched| {
@@ -215,7 +220,7 @@ impl L1 {
     async fn ask_beacon(&self, endpoint: &BeaconEndpoint, block: &L1Block, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
         let config = &self.inner.config;
         let node = BeaconNode { http: &self.inner.http, endpoint, timeout: config.request_timeout };
-        // anvil has no beacon chain and takes block numbers.
+        // Anvil has no beacon chain, so it expects a block number in place of a beacon slot.
         let id = if self.constants().chain_id == DEVELOPMENT_CHAIN {
             block.number.get()
         } else {
@@ -237,7 +242,7 @@ impl L1 {
     }
 }
 
-/// Reads a blob from hex.
+/// Parses a blob from hex.
 pub(crate) fn parse_blob(text: &str) -> Result<Blob, SourceError> {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     if digits.len() != BLOB_BYTES * 2 {

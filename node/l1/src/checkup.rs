@@ -1,4 +1,5 @@
-//! Questions to one endpoint about itself. They need no rollup, nothing answers in its place, and no refusal is worked around.
+//! Diagnostic requests to a single execution endpoint or beacon node. They need no rollup, never fail over to another endpoint,
+//! and do not work around errors.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -19,44 +20,45 @@ use crate::reader::{Reader, answer};
 use crate::redaction::redact;
 use crate::trace::trace_requests;
 
-/// Largest answer of a beacon node about itself.
+/// The maximum size in bytes of a beacon node's response to a status request.
 const BEACON_ANSWER_LIMIT: usize = 16 << 10;
 
-/// One execution endpoint.
+/// A client for checking a single execution endpoint, without failover.
 #[derive(Debug)]
 pub struct Execution {
-    /// Scheme, host and port.
+    /// The endpoint's scheme, host and port.
     pub name: String,
     reader: Reader,
 }
 
 impl Execution {
-    /// An endpoint that has `timeout` for each answer.
+    /// Creates a client for the endpoint at `url`, with `timeout` for each request.
     ///
     /// # Errors
-    /// [`L1Error::Setup`].
+    /// [`L1Error::Setup`] if the HTTP client cannot be created.
     pub fn new(url: &Url, timeout: Duration) -> Result<Self, L1Error> {
         let http = http_client().map_err(|error| L1Error::Setup { reason: error.to_string() })?;
         Ok(Self { name: redact(url), reader: Reader::new(Pool::new(vec![url.clone()], http, timeout, None)) })
     }
 
-    /// The chain that it serves.
+    /// Returns the id of the chain that the endpoint serves.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if the request fails.
     pub async fn chain_id(&self) -> Result<u64, L1Error> {
         self.reader.chain_id().await
     }
 
-    /// Whether it says that it is syncing. Some providers do not say.
+    /// Checks whether the endpoint reports that it is syncing. Returns `false` if it does not support the request, as with some
+    /// providers.
     pub async fn is_syncing(&self) -> bool {
         self.ask::<Value>("eth_syncing", json!([])).await.is_ok_and(|progress| progress.is_object())
     }
 
-    /// Number and Unix time of its newest block.
+    /// Returns the number and the Unix timestamp of the endpoint's newest block.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if the request fails.
     pub async fn head(&self) -> Result<(u64, u64), L1Error> {
         #[derive(Deserialize)]
         struct Head {
@@ -67,16 +69,16 @@ impl Execution {
         Ok((head.number.to(), head.timestamp.to()))
     }
 
-    /// How many logs of a contract it shows in one request.
+    /// Requests a contract's logs for `blocks` in a single request, and returns how many the endpoint sent.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if the request fails.
     pub async fn count_logs(&self, contract: Address, blocks: RangeInclusive<u64>) -> Result<usize, L1Error> {
         let filter = json!({"address": contract, "fromBlock": U64::from(*blocks.start()), "toBlock": U64::from(*blocks.end())});
         Ok(self.ask::<Vec<IgnoredAny>>("eth_getLogs", json!([filter])).await?.len())
     }
 
-    /// The method by which it traces a transaction, if any.
+    /// Returns the first RPC method with which the endpoint can trace `transaction`, if any.
     pub async fn trace_method(&self, transaction: B256) -> Option<&'static str> {
         for (method, parameters) in trace_requests(transaction) {
             if self.ask::<Value>(method, parameters).await.is_ok_and(|trace| !trace.is_null()) {
@@ -88,26 +90,27 @@ impl Execution {
 
     async fn ask<T: DeserializeOwned>(&self, call: &'static str, parameters: Value) -> Result<T, L1Error> {
         let said: Value = answer(call, self.reader.provider().raw_request(call.into(), parameters).await)?;
-        serde_json::from_value(said).map_err(|_| L1Error::Malformed { call, reason: "a result of another form".to_owned() })
+        serde_json::from_value(said)
+            .map_err(|_| L1Error::Malformed { call, reason: "the result has an unexpected format".to_owned() })
     }
 }
 
-/// What a beacon node says of itself.
+/// The status that a beacon node reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Beacon {
-    /// Scheme, host and port.
+    /// The beacon node's scheme, host and port.
     pub name: String,
-    /// It has the head, and its execution client has verified it.
+    /// True if the node has reached the chain's head and its execution client has verified that block.
     pub is_synced: bool,
-    /// The chain of its deposit contract. Some providers do not say.
+    /// The chain id of the node's deposit contract, or `None` if the provider does not report it.
     pub chain_id: Option<u64>,
 }
 
 impl Beacon {
-    /// Asks it. Source: the beacon API, <https://ethereum.github.io/beacon-APIs>.
+    /// Requests the status of a beacon node. Source: the beacon API, <https://ethereum.github.io/beacon-APIs>.
     ///
     /// # Errors
-    /// [`SourceFailure`] if it does not answer as a beacon node.
+    /// [`SourceFailure`] if the endpoint does not respond like a beacon node.
     pub async fn ask(endpoint: &BeaconEndpoint, timeout: Duration) -> Result<Self, SourceFailure> {
         let failure = |reason: String| SourceFailure { source: redact(&endpoint.url), reason };
         let http = http_client().map_err(|error| failure(error.to_string()))?;

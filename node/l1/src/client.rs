@@ -1,4 +1,4 @@
-//! The handle to L1.
+//! The `L1` handle, through which a replica makes its requests to L1.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -30,19 +30,21 @@ use crate::revert::Revert;
 /// The newest block of L1 that an endpoint knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct L1Head {
-    /// Height.
+    /// The block number.
     pub number: L1BlockNumber,
-    /// Hash.
+    /// The block hash.
     pub hash: B256,
-    /// Seconds since the Unix epoch.
+    /// The block's timestamp, in Unix seconds.
     pub timestamp: u64,
-    /// Base fee of this block, wei per gas.
+    /// The base fee of this block, in wei per gas.
     pub base_fee_wei: u128,
-    /// Blob base fee of this block or the next, as the client has it; wei per blob gas.
+    /// The blob base fee, in wei per blob gas. Depending on the execution client, it is the fee of this block or of the next
+    /// block.
     pub blob_base_fee_wei: u128,
 }
 
-/// Handle to L1. Cheap to clone; the last clone that is dropped ends the probing of endpoints.
+/// A handle to L1 and the rollup, which is cheap to clone. Dropping the last clone stops the background task that probes the
+/// endpoints.
 #[derive(Clone, Debug)]
 pub struct L1 {
     pub(crate) inner: Arc<Inner>,
@@ -55,31 +57,33 @@ pub(crate) struct Inner {
     pub(crate) config: Arc<L1Config>,
     pub(crate) contracts: Contracts,
     pub(crate) constants: RollupConstants,
-    /// The newest head seen by [`L1::head`]. A lock because every clone may refresh it; it is held for a copy.
+    /// The newest head seen by [`L1::head`]. It is behind a lock because every clone of the handle may update it. The lock is
+    /// held only to copy the value.
     pub(crate) last_head: Mutex<Option<L1Head>>,
-    /// Held for a look-up or an insertion.
+    /// The cache of committees. The lock is held only for a lookup or an insertion.
     pub(crate) committees: Mutex<CommitteeCache>,
-    /// Whether L1 was seen to have Osaka.
+    /// True once L1 has been observed to have activated the Osaka fork.
     pub(crate) osaka: Arc<AtomicBool>,
-    /// Ends with its last owner.
+    /// The background task that probes the endpoints. It stops when its last owner is dropped.
     pub(crate) prober: Arc<Prober>,
 }
 
 impl L1 {
-    /// Reaches L1, finds the rollup behind the registry and reads its constants. Does not judge them: see
-    /// [`Self::check_compatibility`].
+    /// Connects to L1, finds the rollup through the registry and reads the rollup's constants. Use [`Self::check_compatibility`]
+    /// to validate the constants.
     ///
     /// # Errors
-    /// Configuration faults ([`L1Error::Setup`], [`L1Error::NoContract`], [`L1Error::NotARegistry`], [`L1Error::NoSuchRollup`])
-    /// and whatever a reading of L1 may return. [`L1Error::StillSyncing`] while L1 is far behind.
+    /// [`L1Error::Setup`], [`L1Error::NoContract`], [`L1Error::NotARegistry`] or [`L1Error::NoSuchRollup`] if the configuration
+    /// is wrong. [`L1Error::StillSyncing`] while the endpoint is far behind. Any other error from reading L1.
     pub async fn connect(config: L1Config) -> Result<Self, L1Error> {
         Self::of(Outline::connect(config, None).await?).await
     }
 
-    /// Reads the rest of what a rollup of 4.1.2 was deployed with, through the outline's endpoints.
+    /// Creates the full handle from `outline`, by reading the remaining addresses and constants of a 4.1.2 rollup through the
+    /// same endpoints.
     ///
     /// # Errors
-    /// [`L1Error`]; a rollup of another release may lack what is asked for.
+    /// [`L1Error`] if a read fails. A rollup of another release may lack the functions that are called.
     pub async fn of(outline: Outline) -> Result<Self, L1Error> {
         let (contracts, constants) = discover(&outline).await?;
         let Outline { reader, http, config, prober, .. } = outline;
@@ -97,17 +101,17 @@ impl L1 {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// The rollup's addresses.
+    /// Returns the addresses of the rollup's contracts.
     pub fn contracts(&self) -> &Contracts {
         &self.inner.contracts
     }
 
-    /// The rollup's constants.
+    /// Returns the rollup's constants.
     pub fn constants(&self) -> &RollupConstants {
         &self.inner.constants
     }
 
-    /// The contracts around the rollup, asked anew.
+    /// Reads the addresses of the contracts related to the rollup. The result is not cached.
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read or a contract is not there.
@@ -115,7 +119,7 @@ impl L1 {
         surroundings(&self.inner.reader, &self.inner.contracts).await
     }
 
-    /// Whether this version can serve the rollup, and L1 is the chain that the operator expects.
+    /// Checks that this release supports the rollup, and that L1 is the chain that the operator expects.
     ///
     /// # Errors
     /// [`Incompatible`] with every property that differs.
@@ -123,7 +127,7 @@ impl L1 {
         check_compatibility(&self.inner.constants, genesis, self.inner.config.expected_chain_id)
     }
 
-    /// The rollup's slots.
+    /// Returns the rollup's schedule of slots and epochs.
     pub fn schedule(&self) -> Schedule {
         let constants = &self.inner.constants;
         Schedule {
@@ -134,15 +138,15 @@ impl L1 {
         }
     }
 
-    /// Status of each endpoint, in the configured order.
+    /// Returns the status of each endpoint, in the configured order.
     pub fn endpoints(&self) -> Vec<EndpointStatus> {
         self.inner.reader.pool.status()
     }
 
-    /// The newest block.
+    /// Fetches the newest L1 block.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn head(&self) -> Result<L1Head, L1Error> {
         let block = self.block(BlockNumberOrTag::Latest.into()).await?;
         let block = block.ok_or(L1Error::Malformed { call: "eth_getBlockByNumber", reason: "no latest block".to_owned() })?;
@@ -162,7 +166,7 @@ impl L1 {
         Ok(head)
     }
 
-    /// A block without its transactions.
+    /// Fetches a block without its transaction bodies.
     pub(crate) async fn block(&self, id: BlockId) -> Result<Option<Block>, L1Error> {
         answer("eth_getBlock", self.provider().get_block(id).await)
     }
@@ -176,8 +180,9 @@ impl L1 {
         self.inner.reader.call(name, self.inner.contracts.rollup, call).await
     }
 
-    /// Likewise at the block of that hash, on the state that an invalidation leaves: both go in one call, of which nothing stays. One that has
-    /// been sent already changes nothing.
+    /// Calls a function of the rollup at the L1 block with hash `block`, as if `invalidation` had been applied first. Both calls
+    /// run in one `eth_call` through Multicall3, so nothing changes on L1. An invalidation that is already on L1 has no further
+    /// effect.
     pub(crate) async fn call_rollup_after<C: SolCall>(
         &self,
         invalidation: Option<&Invalidation>,

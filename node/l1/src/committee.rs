@@ -1,4 +1,4 @@
-//! Committees, proposers and the questions that a proposer asks the rollup.
+//! Reads committees and proposers from the rollup, and makes the calls that a proposer needs before it builds a checkpoint.
 
 use alloy::primitives::{Address, B256, U256, keccak256};
 use ollin_protocol::field::Fr;
@@ -11,26 +11,27 @@ use crate::contract::IRollup;
 use crate::error::L1Error;
 use crate::reader::small;
 
-/// The rollup would take a proposal.
+/// The rollup's confirmation that it would accept a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proposable {
-    /// The slot at the time that was asked about.
+    /// The slot at the queried timestamp.
     pub slot: Slot,
     /// The number that the checkpoint would get.
     pub checkpoint: CheckpointNumber,
 }
 
-/// Whose duties the slots of an epoch were that has begun.
+/// The committee and the random seed of an epoch that has already begun. The proposer of each of its slots can be computed from
+/// them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PastEpoch {
     epoch: Epoch,
-    /// In committee order; empty if there was none.
+    /// The committee's members in order, or an empty list if the epoch had no committee.
     pub committee: Vec<Address>,
     seed: U256,
 }
 
 impl PastEpoch {
-    /// The proposer of a slot of this epoch, `None` without a committee.
+    /// Returns the proposer of a slot in this epoch, or `None` if there was no committee.
     ///
     /// Source: npm @aztec/l1-artifacts 4.1.2, `ValidatorSelectionLib.computeProposerIndex`.
     pub fn proposer(&self, slot: Slot) -> Option<Address> {
@@ -41,10 +42,12 @@ impl PastEpoch {
 }
 
 impl L1 {
-    /// The committee of the slot's epoch, in committee order. Empty if the rollup has no committees or too few attesters.
+    /// Returns the committee of the slot's epoch, in committee order. The list is empty if the rollup has committees turned off
+    /// or has too few attesters.
     ///
     /// # Errors
-    /// [`L1Error`]; the rollup refuses epochs that are not stable yet (`ValidatorSelection__EpochNotStable`).
+    /// [`L1Error`] if L1 cannot be read. The rollup reverts with `ValidatorSelection__EpochNotStable` for an epoch whose
+    /// committee is not determined yet.
     pub async fn committee(&self, slot: Slot) -> Result<Vec<Address>, L1Error> {
         let epoch = self.schedule().epoch_of(slot);
         let basis = self.basis(epoch).await?;
@@ -57,10 +60,10 @@ impl L1 {
         Ok(committee)
     }
 
-    /// The slot's proposer, `None` if there is no committee.
+    /// Returns the slot's proposer, or `None` if there is no committee.
     ///
     /// # Errors
-    /// As [`Self::committee`].
+    /// The same as for [`Self::committee`].
     pub async fn proposer(&self, slot: Slot) -> Result<Option<Address>, L1Error> {
         let schedule = self.schedule();
         let epoch = schedule.epoch_of(slot);
@@ -75,10 +78,11 @@ impl L1 {
         Ok(proposer)
     }
 
-    /// Committee and proposers of an epoch that has begun: two calls for all its slots. What is cached of the present one stays.
+    /// Fetches the committee and the seed of an epoch that has already begun, which takes two calls for all of its slots. The
+    /// cache of the current epoch is not affected.
     ///
     /// # Errors
-    /// As [`Self::committee`].
+    /// The same as for [`Self::committee`].
     pub async fn past_epoch(&self, epoch: Epoch) -> Result<PastEpoch, L1Error> {
         let call = IRollup::getEpochCommitteeCall { epoch: U256::from(epoch.get()) };
         let committee = unless_too_few(self.call_rollup("Rollup.getEpochCommittee", call).await)?.unwrap_or_default();
@@ -88,11 +92,12 @@ impl L1 {
         Ok(PastEpoch { epoch, committee, seed })
     }
 
-    /// Whether `who` may propose on top of `archive` at `timestamp` (of the L1 block after `block`), and as what; once `invalidation` has made
-    /// room.
+    /// Checks whether `who` may propose on top of the archive root `archive` at `timestamp`, and returns the slot and checkpoint
+    /// number that the proposal would get. The check uses the state at the L1 block `block`, after `invalidation` has removed any
+    /// invalid checkpoints. `timestamp` is the time of the next L1 block.
     ///
     /// # Errors
-    /// [`L1Error::Reverted`] with the rollup's reason if not; otherwise [`L1Error`].
+    /// [`L1Error::Reverted`] with the rollup's reason if `who` may not propose. Another [`L1Error`] if L1 cannot be read.
     pub async fn can_propose(
         &self,
         block: B256,
@@ -111,11 +116,12 @@ impl L1 {
         })
     }
 
-    /// The mana min fee at `timestamp`, as of the L1 block of that hash, in units of the fee asset: what a header must hold exactly. It
-    /// depends on the checkpoint before: `invalidation` may make that another one.
+    /// Returns the minimum fee per mana at `timestamp`, in units of the fee asset, as of the L1 block with hash `block`. A
+    /// checkpoint's header must contain exactly this value. The fee depends on the previous checkpoint, so `invalidation` is
+    /// applied first.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn mana_min_fee(&self, block: B256, timestamp: u64, invalidation: Option<&Invalidation>) -> Result<u128, L1Error> {
         const CALL: &str = "Rollup.getManaMinFeeAt";
         let call = IRollup::getManaMinFeeAtCall { ts: U256::from(timestamp), inFeeAsset: true };
@@ -123,7 +129,8 @@ impl L1 {
         u128::try_from(fee).map_err(|_| L1Error::Malformed { call: CALL, reason: format!("{fee} does not fit 128 bits") })
     }
 
-    /// Whether the epoch has begun on L1, as far as the last known head tells.
+    /// Returns the condition under which the epoch's committee may be cached. It depends on whether the epoch has begun as of the
+    /// last known L1 head.
     async fn basis(&self, epoch: Epoch) -> Result<Basis, L1Error> {
         let known = *self.inner.last_head.lock();
         let head = match known {
@@ -136,7 +143,8 @@ impl L1 {
     }
 }
 
-/// A rollup with fewer attesters than its committee size has no committee.
+/// Converts the rollup's "insufficient validator set" revert into `None`. A rollup with fewer attesters than its committee size
+/// has no committee.
 pub(crate) fn unless_too_few<T>(answer: Result<T, L1Error>) -> Result<Option<T>, L1Error> {
     match answer {
         Ok(value) => Ok(Some(value)),
@@ -151,7 +159,7 @@ pub(crate) fn unless_too_few<T>(answer: Result<T, L1Error>) -> Result<Option<T>,
 mod tests {
     use super::*;
 
-    /// From the contract's own library, compiled and called.
+    /// The expected indices come from compiling and calling the contract's own library.
     #[test]
     fn the_proposers_of_an_epoch_are_those_that_the_contract_draws() {
         for (epoch, slot, seed, size, index) in [

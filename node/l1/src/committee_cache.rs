@@ -1,11 +1,12 @@
-//! What was last read of committees.
+//! A cache of the most recently read committee and proposers.
 
 use std::collections::BTreeMap;
 
 use alloy::primitives::{Address, B256};
 use ollin_protocol::units::{Epoch, Slot};
 
-/// Committee and proposers of one epoch, valid as long as the epoch is the current one on L1, or the head has not moved.
+/// The cached committee and proposers of one epoch. If the epoch had not begun when they were read, they are valid only until the
+/// L1 head changes.
 #[derive(Debug, Default)]
 pub(crate) struct CommitteeCache {
     epoch: Option<Epoch>,
@@ -14,17 +15,18 @@ pub(crate) struct CommitteeCache {
     pub(crate) proposers: BTreeMap<Slot, Option<Address>>,
 }
 
-/// Why a cached reading may be used again.
+/// The condition under which a cached committee remains valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Basis {
-    /// The epoch had begun on L1 when it was read: its seed and set are fixed.
+    /// The epoch had already begun on L1 when it was read, so its seed and its attester set are fixed.
     Current,
-    /// The epoch lies ahead, where seed and set may still change: good for this head only.
+    /// The epoch is in the future, so its seed and attester set may still change. The cached values are valid only for the L1
+    /// head with this hash.
     Head(B256),
 }
 
 impl CommitteeCache {
-    /// Clears what was read for another epoch or on another basis.
+    /// Selects `epoch` and `basis` for the cache, clearing it first if it was filled for a different epoch or basis.
     pub(crate) fn enter(&mut self, epoch: Epoch, basis: Basis) -> &mut Self {
         if self.epoch != Some(epoch) || self.basis != Some(basis) {
             *self = Self { epoch: Some(epoch), basis: Some(basis), ..Self::default() };

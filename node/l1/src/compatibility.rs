@@ -1,4 +1,4 @@
-//! Whether a rollup runs the protocol version that this code base implements.
+//! Checks that a rollup runs the protocol version that Ollin implements.
 
 use std::fmt;
 
@@ -7,16 +7,16 @@ use ollin_protocol::tx::{PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
 
 use crate::discovery::RollupConstants;
 
-/// One property in which the rollup is not ours.
+/// One property in which the rollup differs from what this release expects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mismatch {
-    /// The property.
+    /// The name of the property.
     pub what: &'static str,
-    /// Its value on L1.
+    /// The value on L1.
     pub found: String,
-    /// The value that this version expects.
+    /// The value that this release expects.
     pub expected: String,
-    /// What the operator can do.
+    /// Advice for the operator on how to fix the mismatch.
     pub remedy: &'static str,
 }
 
@@ -26,11 +26,11 @@ impl fmt::Display for Mismatch {
     }
 }
 
-/// The rollup cannot be served by this version. Lists every mismatch.
+/// An error for a rollup that this release does not support. It lists every mismatch.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the rollup is not one that this version can serve: {}", join(.mismatches))]
 pub struct Incompatible {
-    /// Never empty.
+    /// The properties that differ. The list is never empty.
     pub mismatches: Vec<Mismatch>,
 }
 
@@ -38,7 +38,7 @@ fn join(mismatches: &[Mismatch]) -> String {
     mismatches.iter().map(Mismatch::to_string).collect::<Vec<_>>().join("; ")
 }
 
-/// Compares a rollup's constants with those of 4.1.2, and the chain id with the operator's, if given.
+/// Checks that a rollup's constants are those of Aztec 4.1.2, and that the chain id is `expected_chain_id`, if that is given.
 ///
 /// # Errors
 /// [`Incompatible`] with every property that differs.

@@ -1,4 +1,4 @@
-//! The calls and events of the L1 contracts that this code base uses, written from their ABI.
+//! Bindings for the functions and events of the L1 contracts that Ollin uses, written by hand from their ABI.
 //!
 //! Source: npm @aztec/l1-artifacts 4.1.2, `l1-contracts/src/{core/Rollup.sol,core/interfaces/*.sol,core/slashing/*.sol,governance/Registry.sol,
 //! governance/interfaces/IEmpire.sol}`;
@@ -18,39 +18,39 @@ sol! {
         function getGovernance() external view returns (address);
     }
 
-    /// Governance.
+    /// The governance contract.
     interface IGovernance {
         function governanceProposer() external view returns (address);
     }
 
-    /// Counts signals for governance payloads.
+    /// The contract that counts proposers' signals for governance payloads.
     interface IEmpire {
         event SignalCast(address indexed payload, uint256 indexed round, address indexed signaler);
     }
 
-    /// The slasher of a rollup.
+    /// The rollup's slasher contract.
     interface ISlasher {
         function PROPOSER() external view returns (address);
     }
 
-    /// Counts votes to slash.
+    /// The contract that counts proposers' votes to slash attesters.
     interface ITallySlashingProposer {
         event VoteCast(uint256 indexed round, uint256 indexed slot, address indexed proposer);
     }
 
-    /// A contract with an owner: the fee asset's is the issuer of coins.
+    /// Any contract that has an owner. It is used to find the coin issuer, which owns the fee asset.
     interface IOwned {
         function owner() external view returns (address);
     }
 
-    /// The pending and the proven tip.
+    /// The checkpoint numbers of the pending tip and the proven tip.
     struct ChainTips {
         uint256 pending;
         uint256 proven;
     }
 
-    /// The rollup. Getters of the committee are not `view` in the contract (they use transient storage): they are only ever
-    /// evaluated by `eth_call`.
+    /// The rollup contract. Its committee getters are not `view` because they use transient storage, but Ollin only ever
+    /// evaluates them with `eth_call`.
     interface IRollup {
         event CheckpointProposed(
             uint256 indexed checkpointNumber,
@@ -97,7 +97,7 @@ sol! {
         function getEscapeHatchForEpoch(uint256 epoch) external view returns (address);
     }
 
-    /// The escape hatch of a rollup.
+    /// The rollup's escape hatch contract. While the hatch is open, checkpoints need no attestations.
     interface IEscapeHatch {
         function isHatchOpen(uint256 epoch) external view returns (bool open, address proposer);
     }
@@ -122,13 +122,14 @@ sol! {
         bytes returnData;
     }
 
-    /// Multicall3.
+    /// The Multicall3 contract, which makes several calls in one transaction.
     interface IMulticall3 {
         function aggregate3(Call3[] calls) external payable returns (CallResult[] memory returnData);
     }
 }
 
-/// Where in a Multicall3 bundle the rollup's `propose` stands, if the calldata is a bundle with such a call.
+/// Returns the index of the rollup's `propose` call in a Multicall3 bundle. Returns `None` if the calldata is not a bundle or has
+/// no such call.
 pub fn propose_position(multicall_data: &[u8], rollup: Address) -> Option<usize> {
     let calls = decode_aggregate3(multicall_data).ok()?;
     calls.iter().position(|call| call.target == rollup && call.calldata.starts_with(&PROPOSE_SELECTOR))

@@ -1,4 +1,4 @@
-//! The contracts and constants of a rollup of 4.1.2.
+//! Reads the contract addresses and the constants of an Aztec 4.1.2 rollup from L1.
 
 use alloy::primitives::{Address, U256};
 use ollin_protocol::field::Fr;
@@ -12,51 +12,52 @@ use crate::outline::Outline;
 use crate::reader::{Reader, field, small};
 use crate::registry::RollupId;
 
-/// Addresses of one rollup deployment.
+/// The contract addresses of one rollup deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contracts {
-    /// The registry that was configured.
+    /// The configured registry contract.
     pub registry: Address,
-    /// The rollup.
+    /// The rollup contract.
     pub rollup: Address,
-    /// Its inbox of L1-to-L2 messages.
+    /// The inbox contract for L1-to-L2 messages.
     pub inbox: Address,
-    /// Its outbox.
+    /// The outbox contract for L2-to-L1 messages.
     pub outbox: Address,
-    /// Multicall3.
+    /// The Multicall3 contract.
     pub multicall: Address,
 }
 
-/// What a rollup was deployed with. Nothing here changes during its life.
+/// The parameters with which a rollup was deployed. They do not change during its lifetime.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RollupConstants {
-    /// Chain id of L1.
+    /// The chain id of L1.
     pub chain_id: u64,
-    /// The rollup's version: a hash prefix, not a counter.
+    /// The rollup's version, which is a hash prefix and not a counter.
     pub rollup_version: u64,
-    /// Start of slot 0, seconds since the Unix epoch.
+    /// The start of slot 0, in Unix seconds.
     pub genesis_time: u64,
-    /// Seconds.
+    /// The length of a slot, in seconds.
     pub slot_duration: u64,
-    /// Slots.
+    /// The length of an epoch, in slots.
     pub epoch_duration: u64,
-    /// Epochs after which an unproven epoch is pruned, beyond the one that follows it.
+    /// The number of epochs after the end of an epoch in which its proof may still be submitted. An epoch that is still unproven
+    /// after that is pruned.
     pub proof_submission_epochs: u64,
-    /// Members of a committee; 0 switches committees off.
+    /// The number of members in a committee. The value 0 turns committees off.
     pub target_committee_size: u64,
     /// The L1 block that created the rollup.
     pub l1_start_block: L1BlockNumber,
-    /// Most mana in one checkpoint.
+    /// The maximum mana (L2 gas) that one checkpoint may use.
     pub mana_limit: u128,
-    /// Root of the archive tree before the first checkpoint.
+    /// The root of the archive tree before the first checkpoint.
     pub genesis_archive_root: Fr,
-    /// Root of the verification keys' tree: which circuits.
+    /// The root of the tree of verification keys, which identifies the rollup's circuits.
     pub vk_tree_root: Fr,
-    /// Hash of the protocol contracts.
+    /// The hash of the protocol contracts.
     pub protocol_contracts_hash: Fr,
 }
 
-/// Reads everything about a rollup that never changes.
+/// Reads the rollup's contract addresses and constants, which never change.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/rollup.ts`.
 pub(crate) async fn discover(outline: &Outline) -> Result<(Contracts, RollupConstants), L1Error> {
@@ -69,28 +70,29 @@ pub(crate) async fn discover(outline: &Outline) -> Result<(Contracts, RollupCons
     Ok((contracts, constants(outline).await?))
 }
 
-/// Contracts around the rollup that no duty needs and that `node_getNodeInfo` names.
+/// The addresses of contracts related to the rollup. No duty needs them, but `node_getNodeInfo` reports them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Surroundings {
-    /// Fee Juice.
+    /// The token in which L2 fees are paid (Fee Juice).
     pub fee_asset: Address,
     /// The asset that attesters stake.
     pub staking_asset: Address,
-    /// The bridge of Fee Juice.
+    /// The portal that bridges the fee asset to L2.
     pub fee_asset_portal: Address,
-    /// Owner of the fee asset.
+    /// The coin issuer, which is the owner of the fee asset's contract.
     pub coin_issuer: Address,
-    /// Pays rewards.
+    /// The contract that pays out rewards.
     pub reward_distributor: Address,
-    /// Governance.
+    /// The governance contract.
     pub governance: Address,
-    /// Collects signals of proposers.
+    /// The contract that collects proposers' signals for governance payloads.
     pub governance_proposer: Address,
-    /// The staking escrow.
+    /// The governance staking escrow (GSE).
     pub gse: Address,
 }
 
-/// Finds the contracts around the rollup (`l1-contracts/src/core/Rollup.sol`, `governance/Registry.sol`).
+/// Reads the addresses of the contracts related to the rollup (see `l1-contracts/src/core/Rollup.sol` and
+/// `governance/Registry.sol`).
 pub(crate) async fn surroundings(reader: &Reader, contracts: &Contracts) -> Result<Surroundings, L1Error> {
     let rollup = contracts.rollup;
     let (fee_asset, staking_asset, fee_asset_portal, reward_distributor, gse, governance) = futures::try_join!(

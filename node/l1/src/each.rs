@@ -1,4 +1,4 @@
-//! One question to every endpoint by itself.
+//! Sends the same query to every L1 endpoint separately, without failover.
 
 use std::sync::Arc;
 
@@ -12,18 +12,19 @@ use crate::error::L1Error;
 use crate::outline::{SYNCED_WITHIN_HOURS, age_hours};
 use crate::reader::Reader;
 
-/// What one endpoint answered when nothing else could answer in its place.
+/// The result of a query to one specific endpoint, made without failover.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointAnswer<T> {
-    /// Scheme, host and port.
+    /// The endpoint's scheme, host and port.
     pub url_redacted: String,
-    /// `None` if it failed, or failed a moment ago and is not asked again yet, or is not in sync, or serves another chain.
+    /// The endpoint's result, or `None` if the query failed or was skipped. An endpoint is skipped if it is in backoff after a
+    /// recent failure, is not in sync, or serves another chain.
     pub answer: Option<T>,
 }
 
 impl L1 {
-    /// Puts `question` to every configured endpoint, to all at the same time. It is given an L1 that has this endpoint only; each request
-    /// in it may take as long as any other.
+    /// Runs `question` against every configured endpoint concurrently. Each call receives an `L1` handle that uses only that
+    /// endpoint, with the usual timeout for each request.
     pub async fn ask_each<T, F>(&self, question: impl Fn(L1) -> F) -> Vec<EndpointAnswer<T>>
     where
         F: Future<Output = Result<T, L1Error>>,
@@ -32,13 +33,14 @@ impl L1 {
         let asked = self.inner.reader.pool.endpoints().iter().map(|endpoint| {
             let asked = {
                 let health = endpoint.health.lock();
-                // One that syncs from nothing, or stood still for long, knows the past only: it would contradict the others for days.
+                // Skip an endpoint whose head is hours old, such as a node in its initial sync. Its stale responses would
+                // contradict the other endpoints for days.
                 let is_synced = health.head().is_none_or(|head| age_hours(head.timestamp) < SYNCED_WITHIN_HOURS);
                 health.is_due(now) && !health.is_foreign() && is_synced
             };
             let asked = asked.then(|| question(self.through(endpoint)));
             async move {
-                let said = |error: &L1Error| tracing::debug!(endpoint = %endpoint.redacted, %error, "asked by itself, it does not answer");
+                let said = |error: &L1Error| tracing::debug!(endpoint = %endpoint.redacted, %error, "L1 endpoint failed a query sent to each endpoint");
                 let answer = match asked {
                     Some(asked) => asked.await.inspect_err(said).ok(),
                     None => None,
@@ -49,7 +51,7 @@ impl L1 {
         join_all(asked).await
     }
 
-    /// The same L1, as one endpoint sees it.
+    /// Returns a handle to the same rollup that sends all requests to `endpoint` only.
     pub(crate) fn through(&self, endpoint: &Arc<Endpoint>) -> Self {
         let Inner { reader, http, config, contracts, constants, prober, .. } = self.inner.as_ref();
         let inner = Inner {

@@ -1,4 +1,4 @@
-//! One HTTP endpoint and what is known of its health.
+//! The state of one HTTP endpoint of L1, including its health and its backoff.
 
 use std::time::Duration;
 
@@ -10,56 +10,59 @@ use url::Url;
 use crate::log_limits::LogLimits;
 use crate::redaction::redact;
 
-/// Pause before a failed endpoint is probed for the first time; doubled at each further failure.
+/// The backoff before a failed endpoint is first probed again. It doubles with each further failure.
 const BACK_OFF_FIRST: Duration = Duration::from_secs(1);
-/// Longest pause between probes of a failed endpoint.
+/// The maximum backoff between probes of a failed endpoint.
 const BACK_OFF_LONGEST: Duration = Duration::from_secs(30);
-/// The longest that an endpoint is left alone at its own wish when no other one answers: a slot may hang on it.
+/// The longest time for which a pause requested by an endpoint (such as `Retry-After`) is honoured when no other endpoint
+/// responds. It is short because a slot may depend on the request.
 pub(crate) const LAST_RESORT_REST: Duration = Duration::from_secs(1);
-/// How many blocks an endpoint's head may be behind the best one before it is passed over.
+/// The number of blocks by which an endpoint's head may trail the best head before the endpoint counts as lagging.
 pub(crate) const LAG_BLOCKS: u64 = 4;
-/// And how many, and seconds, where blocks are slow: they reach endpoints at different times, but a slot begins within two of them.
+/// A second lag threshold for chains with slow blocks, as (blocks, seconds). An endpoint that trails by at least both amounts
+/// counts as lagging. One block is tolerated because blocks reach endpoints at different times, but an L2 slot can begin within
+/// two blocks.
 const LAG_SLOW: (u64, u64) = (2, 20);
 
-/// What the status page shows of an endpoint. Holds no credentials.
+/// The status of an endpoint, as the status page shows it. It contains no credentials.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct EndpointStatus {
-    /// Scheme, host and port; user, path and query are left out.
+    /// The endpoint's scheme, host and port. The user, path and query are left out.
     pub url_redacted: String,
-    /// Answers, and is not behind the others.
+    /// True if the endpoint responds, serves the expected chain and does not lag behind the other endpoints.
     pub healthy: bool,
-    /// Why it is passed over, or the last failure.
+    /// The reason why the endpoint is unhealthy, or else its most recent failure.
     pub last_error: Option<String>,
-    /// Its head when it was last probed.
+    /// The endpoint's newest block number at the last probe.
     pub head: Option<L1BlockNumber>,
 }
 
-/// Head of one endpoint.
+/// The newest block that one endpoint has reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EndpointHead {
     pub(crate) number: u64,
     pub(crate) timestamp: u64,
 }
 
-/// Health of one endpoint. Time is an argument.
+/// The health of one endpoint. The methods take the current time as an argument instead of reading a clock.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     failures: u32,
     probe_at: Option<Instant>,
-    /// Until when it has asked to be left alone.
+    /// The end of a pause that the endpoint requested, for example with `Retry-After`.
     rests_until: Option<Instant>,
     last_error: Option<String>,
     head: Option<EndpointHead>,
-    /// The chain that it serves, once it has said so.
+    /// The result of checking the endpoint's chain id, or `None` until the endpoint has reported its chain id.
     chain: Option<Served>,
 }
 
-/// Which chain an endpoint serves.
+/// The result of comparing an endpoint's chain id with the expected chain id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Served {
-    /// Ours.
+    /// The endpoint serves the expected chain.
     Ours,
-    /// Another one than expected.
+    /// The endpoint serves a different chain.
     Other { found: u64, expected: u64 },
 }
 
@@ -70,22 +73,22 @@ impl Served {
 }
 
 impl Health {
-    /// It has said which chain it serves.
+    /// Records whether the endpoint serves the expected chain.
     pub(crate) fn serves(&mut self, chain: Served) {
         self.chain = Some(chain);
     }
 
-    /// Whether it has.
+    /// Checks whether the endpoint has reported its chain id yet.
     pub(crate) fn is_chain_known(&self) -> bool {
         self.chain.is_some()
     }
 
-    /// Serves another chain: nothing that it says is of any use.
+    /// Checks whether the endpoint serves a different chain, which makes all its responses useless.
     pub(crate) fn is_foreign(&self) -> bool {
         matches!(self.chain, Some(Served::Other { .. }))
     }
 
-    /// The endpoint answered a request. Returns whether it had been down.
+    /// Records a successful request. Returns `true` if the endpoint had been down.
     pub(crate) fn answered(&mut self) -> bool {
         let was_down = self.is_down();
         self.failures = 0;
@@ -93,7 +96,7 @@ impl Health {
         was_down
     }
 
-    /// The endpoint failed at `now`. Returns whether it had been up.
+    /// Records a failure at `now` and extends the backoff. Returns `true` if the endpoint had been up.
     pub(crate) fn failed(&mut self, reason: String, now: Instant) -> bool {
         let was_up = !self.is_down();
         let doublings = self.failures.min(5);
@@ -103,28 +106,29 @@ impl Health {
         was_up
     }
 
-    /// It has asked not to be asked for a while.
+    /// Records that the endpoint requested a pause of length `asked`. Probes wait for at most `BACK_OFF_LONGEST`, and other
+    /// requests for at most `LAST_RESORT_REST`.
     pub(crate) fn rest(&mut self, asked: Duration, now: Instant) {
         self.probe_at = self.probe_at.max(Some(now + asked.min(BACK_OFF_LONGEST)));
         self.rests_until = Some(now + asked.min(LAST_RESORT_REST));
     }
 
-    /// What it said, while it is left alone for that.
+    /// Returns the endpoint's last error if the pause that the endpoint requested is still running.
     pub(crate) fn resting(&self, now: Instant) -> Option<String> {
         self.rests_until.filter(|until| now < *until).and_then(|_| self.last_error.clone())
     }
 
-    /// Its head is known.
+    /// Records the newest block that the endpoint reported.
     pub(crate) fn observed(&mut self, head: EndpointHead) {
         self.head = Some(head);
     }
 
-    /// Failed, and no probe has succeeded since.
+    /// Checks whether the endpoint has failed and no request to it has succeeded since.
     pub(crate) fn is_down(&self) -> bool {
         self.failures > 0
     }
 
-    /// Up, or its back-off is over.
+    /// Checks whether the endpoint may be probed, because it is up or its backoff has ended.
     pub(crate) fn is_due(&self, now: Instant) -> bool {
         self.probe_at.is_none_or(|at| at <= now)
     }
@@ -134,9 +138,10 @@ impl Health {
     }
 }
 
-/// How far behind the best head an endpoint is, if that is too far.
+/// Returns the number of blocks by which `head` trails `best`, if that is enough to count as lagging.
 ///
-/// `slot_duration` is the rollup's slot in seconds: an endpoint a whole slot behind shows a state that proposers have left.
+/// `slot_duration` is the rollup's slot length in seconds. An endpoint that trails by more than a slot always counts as lagging,
+/// because proposers have already moved on from the state that it shows.
 pub(crate) fn lag(head: EndpointHead, best: EndpointHead, slot_duration: Option<u64>) -> Option<u64> {
     let blocks = best.number.saturating_sub(head.number);
     let seconds = best.timestamp.saturating_sub(head.timestamp);
@@ -145,7 +150,8 @@ pub(crate) fn lag(head: EndpointHead, best: EndpointHead, slot_duration: Option<
     (blocks > LAG_BLOCKS || is_slow || (slot_behind && blocks > 0)).then_some(blocks)
 }
 
-/// An endpoint: where it is, and its health. The lock is held for a field access at a time, never across an await.
+/// An L1 endpoint with its URL, its health and its limits on log queries. Each lock is held only for a field access, never across
+/// an await.
 #[derive(Debug)]
 pub(crate) struct Endpoint {
     pub(crate) url: Url,

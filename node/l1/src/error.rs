@@ -1,4 +1,4 @@
-//! What can go wrong when L1 is read.
+//! The errors from reading L1.
 
 use alloy::primitives::Address;
 use alloy::transports::{RpcError, TransportError};
@@ -6,34 +6,29 @@ use alloy::transports::{RpcError, TransportError};
 use crate::pool::PoolExhausted;
 use crate::revert::Revert;
 
-/// Why a reading of L1 failed, split by what the caller does next.
+/// An error from reading L1. The variants are split by how the caller should react.
 #[derive(Debug, thiserror::Error)]
 pub enum L1Error {
-    /// No endpoint answered: try again later.
+    /// No endpoint responded. The caller should retry later.
     #[error(transparent)]
     Unreachable(#[from] PoolExhausted),
-    /// The contract refused the call.
+    /// The contract reverted the call.
     #[error("{call} reverted: {revert}")]
     Reverted {
-        /// Contract and function.
+        /// The name of the contract and function.
         call: &'static str,
-        /// The decoded refusal.
+        /// The decoded revert reason.
         revert: Revert,
     },
-    /// The endpoint answered with a JSON-RPC error that is not a revert.
+    /// The endpoint returned a JSON-RPC error that is not a revert.
     #[error("L1 endpoint answered error {code}: {message}")]
-    Rpc {
-        /// JSON-RPC error code.
-        code: i64,
-        /// Its message.
-        message: String,
-    },
-    /// An answer that is not what the call promises. Another endpoint may do better.
+    Rpc { code: i64, message: String },
+    /// The response does not have the form that the call should return. Another endpoint may respond correctly.
     #[error("malformed answer of L1 to {call}: {reason}")]
     Malformed {
-        /// What was asked.
+        /// The name of the call.
         call: &'static str,
-        /// What is wrong with the answer.
+        /// A description of the problem with the response.
         reason: String,
     },
     /// There is no code where a contract should be.
@@ -41,30 +36,22 @@ pub enum L1Error {
         "no contract at {address} ({what}) on chain {chain_id}; check the address and that ETHEREUM_HOSTS is the right network"
     )]
     NoContract {
-        /// Which contract was expected.
+        /// The name of the expected contract.
         what: &'static str,
-        /// Where.
         address: Address,
-        /// On which chain.
         chain_id: u64,
     },
-    /// The contract at the registry's address does not answer as a registry.
+    /// The contract at the configured registry address does not behave like a registry.
     #[error("the contract at {address} is not a registry of Aztec rollups ({reason}); check REGISTRY_CONTRACT_ADDRESS")]
     NotARegistry {
-        /// The configured address.
         address: Address,
-        /// Its answer.
+        /// The error from calling the contract.
         reason: String,
     },
-    /// The registry has no such rollup.
+    /// The registry has no rollup with the configured version or index.
     #[error("the registry at {registry} has no rollup of version or index {version}; check ROLLUP_VERSION")]
-    NoSuchRollup {
-        /// The registry.
-        registry: Address,
-        /// The configured version.
-        version: u64,
-    },
-    /// The settings do not lead to the rollup that the cluster signs for.
+    NoSuchRollup { registry: Address, version: u64 },
+    /// The configured chain and registry do not have the rollup that the cluster is bound to.
     #[error(
         "the cluster is bound to rollup {bound} on chain {bound_chain_id}, which the registry at {registry} on chain {chain_id} does not \
          list; check ETHEREUM_HOSTS, L1_CHAIN_ID, REGISTRY_CONTRACT_ADDRESS and ROLLUP_CONTRACT_ADDRESS. Another rollup needs \
@@ -80,24 +67,22 @@ pub enum L1Error {
         /// The chain of the configured endpoints.
         chain_id: u64,
     },
-    /// Contracts may be missing there, or be older ones: it says nothing yet.
+    /// The endpoint's newest block is hours old. Contracts may be missing or outdated at that block, so no conclusions are drawn
+    /// from it.
     #[error("the newest block of L1, {head}, is {age_hours} hours old: it is still syncing, or this machine's clock is wrong")]
     StillSyncing {
-        /// Number of the newest block that an endpoint has.
+        /// The number of the newest block that any endpoint has.
         head: u64,
-        /// How old it is by this machine's clock.
+        /// The age of that block in hours, by this machine's clock.
         age_hours: u64,
     },
-    /// The configuration names no endpoint, or the HTTP client cannot be made.
-    #[error("L1 client cannot be made: {reason}")]
-    Setup {
-        /// Why.
-        reason: String,
-    },
+    /// No endpoint is configured, or the HTTP client cannot be created.
+    #[error("cannot create the L1 client: {reason}")]
+    Setup { reason: String },
 }
 
 impl L1Error {
-    /// The decoded refusal, if the contract refused.
+    /// Returns the decoded revert reason, if the contract reverted.
     pub fn revert(&self) -> Option<&Revert> {
         match self {
             Self::Reverted { revert, .. } => Some(revert),
@@ -113,14 +98,14 @@ impl L1Error {
         }
     }
 
-    /// Whether the contract is not there or refused, so that asking again is of no use. A contract that lacks the function reverts without
-    /// data, which endpoints tell in words only.
+    /// Checks whether the contract is missing or reverted the call, in which case a retry is useless. A contract that lacks the
+    /// function reverts without data, which endpoints report only in the text of the error message.
     pub fn is_contracts_refusal(&self) -> bool {
         matches!(self, Self::Reverted { .. } | Self::NoContract { .. })
             || matches!(self, Self::Rpc { message, .. } if message.contains("revert"))
     }
 
-    /// Turns a transport's error into ours; `call` names what was asked.
+    /// Converts an alloy transport error into an `L1Error`. `call` is the name of the request that failed.
     pub(crate) fn from_transport(call: &'static str, error: TransportError) -> Self {
         match error {
             RpcError::ErrorResp(payload) => match payload.as_revert_data() {

@@ -1,4 +1,4 @@
-//! Hostile answers of L1 endpoints, beacon nodes and file stores: each of them may lie.
+//! Fuzz tests for the responses of L1 endpoints, beacon nodes and blob file stores, none of which is trusted.
 
 use alloy::primitives::{Address, B256, Bytes, LogData, hex};
 use alloy::rpc::json_rpc::ResponsePacket;
@@ -29,12 +29,12 @@ fn bytes(value: &Value) -> Vec<u8> {
     hex::decode(value.as_str().unwrap()).unwrap()
 }
 
-/// A real log of `CheckpointProposed`.
+/// Returns a real `CheckpointProposed` log from the fixtures.
 fn proposed() -> Value {
     fixture("../protocol/fixtures/l1.json")["propose1"]["logs"][0].clone()
 }
 
-/// The same as an endpoint gives it.
+/// Returns a fixture's log in the JSON form in which an endpoint returns it.
 fn log_json(log: &Value) -> Value {
     json!({
         "address": log["address"], "topics": log["topics"], "data": log["data"], "blockNumber": "0x21",
@@ -48,7 +48,7 @@ fn data_of_a_revert_is_always_said_in_few_words() {
     let reverts = fixture("fixtures/reverts.json");
     let seeds = reverts["reverts"].as_array().unwrap().iter().map(|revert| bytes(&revert["data"])).collect::<Vec<_>>();
     let selectors = reverts["selectors"].as_array().unwrap().iter().map(|known| bytes(&known["selector"])).collect::<Vec<_>>();
-    // The table of known errors is made once.
+    // Decode once beforehand, so that the table of known errors is built before the fuzz run.
     let _ = Revert::decode(&[0; 4]);
     let bare = selectors.iter().map(|selector| [selector.as_slice(), &[0; 128]].concat());
     Fuzz::new("revert").seeds(seeds.into_iter().chain(bare)).longest(8192).free_bytes(64 << 10).run(|bytes| {
@@ -57,7 +57,7 @@ fn data_of_a_revert_is_always_said_in_few_words() {
     });
 }
 
-/// Topics and data as L1 gives them: three words, then the data.
+/// Fuzzes event decoding. Each input is split into three 32-byte topics, followed by the log's data.
 #[test]
 fn a_log_that_is_accepted_is_that_event() {
     let log = proposed();
@@ -95,7 +95,8 @@ fn attestations_are_found_in_any_calldata_that_holds_them_and_in_no_other() {
     });
 }
 
-/// What calls of the contracts return: numbers, addresses, and a committee of any length.
+/// Fuzzes the decoding of contract return values (numbers, addresses and committees). A decoded committee must not be larger than
+/// its encoding.
 #[test]
 fn a_committee_that_is_returned_takes_no_more_room_than_it_comes_in() {
     let committee = |members: usize| vec![Address::repeat_byte(7); members].abi_encode();
@@ -113,12 +114,13 @@ fn a_committee_that_is_returned_takes_no_more_room_than_it_comes_in() {
     });
 }
 
-/// What a bundle would return: an array of results whose parts may point anywhere.
+/// Fuzzes the decoding of a Multicall3 result array, whose ABI offsets may point anywhere. Memory use must stay proportional to
+/// the input.
 #[test]
 fn results_of_a_bundle_take_no_more_room_than_they_come_in() {
     let result = |bytes| CallResult { success: false, returnData: vec![7; bytes].into() };
     let many = vec![result(0); 200].abi_encode();
-    // All of them point at the same, last result.
+    // This seed makes all 200 offsets point at the same large, last result.
     let mut shared = vec![result(0); 200];
     shared.push(result(4096));
     let mut shared = shared.abi_encode();
@@ -174,7 +176,8 @@ fn answers_of_endpoints_are_read_or_refused() {
     });
 }
 
-/// Texts stand for blobs that are whole: the digits in them are repeated up to the size of one.
+/// Fuzzes the parsers of blob files and beacon responses. Short hex strings in an input stand for whole blobs, and are expanded
+/// to full size by repeating their digits.
 #[test]
 fn files_and_answers_with_blobs_are_read_or_refused() {
     let blob = |digits: &str| format!("0x{}", digits.repeat(BLOB_BYTES * 2 / digits.len()));
@@ -185,14 +188,14 @@ fn files_and_answers_with_blobs_are_read_or_refused() {
         json!({"data": {"genesis_time": "1606824023"}}),
     ];
     let seeds = seeds.map(|answer| answer.to_string().into_bytes());
-    // A blob that is read, its digits, and the file around it are each a quarter of a megabyte.
+    // The inputs are kept short. A full blob, its hex digits and the file around it each take up to a quarter of a megabyte.
     Fuzz::new("blob-file").seeds(seeds).words(&["\"blob\":\"", "\"data\":["]).longest(1024).run(|bytes| {
         assert!(parse_file(bytes).is_err(), "a file of {} bytes holds no blob", bytes.len());
         let _ = parse_genesis(bytes);
         for read in [parse_blobs, parse_sidecars] {
             assert!(read(bytes).iter().all(Vec::is_empty));
         }
-        // Whole blobs take their time: only some of the inputs are about them.
+        // Full-size blobs are slow to process, so only about one input in 16 is expanded.
         if !bytes.len().is_multiple_of(16) {
             return;
         }

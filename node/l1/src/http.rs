@@ -1,4 +1,4 @@
-//! HTTP exchanges: bodies of bounded size, errors that show no URL.
+//! HTTP helpers that limit the size of response bodies and keep URLs out of error messages.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use url::Url;
 
 use crate::redaction::clean;
 
-/// Largest body of a refusal that is read.
+/// The maximum number of bytes read from the body of an HTTP error response.
 const REFUSAL_LIMIT: usize = 16 << 10;
 
-/// Why an HTTP peer gave no usable answer. Its text holds no URL: that may carry credentials.
+/// An error from an HTTP request. The message never contains the URL, which may hold credentials.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HttpError {
     #[error("no answer within {waited_ms} ms")]
@@ -37,7 +37,7 @@ impl From<reqwest::Error> for HttpError {
     }
 }
 
-/// The innermost cause of a failed exchange.
+/// Returns the message of the innermost cause of a failed request.
 fn describe(error: &reqwest::Error) -> String {
     let mut cause = std::error::Error::source(error);
     while let Some(inner) = cause.and_then(std::error::Error::source) {
@@ -46,13 +46,13 @@ fn describe(error: &reqwest::Error) -> String {
     cause.map_or_else(|| "HTTP request failed".to_owned(), ToString::to_string)
 }
 
-/// Runs an exchange for at most `limit`.
+/// Runs an HTTP request with a timeout of `limit`.
 pub(crate) async fn within<T>(limit: Duration, exchange: impl Future<Output = Result<T, HttpError>>) -> Result<T, HttpError> {
     let answer = tokio::time::timeout(limit, exchange).await;
     answer.unwrap_or(Err(HttpError::Timeout { waited_ms: limit.as_millis() }))
 }
 
-/// Reads a body of at most `limit` bytes. A peer that sends more is cut off, whatever length it announced.
+/// Reads a response body of at most `limit` bytes. A longer body is an error, whatever length the server declared.
 pub(crate) async fn read_body(mut response: Response, limit: usize) -> Result<Vec<u8>, HttpError> {
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await? {
@@ -64,13 +64,14 @@ pub(crate) async fn read_body(mut response: Response, limit: usize) -> Result<Ve
     Ok(body)
 }
 
-/// An answer that is no success, with the server's own words. `headers` are those that it was sent.
+/// Converts an unsuccessful response into an error that quotes the server's message. `url` and `headers` are those of the
+/// request, and any keys in them are removed from the quote.
 pub(crate) async fn refusal(response: Response, url: &Url, headers: &HeaderMap) -> HttpError {
     let status = response.status();
     let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
     let body: Value = serde_json::from_slice(&read_body(response, REFUSAL_LIMIT).await.unwrap_or_default()).unwrap_or_default();
     let message = body["error"]["message"].as_str().or(body["message"].as_str()).unwrap_or_default();
-    // Credits that are spent come back with the next day.
+    // HTTP 402 means that the provider's credits are used up until the next day, so use the longest pause.
     let spent = (status == StatusCode::PAYMENT_REQUIRED).then_some(Duration::MAX);
     HttpError::Status {
         status: status.as_u16(),
@@ -79,12 +80,12 @@ pub(crate) async fn refusal(response: Response, url: &Url, headers: &HeaderMap) 
     }
 }
 
-/// The pause that Infura names in the `data` of an error.
+/// Returns the backoff that Infura requests in the `data` field of a JSON-RPC error.
 pub(crate) fn back_off(data: &Value) -> Option<Duration> {
     data["backoff_seconds"].as_u64().or(data["rate"]["backoff_seconds"].as_u64()).map(Duration::from_secs)
 }
 
-/// The body at `path` below `base`, whose query is kept; `None` on 404.
+/// Fetches `path` relative to `base`, keeping the query string of `base`. Returns the body, or `None` for HTTP 404.
 pub(crate) async fn fetch(
     http: &Client,
     base: &Url,
@@ -105,9 +106,10 @@ pub(crate) async fn fetch(
     }
 }
 
-/// The HTTP client of endpoints, beacon nodes and file stores. Redirects are not followed: an endpoint is what was configured.
+/// Creates the HTTP client for L1 endpoints, beacon nodes and file stores. It does not follow redirects, so requests go only to
+/// the configured URLs.
 pub(crate) fn http_client() -> Result<reqwest::Client, reqwest::Error> {
-    // Another part of the process may have installed a provider: either will do.
+    // This fails if another part of the process has already installed a rustls crypto provider. That provider works just as well.
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).connect_timeout(Duration::from_secs(5)).build()
 }

@@ -1,17 +1,24 @@
-//! L1 as a replica sees it: endpoints with failover, the contracts behind a registry, blobs, and the RPC that a publisher needs.
+//! The replica's client for L1. It provides endpoints with failover, bindings for the rollup's contracts, blob downloads, and the
+//! RPC calls that a publisher needs.
 //!
-//! Nothing here decides what is true about L2 and nothing changes state: an answer of an endpoint is a reading, and no single
-//! "absent", "underpriced" or "already known" is more than that (rule R21).
+//! This crate does not decide what is true about L2, and changes none of the replica's state. A response is only one endpoint's
+//! observation, and that includes "absent", "underpriced" and "already known" (rule R21).
 //!
-//! - [`L1`]: the handle for a rollup of 4.1.2. [`Outline`]: the little that is read of a rollup of any release.
-//! - [`pool`]: several HTTP endpoints in order as one transport. It moves on at transport failures and never at a JSON-RPC error.
-//! - [`L1::ask_each`]: the same question to every endpoint by itself, for what no single one may say.
-//! - [`contract`]: the calls and events that are used, and nothing else of the contracts.
-//! - [`discovery`], [`compatibility`]: from the registry's address to the rollup's constants, and whether they are ours.
-//! - [`revert`]: custom errors by selector.
-//! - [`rollup`], [`committee`], [`transaction`], [`spent`], [`simulation`], [`blob_source`]: the readings, by who needs them.
-//! - [`find_attestations`]: a checkpoint's attestations in calldata, whatever the rollup's release.
-//! - [`staking`], [`checkup`]: what an operator's commands read of an attester's stake, and of each endpoint by itself.
+//! A read of the rollup takes this path:
+//!
+//! 1. [`L1::connect`] creates the handle for a rollup of release 4.1.2. [`discovery`] finds the rollup and its constants from the
+//!    registry's address, and [`compatibility`] checks that this release supports them. [`Outline`] is a smaller handle that
+//!    works with a rollup of any release.
+//! 2. The caller uses a method of [`L1`]. The methods are grouped by purpose into [`rollup`], [`committee`], [`transaction`],
+//!    [`spent`], [`simulation`] and [`blob_source`].
+//! 3. The method encodes its call with [`contract`], which declares only the functions and events that Ollin uses.
+//! 4. [`pool`] sends the request to the configured HTTP endpoints in order. It fails over after a transport failure, but not
+//!    after an ordinary JSON-RPC error. When one endpoint's response is not enough, [`L1::ask_each`] queries every endpoint
+//!    separately.
+//! 5. The result is decoded. If the call reverted, [`revert`] decodes the custom error by its selector.
+//!
+//! [`find_attestations`] extracts a checkpoint's attestations from calldata of any rollup release. [`staking`] and [`checkup`]
+//! serve operator commands, which read an attester's stake and check each endpoint separately.
 
 mod attestations;
 pub mod blob_source;

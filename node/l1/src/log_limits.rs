@@ -1,16 +1,17 @@
-//! The limits that an endpoint has shown when it was asked for logs.
+//! The limits on `eth_getLogs` requests that have been observed for an endpoint.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// For so long a limit that was met counts: plans change, and a slow moment looks like one.
+/// The time for which an observed limit is remembered. Limits expire because provider plans change, and because a temporary
+/// slowdown can look like a limit.
 const REMEMBERED: Duration = Duration::from_secs(300);
 
-/// What was lately learnt of one endpoint's logs.
+/// The recently observed limits of one endpoint on log queries.
 #[derive(Debug, Default)]
 pub(crate) struct LogLimits {
-    /// The most blocks in one request.
+    /// The maximum number of blocks in one request, and the time at which this limit was observed.
     span: Option<(u64, Instant)>,
     pub(crate) lacked_logs: Option<Instant>,
 }

@@ -1,4 +1,5 @@
-//! Logs from endpoints as people have them: some take a few blocks at a time, and some answer "none" for what they have pruned.
+//! Fetches logs while working around the limits of real endpoints. Some accept only a few blocks per request, and some return an
+//! empty list for logs that they have pruned.
 
 use std::sync::Arc;
 
@@ -15,28 +16,31 @@ use crate::pool::PoolExhausted;
 use crate::reader::answer;
 
 const CALL: &str = "eth_getLogs";
-/// After so many pieces of one range a limit that was remembered is doubted.
+/// The number of consecutive successful requests after which a remembered range limit is tested by doubling the range.
 const WIDER_AFTER: u64 = 4;
-/// Blocks without any log, one after the other, that no public chain has.
+/// The number of consecutive blocks without any log after which a chain is treated as idle. No public chain has such a run.
 const QUIET_BLOCKS: u64 = 16;
-/// The last blocks of a range prove nothing: an endpoint may have a header before it has the logs.
+/// The number of blocks at the end of a range that are left out of the check for pruned logs. An endpoint may have a new block's
+/// header before it has the logs.
 const UNSETTLED_BLOCKS: u64 = 2;
 
-/// When an endpoint's list of logs is taken.
+/// The level of checking applied to an endpoint's response to a log query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scrutiny {
-    /// As it comes: for a caller who notices what is missing.
+    /// The response is accepted unchecked. This suits a caller that can detect missing logs by itself.
     Believe,
-    /// When the endpoint shows that it keeps the logs of the range's oldest blocks; else the next one is asked.
+    /// The response is accepted only if the endpoint still has logs for the oldest blocks of the range. Otherwise the next
+    /// endpoint is tried.
     Check,
 }
 
-/// The events of a range of blocks.
+/// The events found in a range of L1 blocks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shown<T> {
-    /// What was shown.
+    /// The events that the endpoint returned.
     pub events: Vec<T>,
-    /// No endpoint passed [`Scrutiny::Check`]: these are the most that one of them showed, and there may be more.
+    /// True if no endpoint passed [`Scrutiny::Check`]. `events` is then the longest list that any endpoint returned, and may be
+    /// incomplete.
     pub is_partial: bool,
 }
 
@@ -47,7 +51,7 @@ impl Shown<Log> {
 }
 
 impl L1 {
-    /// Logs of L1 blocks `from..=to`, all from one endpoint.
+    /// Fetches the logs of L1 blocks `from..=to`. The whole range is read from a single endpoint.
     pub(crate) async fn logs(
         &self,
         filter: Filter,
@@ -60,7 +64,7 @@ impl L1 {
         endpoints[..in_step].sort_by_cached_key(|endpoint| endpoint.logs.lock().lacks_logs());
         let (mut partial, mut refusal, mut failures) = (Vec::new(), None, Vec::new());
         for endpoint in endpoints {
-            // Who is down is not waited for where there is an answer.
+            // Do not wait for an endpoint that is down if another endpoint has already responded.
             if (refusal.is_some() || !partial.is_empty()) && endpoint.health.lock().is_down() {
                 break;
             }
@@ -85,7 +89,8 @@ impl L1 {
     ) -> Result<Shown<Log>, L1Error> {
         let one = self.through(endpoint);
         let events = one.divided(endpoint, filter, from, to).await?;
-        // Logs are pruned by age: from the first one that was shown, all are there.
+        // Endpoints prune logs by age, so everything after the first returned log is complete. Only the blocks before it need
+        // checking.
         let unproven = from..events
             .first()
             .and_then(|log| log.block_number)
@@ -97,7 +102,8 @@ impl L1 {
         Ok(Shown { events, is_partial })
     }
 
-    /// Halves the range at every refusal, whatever its code: providers differ in theirs, and change them.
+    /// Fetches logs from one endpoint, splitting the range into smaller requests as needed. Any JSON-RPC error halves the
+    /// request's range, because providers use different error codes for their limits and change them.
     async fn divided(&self, endpoint: &Endpoint, filter: &Filter, mut from: u64, to: u64) -> Result<Vec<Log>, L1Error> {
         let (mut logs, mut span) = (Vec::new(), endpoint.logs.lock().span());
         let (mut in_a_row, mut was_refused) = (0, false);
@@ -117,12 +123,14 @@ impl L1 {
                     }
                 }
                 Err(L1Error::Rpc { .. }) if from < end => (span, was_refused) = (half, true),
-                // A time-out is not waited for twice: the next endpoint is asked now, and this one for less next time.
+                // Do not wait for a second timeout. Move on to the next endpoint now, and request a smaller range from this
+                // endpoint next time.
                 Err(error) if asked.elapsed() >= self.inner.config.request_timeout => {
                     endpoint.logs.lock().learn(half);
                     return Err(error);
                 }
-                // Plans with small ranges also count requests a second: begun anew, the range would fail at the same place.
+                // Provider plans with small ranges also limit requests per second. Pause and continue, because restarting the
+                // range would hit the limit at the same point.
                 Err(L1Error::Unreachable(_)) if in_a_row > 0 => {
                     in_a_row = 0;
                     tokio::time::sleep(LAST_RESORT_REST).await;
@@ -133,7 +141,7 @@ impl L1 {
         Ok(logs)
     }
 
-    /// An answer with logs of other blocks or addresses is refused.
+    /// Fetches the logs of `from..=to` in one request. A response with logs of other blocks or addresses is rejected.
     async fn undivided(&self, filter: &Filter, from: u64, to: u64) -> Result<Vec<Log>, L1Error> {
         let logs = answer(CALL, self.provider().get_logs(&filter.clone().from_block(from).to_block(to)).await)?;
         let asked = |log: &Log| {
@@ -145,14 +153,16 @@ impl L1 {
         Ok(logs)
     }
 
-    /// Whether logs are shown for the first of these blocks whose header says that it has some, of whatever contract.
+    /// Checks whether the endpoint still has logs for `blocks`. It finds the first block whose bloom filter shows logs of any
+    /// contract, and requests that block's logs.
     async fn keeps_logs(&self, blocks: std::ops::Range<u64>) -> Result<bool, L1Error> {
         for number in blocks.clone() {
             let Some(block) = self.block(BlockId::number(number)).await? else { return Ok(false) };
             if !block.header.logs_bloom.is_zero() {
                 return self.shows_logs(number).await;
             }
-            // A chain so quiet may be so for days: the rollup's deployment is older, and has logs.
+            // A chain this idle may have had no logs for days. Test the rollup's deployment block instead, which is older and is
+            // known to have logs.
             if number - blocks.start == QUIET_BLOCKS && self.shows_logs(self.constants().l1_start_block.get()).await? {
                 break;
             }
@@ -162,7 +172,7 @@ impl L1 {
 
     async fn shows_logs(&self, block: u64) -> Result<bool, L1Error> {
         match self.undivided(&Filter::new(), block, block).await {
-            // Some providers want an address in every filter.
+            // Some providers reject a filter without an address, so fall back to the block's receipts.
             Err(L1Error::Rpc { .. }) => {
                 let receipts = self.provider().get_block_receipts(BlockId::number(block)).await;
                 Ok(receipts.into_iter().flatten().flatten().any(|receipt| !receipt.logs().is_empty()))

@@ -1,4 +1,5 @@
-//! L1 and a rollup of any release, as far as signing needs them: which rollup it is, when its slots begin, and L1's head.
+//! A minimal L1 client that works with a rollup of any release. It reads only what signing needs, which is the rollup's identity,
+//! its slot schedule and the L1 head.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -20,11 +21,13 @@ use crate::probe::{Prober, probe_due};
 use crate::reader::{L1Block, Reader, answer, small};
 use crate::registry::{self, RollupId};
 
-/// How old the newest block of an L1 that is in sync may be: no chain that Aztec runs on ever stood still for so long.
+/// The age in hours of an endpoint's newest block from which the endpoint counts as still syncing. No chain that Aztec runs on
+/// has ever halted for this long.
 pub(crate) const SYNCED_WITHIN_HOURS: u64 = 6;
-/// Name whose hash is the first storage slot of the rollup's state-transition data.
+/// The string whose keccak256 hash is the first storage slot of the rollup's state transition data.
 const STF_STORAGE: &str = "aztec.stf.storage";
-/// The rollups of 5.x and of 6.0.0, each on mainnet and on testnet. Source: aztec-labs-eng/aztec-node, `networks.md` of those releases.
+/// The known rollups of releases 5.x and 6.0.0, each on mainnet and on testnet. Source: aztec-labs-eng/aztec-node, `networks.md`
+/// of those releases.
 const OF_5_AND_6: [RollupId; 4] = [
     RollupId { chain_id: 1, address: address!("0x91fF8bbD8Ebb07893010D50A48A1609e5EBd8E34") },
     RollupId { chain_id: 11_155_111, address: address!("0xD73A91bdcF6891C7642F3e460036e1ef2CC23178") },
@@ -32,32 +35,36 @@ const OF_5_AND_6: [RollupId; 4] = [
     RollupId { chain_id: 11_155_111, address: address!("0x1f435a7F2dA358caF887A470FAeEE7d5D5f4eFBA") },
 ];
 
-/// Handle to L1 that asks the rollup only what the official nodes of 4.1.2 and of 6 both ask. Cheap to clone.
+/// A handle to L1 for a rollup of any release, which is cheap to clone. It makes only the rollup calls that official nodes of
+/// both 4.1.2 and 6 make.
 #[derive(Clone, Debug)]
 pub struct Outline {
     pub(crate) reader: Reader,
     pub(crate) http: reqwest::Client,
     pub(crate) config: Arc<L1Config>,
     pub(crate) prober: Arc<Prober>,
-    /// The words in which a rollup of 4.1.2 stores its vk tree root and its protocol contracts hash. It has no getters for them.
+    /// The contents of the storage slots in which a 4.1.2 rollup keeps its verification key tree root and its protocol contracts
+    /// hash. They are read from storage because the rollup has no getters for them.
     pub(crate) circuits: [B256; 2],
     rollup: RollupId,
     schedule: Schedule,
 }
 
 impl Outline {
-    /// Reaches L1 and finds the rollup: the `bound` one, or else the one that the settings name.
+    /// Connects to L1 and finds the rollup. This is `bound` if the cluster is already bound to a rollup, and otherwise the rollup
+    /// that the settings select.
     ///
     /// # Errors
-    /// As [`crate::L1::connect`], and [`L1Error::OtherRollup`].
+    /// The same as for [`crate::L1::connect`], and [`L1Error::OtherRollup`] if the registry does not list `bound`.
     pub async fn connect(config: L1Config, bound: Option<RollupId>) -> Result<Self, L1Error> {
         Self::connect_to(config, bound, None).await
     }
 
-    /// The same, where a rollup may be `named` by its address: the registry lists none before it makes it canonical.
+    /// Connects like [`Self::connect`], but lets `named` select the rollup by its address. This is needed for a new rollup, which
+    /// the registry does not list until it becomes canonical.
     ///
     /// # Errors
-    /// As [`Self::connect`].
+    /// The same as for [`Self::connect`].
     pub async fn connect_to(config: L1Config, bound: Option<RollupId>, named: Option<Address>) -> Result<Self, L1Error> {
         if config.rpc_urls.is_empty() {
             return Err(L1Error::Setup { reason: "no L1 endpoint is configured (ETHEREUM_HOSTS)".to_owned() });
@@ -79,43 +86,43 @@ impl Outline {
         Ok(Self { reader, http, config: Arc::new(config), prober, circuits, rollup, schedule })
     }
 
-    /// Which rollup it is.
+    /// Returns the rollup's chain id and address.
     pub const fn rollup(&self) -> RollupId {
         self.rollup
     }
 
-    /// The rollup's slots.
+    /// Returns the rollup's schedule of slots and epochs.
     pub const fn schedule(&self) -> Schedule {
         self.schedule
     }
 
-    /// Whether the rollup has the circuits of 4.1.2, so that [`crate::L1`] can read its checkpoints.
+    /// Checks whether the rollup uses the circuits of 4.1.2, in which case [`crate::L1`] can read its checkpoints.
     pub fn is_readable(&self) -> bool {
         self.circuits == [VK_TREE_ROOT, PROTOCOL_CONTRACTS_HASH]
     }
 
-    /// The family of the official nodes that serve the rollup, where that is known for sure.
+    /// Returns the family of official nodes that runs this rollup, or `None` if that is not known for certain.
     pub fn family(&self) -> Option<Family> {
         if self.is_readable() { Some(Family::V4) } else { OF_5_AND_6.contains(&self.rollup).then_some(Family::V5) }
     }
 
-    /// Status of each endpoint, in the configured order.
+    /// Returns the status of each endpoint, in the configured order.
     pub fn endpoints(&self) -> Vec<EndpointStatus> {
         self.reader.pool.status()
     }
 
-    /// The newest block.
+    /// Fetches the newest L1 block.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn head(&self) -> Result<L1Block, L1Error> {
         self.existing(BlockId::latest()).await
     }
 
-    /// The newest block that is final.
+    /// Fetches the newest finalized L1 block.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn finalized(&self) -> Result<L1Block, L1Error> {
         self.existing(BlockId::finalized()).await
     }
@@ -143,23 +150,24 @@ async fn schedule(reader: &Reader, rollup: Address, ethereum_slot_duration: u64)
     })
 }
 
-/// A word of the rollup's state-transition storage.
+/// Reads the storage word at `offset` in the rollup's state transition data.
 async fn stored(reader: &Reader, rollup: Address, offset: u64) -> Result<B256, L1Error> {
     let slot = U256::from_be_bytes(keccak256(STF_STORAGE).0).wrapping_add(U256::from(offset));
     answer("eth_getStorageAt", reader.provider().get_storage_at(rollup, slot).await).map(B256::from)
 }
 
-/// How old a block of that second is by this machine's clock.
+/// Returns the age in whole hours of a block with this Unix timestamp, by this machine's clock.
 pub(crate) fn age_hours(timestamp: u64) -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     now.as_secs().saturating_sub(timestamp) / 3600
 }
 
-/// An L1 node that syncs from nothing has no contracts yet, or older ones.
+/// Fails if the best L1 head is hours old. An L1 node in its initial sync does not have the contracts yet, or has outdated
+/// versions of them.
 fn require_synced(head: Option<EndpointHead>) -> Result<(), L1Error> {
     match head.map(|head| (head.number, age_hours(head.timestamp))) {
         Some((head, age_hours)) if age_hours >= SYNCED_WITHIN_HOURS => Err(L1Error::StillSyncing { head, age_hours }),
-        // Without a head no endpoint is up: the first question says why.
+        // No head means that no endpoint is up. The first real request will report the reason.
         Some(_) | None => Ok(()),
     }
 }

@@ -1,4 +1,4 @@
-//! What a rollup of any release tells of a slot that is over.
+//! Queries about a past slot that work with a rollup of any release.
 
 use alloy::eips::BlockId;
 use alloy::primitives::{Address, U256};
@@ -11,10 +11,10 @@ use crate::outline::Outline;
 use crate::reader::L1Block;
 
 impl Outline {
-    /// The slot's proposer and committee; `None` and empty if there was no committee.
+    /// Returns the slot's proposer and committee. If the slot had no committee, the result is `None` and an empty list.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn turn(&self, slot: Slot) -> Result<(Option<Address>, Vec<Address>), L1Error> {
         let (rollup, ts) = (self.rollup().address, U256::from(self.schedule().slot_start(slot)));
         let turn = futures::try_join!(
@@ -25,10 +25,11 @@ impl Outline {
         Ok((Some(proposer).filter(|proposer| !proposer.is_zero()), committee))
     }
 
-    /// Whether the pending chain grew during a slot that was over at `head`. Takes a dozen requests and more.
+    /// Checks whether the pending chain grew during `slot`, which must have ended by the L1 block `head`. This takes a dozen
+    /// requests or more.
     ///
     /// # Errors
-    /// [`L1Error`], also where the endpoint has pruned the state of that time.
+    /// [`L1Error`] if L1 cannot be read, or if the endpoint has pruned its state from that time.
     pub async fn has_grown_in(&self, slot: Slot, head: &L1Block) -> Result<bool, L1Error> {
         let schedule = self.schedule();
         Ok(self.pending_before(schedule.slot_start(slot), head).await?
@@ -36,7 +37,7 @@ impl Outline {
     }
 
     async fn pending_before(&self, timestamp: u64, head: &L1Block) -> Result<U256, L1Error> {
-        // Blocks are at least a second apart.
+        // L1 blocks are at least one second apart, which gives a lower bound for the search.
         let low = head.number.saturating_sub(head.timestamp.saturating_sub(timestamp));
         let before = self.reader.first_block_from(timestamp, low, head.number).await?.saturating_sub(1);
         let tips =

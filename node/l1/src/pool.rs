@@ -1,9 +1,12 @@
-//! Several HTTP endpoints in order, as one transport.
+//! An alloy transport that fails over between several HTTP endpoints.
 //!
-//! alloy's own fallback layer asks several endpoints at once and takes the first packet, also when that is an error, and with one
-//! active endpoint it never moves on. Here a request goes to one endpoint at a time, in the configured order, those that are down
-//! or behind last; it moves on when an endpoint cannot be reached, times out, is overloaded or talks nonsense. A contract's refusal is an
-//! answer and ends the walk; any other JSON-RPC error (no such method, no such state) is told only if no other endpoint does better.
+//! A request goes to one endpoint at a time, in the configured order. Endpoints that are down or lagging come last. The pool
+//! tries the next endpoint if the current endpoint is unreachable, times out, is overloaded or sends an invalid response. A
+//! contract revert is a final response. Any other JSON-RPC error (such as an unknown method or missing state) is returned only if
+//! no other endpoint succeeds.
+//!
+//! Alloy's own fallback layer does not fit. It queries several endpoints at once and takes the first response even if that is an
+//! error, and with one active endpoint it never fails over.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,33 +24,33 @@ use crate::endpoint::{Endpoint, EndpointHead, EndpointStatus, lag};
 use crate::http::{HttpError, back_off, read_body, refusal, within};
 use crate::redaction::clean;
 
-/// Largest JSON-RPC answer that is read.
+/// The maximum size of a JSON-RPC response, in bytes.
 const ANSWER_LIMIT: usize = 64 << 20;
-/// JSON-RPC code of a contract's refusal.
+/// The JSON-RPC error code for a contract revert.
 const REVERTED: i64 = 3;
-/// Rank of an endpoint that serves another chain.
+/// The sort rank of an endpoint that serves another chain, which puts it after all other endpoints.
 const FOREIGN: u8 = 3;
-/// "Limit exceeded" (EIP-1474): mostly that of requests.
+/// The JSON-RPC error code for "limit exceeded" (EIP-1474). It usually means a rate limit.
 const LIMIT_EXCEEDED: i64 = -32005;
-/// What is always tried, also at an endpoint that rests: it decides a slot.
+/// The method that sends a transaction. It is tried even on an endpoint that has requested a pause, because a slot depends on it.
 const SEND: &str = "eth_sendRawTransaction";
-/// The methods for which Infura and Besu mean another limit: of blocks, of results, of gas.
+/// The methods for which Infura and Besu use "limit exceeded" to mean a limit on blocks, results or gas instead of a rate limit.
 const WITH_OWN_LIMITS: [&str; 2] = ["eth_getLogs", SEND];
 
 /// One endpoint's failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointFailure {
-    /// Scheme, host and port.
+    /// The endpoint's scheme, host and port.
     pub url_redacted: String,
-    /// What happened.
+    /// A description of the failure.
     pub reason: String,
 }
 
-/// Every endpoint failed.
+/// An error for a request that failed on every endpoint.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("no L1 endpoint answered: {}", list(.failures))]
 pub struct PoolExhausted {
-    /// In the order in which they were asked.
+    /// The failures, in the order in which the endpoints were tried.
     pub failures: Vec<EndpointFailure>,
 }
 
@@ -57,13 +60,13 @@ fn list(failures: &[EndpointFailure]) -> String {
 }
 
 impl PoolExhausted {
-    /// Takes the error back out of alloy's wrapping.
+    /// Extracts a `PoolExhausted` from the alloy transport error that wraps it.
     pub(crate) fn of(kind: &TransportErrorKind) -> Option<Self> {
         kind.as_custom().and_then(|error| error.downcast_ref::<Self>()).cloned()
     }
 }
 
-/// The endpoints. Cheap to clone; all clones share what is known of their health.
+/// The L1 endpoints, used as one transport with failover. The pool is cheap to clone, and all clones share the endpoints' health.
 #[derive(Clone, Debug)]
 pub struct Pool {
     inner: Arc<Inner>,
@@ -74,21 +77,22 @@ struct Inner {
     endpoints: Vec<Arc<Endpoint>>,
     client: reqwest::Client,
     request_timeout: Duration,
-    /// The chain that every endpoint must serve, if that is known.
+    /// The id of the chain that every endpoint must serve, if it is known.
     chain_id: Option<u64>,
-    /// The rollup's slot in seconds, for the judgement of lag; 0 until the rollup is known.
+    /// The rollup's slot length in seconds, used to decide whether an endpoint lags. It is 0 until the rollup is known.
     slot_duration: AtomicU64,
 }
 
 impl Pool {
-    /// A pool over `urls`, in order of preference; each may take `request_timeout` for a request, and is asked for nothing else if it
-    /// serves another chain than `chain_id`.
+    /// Creates a pool of the endpoints `urls`, in order of preference. Each request to an endpoint times out after
+    /// `request_timeout`. An endpoint that turns out to serve a chain other than `chain_id` is not used.
     pub fn new(urls: Vec<Url>, client: reqwest::Client, request_timeout: Duration, chain_id: Option<u64>) -> Self {
         let endpoints = urls.into_iter().map(|url| Arc::new(Endpoint::new(url))).collect();
         Self { inner: Arc::new(Inner { endpoints, client, request_timeout, chain_id, slot_duration: AtomicU64::new(0) }) }
     }
 
-    /// A pool of one of the endpoints: nothing else answers in its place. What is known of its health is shared.
+    /// Returns a pool that contains only `endpoint`, and therefore never fails over. The endpoint's health is shared with this
+    /// pool.
     pub(crate) fn only(&self, endpoint: &Arc<Endpoint>) -> Self {
         let Inner { client, request_timeout, chain_id, .. } = self.inner.as_ref();
         let (client, slot_duration) = (client.clone(), AtomicU64::new(0));
@@ -97,7 +101,7 @@ impl Pool {
         Self { inner: Arc::new(inner) }
     }
 
-    /// Status of each endpoint, in the configured order.
+    /// Returns the status of each endpoint, in the configured order.
     pub fn status(&self) -> Vec<EndpointStatus> {
         let best = self.best_head();
         let slot_duration = self.slot_duration();
@@ -120,7 +124,7 @@ impl Pool {
         Some(self.inner.slot_duration.load(Ordering::Relaxed)).filter(|seconds| *seconds > 0)
     }
 
-    /// The best head among endpoints that are up.
+    /// Returns the highest head among the endpoints that are up.
     pub(crate) fn best_head(&self) -> Option<EndpointHead> {
         let heads = self.endpoints().iter().filter_map(|endpoint| {
             let health = endpoint.health.lock();
@@ -129,9 +133,9 @@ impl Pool {
         heads.max_by_key(|head| head.number)
     }
 
-    /// Endpoints in the order in which to ask them: those in step, those behind, those that are down. None of these is left out: when
-    /// all are down, an attempt is better than an error. One of another chain is asked only where there is no other: its answers tell what is
-    /// wrong.
+    /// Returns the endpoints in the order in which to try them: healthy, then lagging, then down. Endpoints that are down are
+    /// included, because trying them is better than failing outright. Endpoints of another chain are included only if there are
+    /// no others, so that their responses reveal the misconfiguration.
     pub(crate) fn order(&self) -> Vec<&Arc<Endpoint>> {
         let best = self.best_head();
         let slot_duration = self.slot_duration();
@@ -152,7 +156,7 @@ impl Pool {
         ordered.into_iter().map(|(_, endpoint)| endpoint).collect()
     }
 
-    /// How many of them are up and not behind.
+    /// Returns the number of endpoints that are up and not lagging.
     pub(crate) fn in_step(&self) -> usize {
         self.status().iter().filter(|status| status.healthy).count()
     }
@@ -160,7 +164,7 @@ impl Pool {
     async fn walk(self, packet: RequestPacket) -> Result<ResponsePacket, TransportError> {
         let (mut failures, mut error) = (Vec::new(), None);
         for endpoint in self.order() {
-            // Who is down is not waited for where there is an answer.
+            // Do not wait for an endpoint that is down if another endpoint has already returned a JSON-RPC error.
             if error.is_some() && endpoint.health.lock().is_down() {
                 break;
             }
@@ -177,7 +181,7 @@ impl Pool {
         error.ok_or_else(|| TransportErrorKind::custom(PoolExhausted { failures }))
     }
 
-    /// Asks one endpoint and notes its health.
+    /// Sends a request to one endpoint and updates the endpoint's health.
     pub(crate) async fn ask(&self, endpoint: &Endpoint, packet: &RequestPacket) -> Result<ResponsePacket, HttpError> {
         let resting = endpoint.health.lock().resting(Instant::now());
         if let Some(said) = resting.filter(|_| packet.method_names().all(|method| method != SEND)) {
@@ -193,7 +197,7 @@ impl Pool {
             Err(error) => {
                 metrics::counter!("ollin_l1_endpoint_failures_total", "endpoint" => endpoint.redacted.clone()).increment(1);
                 if endpoint.health.lock().failed(error.to_string(), Instant::now()) {
-                    tracing::warn!(endpoint = %endpoint.redacted, %error, "L1 endpoint is passed over");
+                    tracing::warn!(endpoint = %endpoint.redacted, %error, "L1 endpoint failed and is tried last until it recovers");
                 }
                 if let HttpError::Status { rest: Some(rest), .. } | HttpError::RateLimited { rest: Some(rest), .. } = error {
                     endpoint.health.lock().rest(*rest, Instant::now());
@@ -211,7 +215,7 @@ impl Pool {
             return Err(refusal(response, &endpoint.url, &packet.headers()).await);
         }
         let body = read_body(response, ANSWER_LIMIT).await?;
-        // A JSON-RPC error may come under HTTP 400: what counts is that the body is a JSON-RPC answer.
+        // A JSON-RPC error may arrive with HTTP status 400, so parse the body whatever the status is.
         let mut answer: ResponsePacket =
             serde_json::from_slice(&body).map_err(|_| HttpError::NoJsonRpc { status: status.as_u16() })?;
         if let ResponsePacket::Single(Response { payload: ResponsePayload::Failure(error), .. }) = &mut answer {
@@ -226,12 +230,14 @@ impl Pool {
     }
 }
 
-/// Whether no other endpoint would answer anything else: a result, or a contract's refusal.
+/// Checks whether a response is final, so that no other endpoint needs to be tried. A result and a contract revert are both
+/// final.
 fn is_final(answer: &ResponsePacket) -> bool {
     answer.as_error().is_none_or(|error| error.code == REVERTED || error.as_revert_data().is_some())
 }
 
-/// Statuses that speak about the endpoint or our account there, not about the request.
+/// Checks whether an HTTP status indicates a problem with the endpoint or with our account there, as opposed to a problem with
+/// the request.
 fn is_endpoint_failure(status: StatusCode) -> bool {
     let ours = [
         StatusCode::UNAUTHORIZED,

@@ -1,4 +1,4 @@
-//! The task that looks at every endpoint's head, so that a dead one returns and a lagging one is noticed.
+//! The background task that polls every endpoint's head. It detects endpoints that have recovered and endpoints that lag.
 
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ use tokio::time::{Instant, MissedTickBehavior};
 use crate::endpoint::{Endpoint, EndpointHead, Served};
 use crate::pool::Pool;
 
-/// Owns the probing task; dropping it ends the task.
+/// The owner of the probing task. Dropping it stops the task.
 #[derive(Debug)]
 pub(crate) struct Prober(JoinHandle<()>);
 
 impl Prober {
-    /// Probes every `interval`: each endpoint that is up, and each that is down when its back-off is over.
+    /// Starts probing the endpoints every `interval`. An endpoint that is down is probed only once its backoff has ended.
     pub(crate) fn start(pool: Pool, interval: Duration) -> Self {
         Self(tokio::spawn(async move {
             let mut tick = tokio::time::interval(interval);
@@ -36,7 +36,7 @@ impl Drop for Prober {
     }
 }
 
-/// Probes all endpoints that are due, at the same time.
+/// Probes all endpoints that are not in backoff, concurrently.
 pub(crate) async fn probe_due(pool: &Pool) {
     let now = Instant::now();
     let due = pool.endpoints().iter().filter(|endpoint| endpoint.health.lock().is_due(now));
@@ -51,7 +51,7 @@ async fn probe(pool: &Pool, endpoint: &Endpoint) {
             let Some(found) = result::<U64>(&answer).map(|found| found.to::<u64>()) else { return };
             endpoint.health.lock().serves(Served::of(found, expected));
             if found != expected {
-                tracing::error!(endpoint = %endpoint.redacted, found, expected, "this L1 endpoint serves another chain and is not asked");
+                tracing::error!(endpoint = %endpoint.redacted, found, expected, "this L1 endpoint serves another chain and is not used");
             }
         }
         if endpoint.health.lock().is_foreign() {
@@ -65,7 +65,7 @@ async fn probe(pool: &Pool, endpoint: &Endpoint) {
     match head_of(&answer) {
         Some(head) => endpoint.health.lock().observed(head),
         None => {
-            endpoint.health.lock().failed("no head in its answer".to_owned(), Instant::now());
+            endpoint.health.lock().failed("its response has no latest block".to_owned(), Instant::now());
         }
     }
 }
@@ -84,7 +84,7 @@ fn result<T: DeserializeOwned>(answer: &ResponsePacket) -> Option<T> {
     serde_json::from_str(body.get()).ok()
 }
 
-/// The two fields of a block that matter here.
+/// The two fields of an L1 block that a probe reads.
 #[derive(Deserialize)]
 struct Head {
     number: U64,

@@ -1,4 +1,4 @@
-//! Blocks and calls of contracts, through the pool.
+//! Reads L1 blocks and calls contracts through the endpoint pool.
 
 use alloy::eips::{BlockId, BlockNumberOrTag};
 use alloy::network::{Ethereum, TransactionBuilder};
@@ -14,18 +14,18 @@ use ollin_protocol::units::L1BlockNumber;
 use crate::error::L1Error;
 use crate::pool::Pool;
 
-/// A block of L1, by number and hash.
+/// The number, hash and timestamp of an L1 block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct L1Block {
-    /// Height.
+    /// The block number.
     pub number: L1BlockNumber,
-    /// Hash.
+    /// The block hash.
     pub hash: B256,
-    /// Seconds since the Unix epoch.
+    /// The block's timestamp, in Unix seconds.
     pub timestamp: u64,
 }
 
-/// Reads contracts through the pool.
+/// A client that reads blocks and calls contracts through the endpoint pool.
 #[derive(Clone, Debug)]
 pub(crate) struct Reader {
     pub(crate) pool: Pool,
@@ -60,7 +60,8 @@ impl Reader {
         }))
     }
 
-    /// The first block from `low` on whose time is at least `timestamp`; `high` if there is none before it.
+    /// Returns the first block in `low..=high` whose timestamp is at least `timestamp`, or `high` if there is none. It uses
+    /// binary search.
     pub(crate) async fn first_block_from(
         &self,
         timestamp: u64,
@@ -100,17 +101,17 @@ pub(crate) fn decode_returned<C: SolCall>(name: &'static str, returned: &[u8]) -
         .map_err(|error| L1Error::Malformed { call: name, reason: format!("{} bytes returned: {error}", returned.len()) })
 }
 
-/// Names the call in a transport's error.
+/// Converts a transport result into a result with `L1Error`, naming `call` in the error.
 pub(crate) fn answer<T>(call: &'static str, result: TransportResult<T>) -> Result<T, L1Error> {
     result.map_err(|error| L1Error::from_transport(call, error))
 }
 
-/// A word that must fit a `u64`.
+/// Converts a value returned by `call` to `u64`, and fails if it does not fit.
 pub(crate) fn small(call: &'static str, value: U256) -> Result<u64, L1Error> {
     u64::try_from(value).map_err(|_| L1Error::Malformed { call, reason: format!("{value} does not fit 64 bits") })
 }
 
-/// A word that must be a field element.
+/// Converts a word returned by `call` to a field element, and fails if it is out of range.
 pub(crate) fn field(call: &'static str, word: B256) -> Result<Fr, L1Error> {
-    Fr::from_be_bytes(&word.0).map_err(|_| L1Error::Malformed { call, reason: format!("{word} is no field element") })
+    Fr::from_be_bytes(&word.0).map_err(|_| L1Error::Malformed { call, reason: format!("{word} is not a field element") })
 }

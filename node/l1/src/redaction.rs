@@ -1,14 +1,16 @@
-//! URLs, and what their servers say, as they may be shown.
+//! Removes API keys from URLs and from server messages, so that they can be logged and shown.
 
 use std::cmp::Reverse;
 
 use url::{Url, form_urlencoded};
 
-/// Shorter parts of a path or a query are words such as `v3` and `eth`, which a refusal needs to be understood.
+/// The minimum length in bytes of a URL path segment or query value that is treated as a secret. Shorter parts are words such as
+/// `v3` and `eth`, and removing them would make error messages unreadable.
 const SECRET_BYTES_MIN: usize = 6;
 const SHOWN_CHARACTERS_MAX: usize = 400;
 
-/// Scheme, host and port of a URL. Providers put keys in the user part, the path and the query.
+/// Returns only the scheme, host and port of a URL. The rest is hidden because providers put API keys in the user part, the path
+/// and the query.
 pub(crate) fn redact(url: &Url) -> String {
     let host = url.host_str().unwrap_or("?");
     let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
@@ -16,7 +18,8 @@ pub(crate) fn redact(url: &Url) -> String {
     format!("{}://{host}{port}{rest}", url.scheme())
 }
 
-/// A server's text in one line, without any part of its URL that may be a key, nor the `others` that it was sent.
+/// Returns a server's message as one line that is safe to show. It removes every part of `url` that may be a key, and the secrets
+/// in `others`, such as header values.
 pub(crate) fn clean<'a>(text: &str, url: &'a Url, others: impl IntoIterator<Item = &'a str>) -> String {
     let query = url.query().unwrap_or_default().split('&').map(|pair| pair.split_once('=').map_or(pair, |(_, value)| value));
     let parts = url.path().split('/').chain(query).chain([url.username()]).filter(|part| part.len() >= SECRET_BYTES_MIN);

@@ -1,4 +1,4 @@
-//! Which rollup is meant.
+//! Finds the rollup to use, from the registry contract, the settings and the rollup that the cluster is bound to.
 //!
 //! Source: npm @aztec/ethereum 4.1.2, `src/contracts/registry.ts`.
 
@@ -9,16 +9,17 @@ use crate::contract::{IRegistry, IRollup};
 use crate::error::L1Error;
 use crate::reader::Reader;
 
-/// One rollup on one chain.
+/// The identity of a rollup, made of its L1 chain and its address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RollupId {
-    /// Chain id of L1.
+    /// The chain id of L1.
     pub chain_id: u64,
-    /// The rollup contract.
+    /// The address of the rollup contract.
     pub address: Address,
 }
 
-/// The `bound` rollup, if it is the `named` one or the registry lists it; without one, the `named` one, or else that of `config`.
+/// Selects the rollup. If the cluster is `bound` to a rollup, that rollup must be the `named` rollup or be listed in the
+/// registry. Otherwise the `named` rollup is used if given, or else the rollup that `config` selects in the registry.
 pub(crate) async fn find(
     reader: &Reader,
     config: &L1Config,
@@ -44,7 +45,8 @@ pub(crate) async fn find(
     Ok(RollupId { chain_id, address })
 }
 
-/// A registry keeps every rollup that it ever had, under that rollup's version.
+/// Checks whether the registry lists `rollup`. A registry keeps every rollup that was ever registered, keyed by the rollup's
+/// version.
 async fn lists(reader: &Reader, config: &L1Config, rollup: RollupId) -> Result<bool, L1Error> {
     let listed = async {
         reader.require_code("the cluster's rollup", rollup.address, rollup.chain_id).await?;
@@ -66,7 +68,8 @@ async fn canonical(reader: &Reader, registry: Address) -> Result<Address, L1Erro
     answer.map_err(|error| not_a_registry(registry, error))
 }
 
-/// A number is a version first and, if the registry knows no such version, an index.
+/// Looks a rollup up in the registry by version. If there is no such version, the number is used as an index into the registry's
+/// list of versions.
 async fn by_version_or_index(reader: &Reader, registry: Address, version: u64) -> Result<Address, L1Error> {
     let number = U256::from(version);
     match reader.call("Registry.getRollup", registry, IRegistry::getRollupCall { version: number }).await {
@@ -82,7 +85,8 @@ async fn by_version_or_index(reader: &Reader, registry: Address, version: u64) -
     reader.call("Registry.getRollup", registry, IRegistry::getRollupCall { version }).await.map_err(no_such_rollup)
 }
 
-/// A contract that refuses the registry's first question, or answers with something else, is no registry.
+/// Converts a revert or a malformed response from the first registry call into `L1Error::NotARegistry`. Other errors are returned
+/// unchanged.
 fn not_a_registry(registry: Address, error: L1Error) -> L1Error {
     match error {
         L1Error::Reverted { .. } | L1Error::Malformed { .. } => {

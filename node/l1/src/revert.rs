@@ -1,7 +1,7 @@
-//! Refusals of the contracts: custom errors by selector.
+//! Decodes contract reverts into custom errors by their selector.
 //!
-//! The rollup delegates to external libraries, so its own ABI lacks most errors it returns. The selectors are computed from the
-//! signatures below, not taken from the comments in the Solidity sources, which are in part stale.
+//! The rollup delegates to external libraries, so its own ABI lacks most of the errors that it returns. The selectors are
+//! computed from the signatures below, because the selectors in the comments of the Solidity sources are partly out of date.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,7 +10,8 @@ use std::sync::OnceLock;
 use alloy::dyn_abi::{DynSolValue, JsonAbiExt};
 use alloy::json_abi::Error as AbiError;
 
-/// Errors that a proposer or a staker can meet. Those without parameter names have none in the source.
+/// The signatures of the errors that a proposer or a staker can encounter. Parameters without a name have no name in the Solidity
+/// source either.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `l1-contracts/src/core/libraries/Errors.sol` and the libraries that `propose` reaches;
 /// OpenZeppelin 5 for `ECDSA*`, `ERC20*`, `Ownable*` and `SafeCast*`; the last two are Solidity's own.
@@ -175,31 +176,31 @@ const SIGNATURES: &[&str] = &[
     "Panic(uint256 code)",
 ];
 
-/// Longest argument that is shown: a refusal may come from any contract.
+/// The maximum number of characters shown for one argument. The limit is needed because a revert may come from any contract.
 const SHOWN_CHARACTERS: usize = 200;
-/// Longest refusal that is decoded.
+/// The maximum size in bytes of revert data that is decoded.
 const DECODED_BYTES: usize = 16 << 10;
 
 /// One argument of a custom error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RevertArgument {
-    /// Its name; empty where the source has none.
+    /// The argument's name, or an empty string if the Solidity source does not name it.
     pub name: String,
-    /// Its value as text: numbers in decimal, bytes in hex.
+    /// The argument's value as text, with numbers in decimal and bytes in hex.
     pub value: String,
 }
 
-/// A contract's refusal.
+/// The decoded reason for a contract's revert.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Revert {
-    /// Name of the error, or its selector if the table does not know it; empty if the contract gave no reason.
+    /// The name of the error, or its selector if the error is unknown. It is empty if the contract gave no reason.
     pub name: String,
-    /// Its arguments; empty if the table does not know it.
+    /// The error's arguments. The list is empty if the error is unknown.
     pub arguments: Vec<RevertArgument>,
 }
 
 impl Revert {
-    /// Decodes the data of a revert. Never fails: what is unknown or malformed is shown by its selector.
+    /// Decodes the data of a revert. This never fails, as an unknown or malformed error is represented by its selector.
     pub fn decode(data: &[u8]) -> Self {
         let Some((selector, arguments)) = data.split_first_chunk::<4>() else {
             return Self { name: String::new(), arguments: Vec::new() };
@@ -219,7 +220,7 @@ impl Revert {
         Self { name: error.name.clone(), arguments }
     }
 
-    /// Whether the contract refused with this error.
+    /// Checks whether the contract reverted with the error called `name`.
     pub fn is(&self, name: &str) -> bool {
         self.name == name
     }

@@ -1,4 +1,5 @@
-//! What an archiver reads of the rollup and its inbox, pinned to one L1 block.
+//! The reads that the archiver makes of the rollup and its inbox. State is read at a given L1 block hash, so that the results are
+//! consistent.
 
 use alloy::eips::{BlockId, BlockNumberOrTag};
 use alloy::primitives::{Address, B256, Bytes, FixedBytes, U256};
@@ -14,86 +15,87 @@ use crate::error::L1Error;
 use crate::logs::{Scrutiny, Shown};
 use crate::reader::{L1Block, answer, field, small};
 
-/// The rollup's tips, and its view of one of our checkpoints.
+/// The rollup's tips, and its archive root for one queried checkpoint.
 ///
-/// A proposer chooses the archive root, and the rollup does not check it. It need not be a field element, nor differ from other roots.
+/// The archive roots are raw words. A proposer chooses the root and the rollup does not check it, so a root may not be a field
+/// element and may equal another root.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RollupStatus {
-    /// Last proven checkpoint.
+    /// The last proven checkpoint.
     pub proven: CheckpointNumber,
-    /// Archive root after it.
+    /// The archive root after the last proven checkpoint.
     pub proven_archive: B256,
-    /// Last checkpoint of the pending chain, whether or not a prune is due.
+    /// The last checkpoint of the pending chain, even if a prune is due.
     pub pending: CheckpointNumber,
-    /// Archive root after it.
+    /// The archive root after the last pending checkpoint.
     pub pending_archive: B256,
-    /// Archive root after the checkpoint that was asked about; zero above the pending tip.
+    /// The archive root after the queried checkpoint, or zero if that checkpoint is above the pending tip.
     pub archive_of_asked: B256,
 }
 
-/// A checkpoint was proposed.
+/// The rollup's event for a newly proposed checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointProposed {
-    /// Its number. Numbers are reused after a prune or an invalidation.
+    /// The checkpoint's number. Numbers are reused after a prune or an invalidation.
     pub checkpoint: CheckpointNumber,
-    /// Archive root after it, which is any word that the proposer chose.
+    /// The archive root after the checkpoint. It can be any 32 bytes that the proposer chose.
     pub archive: B256,
-    /// Versioned hashes of its blobs, in order.
+    /// The versioned hashes of the checkpoint's blobs, in order.
     pub versioned_blob_hashes: Vec<B256>,
-    /// keccak256 of the attested payload, without the EIP-191 prefix.
+    /// The keccak256 hash of the attested payload, without the EIP-191 prefix.
     pub payload_digest: B256,
-    /// keccak256 of the packed attestations.
+    /// The keccak256 hash of the packed attestations.
     pub attestations_hash: B256,
-    /// The L1 block.
+    /// The L1 block that contains the event.
     pub l1_block: L1BlockNumber,
-    /// Its hash.
+    /// The hash of `l1_block`.
     pub l1_block_hash: B256,
-    /// The transaction.
+    /// The hash of the L1 transaction that emitted the event.
     pub transaction: B256,
 }
 
-/// An L1-to-L2 message entered the inbox.
+/// The inbox's event for a new L1-to-L2 message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageSent {
-    /// The checkpoint that will take it.
+    /// The checkpoint that will include the message.
     pub checkpoint: CheckpointNumber,
-    /// Its place over all checkpoints: (checkpoint - 1) * 1024 + position.
+    /// The message's leaf index across all checkpoints, which is (checkpoint - 1) * 1024 + position.
     pub index: u64,
-    /// Its hash: the leaf.
+    /// The message's hash, which is its leaf in the message tree.
     pub leaf: Fr,
-    /// Running hash over all messages up to this one.
+    /// The rolling hash of all messages up to and including this message.
     pub rolling_hash: FixedBytes<16>,
-    /// The L1 block.
+    /// The L1 block that contains the event.
     pub l1_block: L1BlockNumber,
-    /// Its hash.
+    /// The hash of `l1_block`.
     pub l1_block_hash: B256,
 }
 
-/// The inbox as a whole.
+/// The state of the inbox contract.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InboxState {
-    /// Running hash over all messages.
+    /// The rolling hash of all messages.
     pub rolling_hash: FixedBytes<16>,
-    /// How many messages there are.
+    /// The total number of messages.
     pub total: u64,
-    /// The checkpoint whose tree is being filled: every tree below it is sealed.
+    /// The checkpoint whose message tree is currently being filled. The trees of all earlier checkpoints accept no more messages.
     pub in_progress: CheckpointNumber,
 }
 
-/// A transaction as far as its call matters.
+/// The target and the calldata of an L1 transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct L1Transaction {
-    /// Whom it calls; `None` creates a contract.
+    /// The called address, or `None` for a contract creation.
     pub to: Option<Address>,
-    /// Call data.
+    /// The transaction's calldata.
     pub input: Bytes,
 }
 
 impl CheckpointProposed {
-    /// Reads the event from a log.
+    /// Decodes the event from a log.
     ///
     /// # Errors
-    /// [`L1Error::Malformed`] if the log is another event, is not in a block yet, or holds what no rollup emits.
+    /// [`L1Error::Malformed`] if the log is another event, is not in a block yet, or has values that no rollup emits.
     pub(crate) fn read(log: &Log) -> Result<Self, L1Error> {
         const CALL: &str = "CheckpointProposed";
         let event = decode::<IRollup::CheckpointProposed>(CALL, log)?;
@@ -127,7 +129,7 @@ impl MessageSent {
     }
 }
 
-/// Where a log stands.
+/// The L1 block and transaction that contain a log.
 pub(crate) struct Place {
     pub(crate) block: L1BlockNumber,
     block_hash: B256,
@@ -140,7 +142,7 @@ impl Place {
             (Some(block), Some(block_hash), Some(transaction)) if !log.removed => {
                 Ok(Self { block: L1BlockNumber::new(block), block_hash, transaction })
             }
-            _ => Err(L1Error::Malformed { call, reason: "a log that is in no block".to_owned() }),
+            _ => Err(L1Error::Malformed { call, reason: "a log is pending or was removed by a reorg".to_owned() }),
         }
     }
 }
@@ -154,18 +156,18 @@ fn at(block: B256) -> BlockId {
 }
 
 impl L1 {
-    /// A block by number, or `None` if L1 has not come that far.
+    /// Fetches the L1 block with this number, or returns `None` if L1 has not reached it yet.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn block_at(&self, number: L1BlockNumber) -> Result<Option<L1Block>, L1Error> {
         self.l1_block(BlockNumberOrTag::Number(number.get()).into()).await
     }
 
-    /// The first block up to `head` whose time is at least `timestamp`; `head` if there is none before it.
+    /// Returns the first L1 block up to `head` whose timestamp is at least `timestamp`, or `head` if there is none.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn first_block_from(&self, timestamp: u64, head: L1BlockNumber) -> Result<L1BlockNumber, L1Error> {
         self.inner.reader.first_block_from(timestamp, self.constants().l1_start_block, head).await
     }
@@ -174,10 +176,10 @@ impl L1 {
         self.inner.reader.block(id).await
     }
 
-    /// The rollup's tips at the L1 block of that hash, and its archive root after checkpoint `asked`.
+    /// Returns the rollup's tips and its archive root after checkpoint `asked`, as of the L1 block with hash `block`.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn rollup_status(&self, block: B256, asked: CheckpointNumber) -> Result<RollupStatus, L1Error> {
         const CALL: &str = "Rollup.status";
         let call = IRollup::statusCall { myCheckpoint: U256::from(asked.get()) };
@@ -191,29 +193,30 @@ impl L1 {
         })
     }
 
-    /// Archive root after a checkpoint, at the L1 block of that hash; zero above the pending tip.
+    /// Returns the archive root after a checkpoint, as of the L1 block with hash `block`. The root is zero for a checkpoint above
+    /// the pending tip.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn archive_at(&self, block: B256, checkpoint: CheckpointNumber) -> Result<B256, L1Error> {
         const CALL: &str = "Rollup.archiveAt";
         let call = IRollup::archiveAtCall { checkpointNumber: U256::from(checkpoint.get()) };
         self.inner.reader.call_at(CALL, self.contracts().rollup, call, at(block)).await
     }
 
-    /// Whether the rollup would prune its unproven checkpoints at `timestamp`, as of the L1 block of that hash.
+    /// Checks whether the rollup would prune its unproven checkpoints at `timestamp`, as of the L1 block with hash `block`.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn can_prune_at(&self, block: B256, timestamp: u64) -> Result<bool, L1Error> {
         let call = IRollup::canPruneAtTimeCall { ts: U256::from(timestamp) };
         self.inner.reader.call_at("Rollup.canPruneAtTime", self.contracts().rollup, call, at(block)).await
     }
 
-    /// The last checkpoint that was proven in the newest finalized L1 block.
+    /// Returns the last proven checkpoint as of the newest finalized L1 block.
     ///
     /// # Errors
-    /// [`L1Error`]. An endpoint that keeps little history may not answer at all.
+    /// [`L1Error`] if L1 cannot be read. An endpoint that keeps little history may not have the state of that block.
     pub async fn proven_at_finalized(&self) -> Result<CheckpointNumber, L1Error> {
         const CALL: &str = "Rollup.getProvenCheckpointNumber";
         let call = IRollup::getProvenCheckpointNumberCall {};
@@ -221,10 +224,10 @@ impl L1 {
         Ok(CheckpointNumber::new(small(CALL, proven)?))
     }
 
-    /// The inbox at the L1 block of that hash.
+    /// Returns the state of the inbox as of the L1 block with hash `block`.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn inbox_state(&self, block: B256) -> Result<InboxState, L1Error> {
         let call = IInbox::getStateCall {};
         let state = self.inner.reader.call_at("Inbox.getState", self.contracts().inbox, call, at(block)).await?;
@@ -235,10 +238,11 @@ impl L1 {
         })
     }
 
-    /// Whether the escape hatch is open in `epoch`: its checkpoints carry no attestations. None, or a refusal: closed.
+    /// Checks whether the escape hatch is open in `epoch`, in which case the epoch's checkpoints carry no attestations. The hatch
+    /// counts as closed if the rollup has no hatch or a call reverts.
     ///
     /// # Errors
-    /// [`L1Error`], but for refusals of the contracts.
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn escape_hatch_open(&self, block: B256, epoch: Epoch) -> Result<bool, L1Error> {
         let epoch = U256::from(epoch.get());
         let reader = &self.inner.reader;
@@ -256,10 +260,10 @@ impl L1 {
         }
     }
 
-    /// Checkpoints proposed in L1 blocks `from..=to`, in the order of L1.
+    /// Returns the checkpoints proposed in L1 blocks `from..=to`, in log order.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn checkpoints_proposed(
         &self,
         from: L1BlockNumber,
@@ -270,10 +274,10 @@ impl L1 {
         self.logs(filter, from, to, scrutiny).await?.read(CheckpointProposed::read)
     }
 
-    /// Messages that entered the inbox in L1 blocks `from..=to`, in the order of L1.
+    /// Returns the messages that entered the inbox in L1 blocks `from..=to`, in log order.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn messages_sent(
         &self,
         from: L1BlockNumber,
@@ -284,31 +288,35 @@ impl L1 {
         self.logs(filter, from, to, scrutiny).await?.read(MessageSent::read)
     }
 
-    /// The transaction of a log that was shown in L1 block `block`.
+    /// Fetches the transaction `hash`, which emitted a log in the L1 block `block`.
     ///
     /// # Errors
-    /// [`L1Error`], also where nothing is shown for it: the endpoint lags behind the one that gave the log, or a reorg took it. Whoever passed
-    /// over it might never see it again; asked once more, L1 shows both or neither.
+    /// [`L1Error`] if L1 cannot be read, or if the transaction is not found. In the second case, the endpoint lags behind the
+    /// endpoint that returned the log, or a reorg removed the transaction. This is an error because a caller that skipped the
+    /// transaction might never see it again. On a retry, L1 returns either both the log and the transaction, or neither.
     pub async fn logged_transaction(&self, block: L1BlockNumber, hash: B256) -> Result<L1Transaction, L1Error> {
         Ok(self.logged_with_payer(block, hash).await?.0)
     }
 
-    /// The same, and who paid for it.
+    /// Fetches a transaction like [`Self::logged_transaction`], and also returns the account that sent and paid for it.
     ///
     /// # Errors
-    /// As [`Self::logged_transaction`].
+    /// The same as for [`Self::logged_transaction`].
     pub async fn logged_with_payer(&self, block: L1BlockNumber, hash: B256) -> Result<(L1Transaction, Address), L1Error> {
         const CALL: &str = "eth_getTransactionByHash";
         let found = match answer(CALL, self.provider().get_transaction_by_hash(hash).await) {
             Ok(None) | Err(L1Error::Rpc { .. }) => self.unindexed_transaction(block, hash).await,
             found => found?,
         };
-        let found =
-            found.ok_or_else(|| L1Error::Malformed { call: CALL, reason: format!("nothing for {hash}, whose log was shown") })?;
+        let found = found.ok_or_else(|| L1Error::Malformed {
+            call: CALL,
+            reason: format!("transaction {hash} has a log but was not found"),
+        })?;
         Ok((L1Transaction { to: TransactionTrait::to(&found), input: found.input().clone() }, found.inner.signer()))
     }
 
-    /// By its place in its block: Geth forgets hashes after 326 days, and a minimal Reth keeps none.
+    /// Fetches a transaction by its index in its block, for endpoints that cannot look it up by hash. Geth drops its hash index
+    /// after 326 days, and a minimal Reth keeps no such index.
     async fn unindexed_transaction(&self, block: L1BlockNumber, hash: B256) -> Option<Transaction> {
         let in_block = async |one: Self| {
             let block = one.block(BlockId::number(block.get())).await.ok()??;

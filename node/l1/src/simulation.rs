@@ -1,7 +1,7 @@
-//! A bundle tried out before it is sent.
+//! Simulates a bundle before it is sent to L1.
 //!
-//! Simulations carry no blobs, so the rollup's own switch for the blob check is overridden. The bundle allows its calls to fail:
-//! whether `propose` would succeed is read from the results inside it, never from the outer call.
+//! Simulations carry no blobs, so the rollup's blob check is turned off with a state override. The bundle allows its inner calls
+//! to fail. The outcome of `propose` is therefore read from the inner results, never from the outer call.
 
 use alloy::eips::BlockNumberOrTag;
 use alloy::network::TransactionBuilder;
@@ -22,52 +22,50 @@ use crate::error::L1Error;
 use crate::reader::answer;
 use crate::revert::Revert;
 
-/// Most gas of one transaction (EIP-7825).
+/// The maximum gas of one transaction (EIP-7825).
 pub const TRANSACTION_GAS_LIMIT: u64 = 16_777_216;
-/// Storage slot of the rollup with its switch `checkBlob`.
+/// The rollup's storage slot that holds its `checkBlob` flag.
 const CHECK_BLOB_SLOT: u8 = 4;
-/// Codes of an endpoint that lacks a method: JSON-RPC's own and EIP-1474's.
+/// The error codes for an unsupported method, from the JSON-RPC specification and from EIP-1474.
 const METHOD_MISSING_CODES: [i64; 2] = [-32601, -32004];
 
-/// How a bundle was tried out.
+/// The RPC method with which a bundle was simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SimulationMethod {
-    /// `eth_simulateV1`: gas was measured.
+    /// The simulation used `eth_simulateV1`, which measures gas.
     Simulate,
-    /// `eth_call`, since the endpoint lacks `eth_simulateV1`: gas is the most that a transaction may use.
+    /// The simulation used `eth_call` because the endpoint lacks `eth_simulateV1`. Gas is not measured, so the maximum for a
+    /// transaction is reported.
     Call,
 }
 
-/// `propose` would succeed.
+/// The result of a simulation in which `propose` succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SimulatedPropose {
-    /// Gas of the whole bundle, before refunds, without the evaluation of blobs.
+    /// The gas used by the whole bundle before refunds, excluding the blob check.
     pub gas: u64,
-    /// Where that number comes from.
+    /// The simulation method, which determines whether `gas` was measured.
     pub method: SimulationMethod,
 }
 
-/// Why a bundle should not be sent now.
+/// An error from simulating a bundle. The bundle should not be sent now.
 #[derive(Debug, thiserror::Error)]
 pub enum SimulationError {
-    /// The rollup would refuse the checkpoint.
+    /// The rollup would reject the checkpoint.
     #[error("propose would be refused: {revert}")]
     Refused {
-        /// Its reason.
+        /// The rollup's revert reason.
         revert: Revert,
     },
-    /// The call data is no Multicall3 bundle with a `propose` of our rollup in it.
-    #[error("the call data is no bundle with a propose of the rollup {rollup}")]
-    NoPropose {
-        /// The rollup.
-        rollup: Address,
-    },
-    /// The bundle could not be tried out.
+    /// The calldata is not a Multicall3 bundle with a `propose` call to our rollup.
+    #[error("the calldata is not a bundle with a propose call to the rollup {rollup}")]
+    NoPropose { rollup: Address },
+    /// The simulation could not be run.
     #[error(transparent)]
     L1(#[from] L1Error),
 }
 
-/// The part of its answer that matters here.
+/// One simulated block in an `eth_simulateV1` response, reduced to the results of its calls.
 #[derive(Debug, Deserialize)]
 pub(crate) struct BlockResult {
     pub(crate) calls: Vec<OuterCall>,
@@ -94,7 +92,8 @@ struct OuterError {
 }
 
 impl L1 {
-    /// Tries out a Multicall3 bundle with a `propose` in a block at `timestamp` (at least one second after the latest block).
+    /// Simulates a Multicall3 bundle that contains a `propose` call. The simulated block has the time `timestamp`, or one second
+    /// after the latest block if that is later.
     ///
     /// # Errors
     /// [`SimulationError::Refused`] with the decoded reason if the rollup would not take the checkpoint.
@@ -133,7 +132,7 @@ impl L1 {
         Ok(simulated)
     }
 
-    /// `None` if the endpoint lacks the method.
+    /// Runs `request` with `eth_simulateV1`. Returns `None` if the endpoint lacks that method.
     async fn simulate(
         &self,
         request: &TransactionRequest,
@@ -157,7 +156,7 @@ impl L1 {
     }
 }
 
-/// What the bundle returned and used, unless the outer call itself failed.
+/// Returns the return data and the gas used by a simulated bundle. Fails if the outer call itself failed.
 pub(crate) fn measured(call: OuterCall) -> Result<(Bytes, SimulatedPropose), SimulationError> {
     if call.status.is_zero() {
         let (data, message) = call.error.map(|error| (error.data.unwrap_or_default(), error.message)).unwrap_or_default();
@@ -172,11 +171,12 @@ pub(crate) fn measured(call: OuterCall) -> Result<(Bytes, SimulatedPropose), Sim
     Ok((call.return_data, SimulatedPropose { gas, method: SimulationMethod::Simulate }))
 }
 
-/// The outcome of the call at `position` of the bundle.
+/// Checks that the call at index `position` succeeded, given the return data of a Multicall3 bundle.
 pub(crate) fn inner_outcome(returned: &[u8], position: usize) -> Result<(), SimulationError> {
     const CALL: &str = "Multicall3.aggregate3";
     let malformed = |reason: String| L1Error::Malformed { call: CALL, reason };
-    // Only the one that is asked for is copied: many results may point at the same long bytes.
+    // Decode without copying, and read only the requested result. In a hostile response, many results may point at the same large
+    // byte string.
     let (results,): (DynSeqToken<(WordToken, PackedSeqToken<'_>)>,) =
         decode_params(returned).map_err(|error| malformed(error.to_string()))?;
     let Some((success, data)) = results.0.get(position) else {

@@ -1,4 +1,4 @@
-//! Which transaction spent a nonce, found without knowing its hash.
+//! Finds the transaction that used an account's nonce, without knowing the transaction's hash.
 
 use alloy::consensus::Transaction as TransactionTrait;
 use alloy::eips::BlockNumberOrTag;
@@ -11,31 +11,34 @@ use crate::client::L1;
 use crate::error::L1Error;
 use crate::reader::answer;
 
-/// The mined transaction of one account at one nonce, as far as it tells whose it is.
+/// The mined transaction that used one nonce of an account, with the fields needed to recognise which attempt it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpentNonce {
-    /// Its hash.
+    /// The transaction's hash.
     pub transaction: B256,
-    /// The L1 block that holds it.
+    /// The L1 block that contains the transaction.
     pub block: L1BlockNumber,
-    /// Whom it calls; `None` creates a contract.
+    /// The called address, or `None` for a contract creation.
     pub to: Option<Address>,
-    /// Its gas limit.
+    /// The transaction's gas limit.
     pub gas_limit: u64,
-    /// Tip per gas, wei.
+    /// The maximum priority fee, in wei per gas.
     pub max_priority_fee_per_gas: Option<u128>,
-    /// Fee cap per gas, wei.
+    /// The fee cap, in wei per gas.
     pub max_fee_per_gas: u128,
-    /// Fee cap per blob gas, wei; `None` without blobs.
+    /// The blob fee cap in wei per blob gas, or `None` for a transaction without blobs.
     pub max_fee_per_blob_gas: Option<u128>,
 }
 
 impl L1 {
-    /// The transaction that spent `nonce` of `account`: the block is found by the account's counts at past blocks, going back from
-    /// the head in steps that double. `None` if it is not mined as far as the endpoint has read.
+    /// Finds the transaction that used `nonce` of `account`. Returns `None` if the endpoint has not seen that nonce mined.
+    ///
+    /// The block is found from the account's transaction count at past blocks. The search steps back from the head in doubling
+    /// steps, and then bisects.
     ///
     /// # Errors
-    /// [`L1Error`]; [`L1Error::Rpc`] where the endpoint does not keep the state of past blocks for so long (full nodes keep 128).
+    /// [`L1Error`] if L1 cannot be read. [`L1Error::Rpc`] if the endpoint no longer has the state of those blocks (full nodes
+    /// keep 128 blocks).
     pub async fn spent_nonce(&self, account: Address, nonce: u64) -> Result<Option<SpentNonce>, L1Error> {
         let mut with = self.head().await?.number.get();
         if self.count_at(account, with).await? <= nonce {
@@ -48,7 +51,7 @@ impl L1 {
             step = step.saturating_mul(2);
             before = before.saturating_sub(step);
         }
-        // Spent in a block of `before + 1..=with`.
+        // The nonce was used in one of the blocks `before + 1..=with`. Bisect that range.
         while with.saturating_sub(before) > 1 {
             let middle = before.midpoint(with);
             if self.count_at(account, middle).await? > nonce {
@@ -72,7 +75,7 @@ impl L1 {
         }))
     }
 
-    /// Transactions of `account` up to and with a block.
+    /// Returns the number of transactions that `account` has sent up to and including `block`.
     async fn count_at(&self, account: Address, block: u64) -> Result<u64, L1Error> {
         let count = self.provider().get_transaction_count(account).number(block).await;
         answer("eth_getTransactionCount", count)

@@ -1,4 +1,4 @@
-//! An attester's stake: the rollup's terms, its standing, the entry queue.
+//! Reads the rollup's staking parameters, an attester's stake, and the queue of deposits that wait for admission.
 
 pub mod abi;
 
@@ -18,70 +18,74 @@ use crate::error::L1Error;
 use crate::reader::{answer, decode_returned, small};
 use abi::{IErc20, IGovernance, IGse, IStaking};
 
-/// Entries of the queue in one call: at some 35,000 gas each, below what endpoints allow a call.
+/// The number of entry queue items read in one call. Each costs about 35,000 gas, so a page stays below the gas limit that
+/// endpoints set for a call.
 const QUEUE_PAGE: u16 = 200;
 
-/// What a rollup asks of stakers. Amounts are in the asset's smallest unit.
+/// The rollup's staking parameters. Amounts are in the staked token's smallest unit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Terms {
-    /// The escrow.
+    /// The address of the governance staking escrow (GSE).
     pub gse: Address,
-    /// Where the escrow keeps the stake.
+    /// The governance contract, in which the escrow keeps the stake.
     pub governance: Address,
     /// The token that is staked.
     pub asset: Address,
-    /// Its symbol, letters and digits only.
+    /// The token's symbol, reduced to letters and digits.
     pub symbol: String,
-    /// Its decimal places.
+    /// The token's number of decimal places.
     pub decimals: u8,
-    /// What one attester deposits.
+    /// The amount that one attester must deposit.
     pub activation_threshold: U256,
-    /// Below this the escrow ejects an attester.
+    /// The balance below which the escrow ejects an attester.
     pub ejection_threshold: U256,
-    /// Below this the rollup does.
+    /// The balance below which the rollup itself ejects an attester.
     pub local_ejection_threshold: U256,
-    /// From an exit to its payment: the longer of the rollup's and governance's delays.
+    /// The delay in seconds from starting an exit until the stake can be paid out. It is the longer of the rollup's delay and
+    /// governance's delay.
     pub exit_delay_s: u64,
-    /// A committee is drawn from the attesters of so many epochs before.
+    /// The number of epochs by which committee selection lags. A committee is drawn from the attester set of this many epochs
+    /// earlier.
     pub lag_epochs: u64,
 }
 
-/// The contract's `Status`.
+/// The staking state of an attester, which mirrors the rollup contract's `Status` enum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// No stake; also while a deposit waits in the queue.
+    /// The attester has no stake, or its deposit is still waiting in the entry queue.
     None,
-    /// May be drawn for committees.
+    /// The attester is active and may be drawn for committees.
     Validating,
-    /// An attester that is out of the set, and whose withdrawer has yet to name a recipient for the stake. It was slashed below an
-    /// ejection threshold or, from version 6 on, asked to leave with its own key.
+    /// The attester has been removed from the set, and its withdrawer has not yet named a recipient for the stake. It was slashed
+    /// below an ejection threshold or, from version 6 on, requested the exit with its own key.
     Zombie,
-    /// Has left; the stake waits for its delay.
+    /// The attester has left the set, and its stake is locked until the exit delay has passed.
     Exiting,
 }
 
-/// What the rollup knows of one attester.
+/// The rollup's record of one attester's stake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// Its state.
+    /// The attester's staking state.
     pub state: State,
-    /// What is at stake; zero once it has left.
+    /// The amount at stake, which is zero once the attester has left.
     pub effective_balance: U256,
-    /// Who may make it leave. Stays after an exit; `None` if it was never admitted.
+    /// The account that may start the attester's exit. It remains set after an exit, and is `None` if the attester was never
+    /// admitted.
     pub withdrawer: Option<Address>,
-    /// Of a zombie, and of one that is exiting.
+    /// The pending withdrawal, if the state is `Zombie` or `Exiting`.
     pub exit: Option<Exit>,
 }
 
-/// Stake on its way out.
+/// A pending withdrawal of an attester's stake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exit {
-    /// How much.
+    /// The amount being withdrawn, in the token's smallest unit.
     pub amount: U256,
-    /// To whom; a zombie has named nobody yet.
+    /// The account that receives the stake, or `None` if the withdrawer has not named a recipient yet (state `Zombie`).
     pub recipient: Option<Address>,
-    /// Unix time from which both the rollup and governance release it.
+    /// The Unix time from which both the rollup and governance allow the stake to be paid out.
     pub finalizable_at: u64,
 }
 
@@ -97,25 +101,26 @@ impl fmt::Display for State {
 }
 
 impl L1 {
-    /// Evaluates a call at the latest block.
+    /// Evaluates a contract call at the latest block, without sending a transaction.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read or the call reverts.
     pub async fn view<C: SolCall>(&self, contract: Address, call: C) -> Result<C::Return, L1Error> {
         self.inner.reader.call(C::SIGNATURE, contract, call).await
     }
 
-    /// The rollup's terms as of now.
+    /// Reads the rollup's current staking parameters.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn staking_terms(&self) -> Result<Terms, L1Error> {
         let rollup = self.contracts().rollup;
         let gse = self.view(rollup, IRollup::getGSECall {}).await?;
         let asset = self.view(rollup, IRollup::getStakingAssetCall {}).await?;
         let governance = self.view(gse, IGse::getGovernanceCall {}).await?;
         let votes = self.view(governance, IGovernance::getConfigurationCall {}).await?;
-        // Source: `ConfigurationLib.getWithdrawalDelay`, which has no getter.
+        // Governance has no getter for its withdrawal delay, so the formula is repeated here. Source:
+        // `ConfigurationLib.getWithdrawalDelay`.
         let held = (votes.votingDelay / U256::from(5)).saturating_add(votes.votingDuration).saturating_add(votes.executionDelay);
         Ok(Terms {
             gse,
@@ -131,10 +136,10 @@ impl L1 {
         })
     }
 
-    /// An attester's standing as of now.
+    /// Reads the current status of an attester's stake.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn standing(&self, terms: &Terms, attester: Address) -> Result<Standing, L1Error> {
         const CALL: &str = "Rollup.getAttesterView";
         let view = self.call_rollup(CALL, IStaking::getAttesterViewCall { attester }).await?;
@@ -153,11 +158,11 @@ impl L1 {
         Ok(Standing { state, effective_balance: view.effectiveBalance, withdrawer, exit })
     }
 
-    /// The attesters whose deposits wait for admission, the next one first. Read it before [`Self::standing`]: one that is admitted in
-    /// between is then seen twice, and not missed.
+    /// Returns the attesters whose deposits are waiting for admission, in queue order. Call this before [`Self::standing`], so
+    /// that an attester admitted between the two calls is seen twice instead of being missed.
     ///
     /// # Errors
-    /// [`L1Error`], also for more than 65,535 of them.
+    /// [`L1Error`] if L1 cannot be read, or if the queue has more than 65,535 entries.
     pub async fn entry_queue(&self) -> Result<Vec<Address>, L1Error> {
         const CALL: &str = "Rollup.getEntryQueueAt";
         let (reader, rollup, block) = (&self.inner.reader, self.contracts().rollup, BlockId::hash(self.head().await?.hash));
@@ -181,7 +186,7 @@ impl L1 {
     /// Simulates a transaction, and returns the gas that it needs.
     ///
     /// # Errors
-    /// [`L1Error::Reverted`] under the name `call` if the contract would refuse it; otherwise [`L1Error`].
+    /// [`L1Error::Reverted`], labelled with `call`, if the contract would revert. Another [`L1Error`] if L1 cannot be read.
     pub async fn estimate_gas(&self, call: &'static str, from: Address, to: Address, calldata: Bytes) -> Result<u64, L1Error> {
         let request = TransactionRequest::default().with_from(from).with_to(to).with_input(calldata);
         answer(call, self.provider().estimate_gas(request).await)

@@ -1,7 +1,7 @@
-//! Traces of transactions, which show the calls that contracts have made.
+//! Searches transaction traces for calls that contracts made internally.
 //!
-//! The sender decides how large, how deep and how slow a trace is. So an answer is searched as it arrives and never held whole, and a
-//! request that fails does not count against the endpoint's health.
+//! The transaction's sender controls how large, deep and slow a trace is. A response is therefore scanned as it streams in and is
+//! never held in memory whole. For the same reason, a failed request does not count against the endpoint's health.
 
 use std::time::Duration;
 
@@ -17,18 +17,18 @@ use crate::client::L1;
 use crate::http::{HttpError, refusal, within};
 use crate::redaction::{clean, redact};
 
-/// Longest call, in hex digits. A contract would need 130 million gas for the memory of a longer one.
+/// The maximum length of a call's data, in hex digits. A contract would need 130 million gas for the memory of a longer call.
 const CALL_LIMIT: usize = 16 << 20;
-/// Largest answer that is read as a JSON-RPC error.
+/// The number of bytes kept from the start of a response, in case the response is a JSON-RPC error.
 const ERROR_LIMIT: usize = 16 << 10;
-/// Time for one trace, which the endpoint makes by executing the transaction's block again.
+/// The timeout for one trace request. It is long because the endpoint executes the transaction's block again.
 const TRACE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Picks the calls of one function out of an answer that arrives in pieces. Nothing in them is verified.
+/// A scanner that extracts the calldata of calls to one function from a streamed trace. It does not verify the calls.
 struct CallScanner {
-    /// The selector as a JSON string begins with it.
+    /// The function's selector in hex with `0x`, which is how a matching JSON string begins.
     start: Vec<u8>,
-    /// The text since the last quotation mark, as long as it can still be a call.
+    /// The text since the last quotation mark, or `None` once that text can no longer be a matching call.
     candidate: Option<Vec<u8>>,
 }
 
@@ -37,7 +37,7 @@ impl CallScanner {
         Self { start: hex::encode_prefixed(selector).into_bytes(), candidate: None }
     }
 
-    /// Returns the calls that end in this piece, in hex.
+    /// Scans the next chunk of the response, and returns the hex calldata of each matching call that ends in this chunk.
     fn scan(&mut self, piece: &[u8]) -> Vec<Vec<u8>> {
         let mut calls = Vec::new();
         for (index, text) in piece.split(|byte| *byte == b'"').enumerate() {
@@ -61,16 +61,16 @@ fn error_message(answer: &[u8]) -> Option<String> {
     Some(answer["error"]["message"].as_str()?.to_owned())
 }
 
-/// Returns the two methods by which clients give a trace, each with its parameters.
+/// Returns the two RPC methods with which execution clients trace a transaction, each with its parameters.
 pub(crate) fn trace_requests(transaction: B256) -> [(&'static str, Value); 2] {
     [("trace_transaction", json!([transaction])), ("debug_traceTransaction", json!([transaction, {"tracer": "callTracer"}]))]
 }
 
 impl L1 {
-    /// Asks all endpoints for the trace of a transaction, and returns the first call with `selector` that `decode` accepts.
+    /// Requests the trace of a transaction from all endpoints, and returns the first call with `selector` that `decode` accepts.
     ///
     /// # Errors
-    /// The reason of each request that was in vain.
+    /// The failure of every request, if no trace contains such a call.
     pub async fn find_traced_call<T: Send + 'static>(
         &self,
         transaction: B256,
@@ -101,12 +101,13 @@ impl L1 {
                 Err(of_endpoint) => failures.extend(of_endpoint),
             }
         }
-        // The same failures give the same message, whichever endpoint was quicker.
+        // Sort the failures so that the error message does not depend on which endpoint responded first.
         failures.sort_by(|first, second| first.source.cmp(&second.source));
         Err(failures)
     }
 
-    /// Returns what was found in one answer, or why nothing was.
+    /// Requests a trace from one endpoint and searches it. The inner result is the decoded call, or the reason why none was
+    /// found.
     async fn search_trace<T: Send + 'static>(
         &self,
         url: &Url,
@@ -125,7 +126,7 @@ impl L1 {
             if calls.is_empty() {
                 continue;
             }
-            // Megabytes are not decoded on the runtime's threads, which the log's heartbeats share.
+            // Decode on a blocking thread. A call can be megabytes long, and must not delay Raft heartbeats on the async runtime.
             let decoding = spawn_blocking(move || calls.iter().find_map(|call| decode(&hex::decode(call).ok()?)));
             if let Ok(Some(found)) = decoding.await {
                 return Ok(Ok(found));

@@ -1,4 +1,4 @@
-//! Transactions: nonces, fees, sending, receipts.
+//! The RPC calls for sending L1 transactions, which cover nonces, fees, submission and receipts.
 
 use std::sync::atomic::Ordering;
 
@@ -17,73 +17,75 @@ use crate::pool::PoolExhausted;
 use crate::reader::{L1Block, answer};
 use crate::rollup::CheckpointProposed;
 
-/// Blocks over whose tips the market is read.
+/// The number of recent blocks from which the priority fee is estimated.
 const FEE_HISTORY_BLOCKS: u64 = 5;
-/// Percentile of a block's tips that counts.
+/// The percentile of the priority fees in each block that the estimate uses.
 const TIP_PERCENTILE: f64 = 75.0;
-/// The tip never exceeds this multiple of the endpoint's own suggestion.
+/// The cap on the estimated priority fee, as a multiple of the endpoint's `eth_maxPriorityFeePerGas` suggestion.
 const TIP_LIMIT_FACTOR: u128 = 100;
 
-/// What L1 asks for now, wei per gas.
+/// The current fees on L1, in wei per gas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MarketFees {
-    /// The greater of the base fees of the latest and of the next block.
+    /// The higher of the base fees of the latest block and the next block.
     pub base_fee_wei: u128,
-    /// Blob base fee of the next block.
+    /// The blob base fee of the next block.
     pub blob_base_fee_wei: u128,
-    /// Tip that recent blocks took.
+    /// The priority fee, estimated from recent blocks.
     pub priority_fee_wei: u128,
 }
 
-/// A mined transaction. Mined is not final (rule R22).
+/// The receipt of a mined transaction. A reorg can still undo the transaction until its block is finalized (rule R22).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Receipt {
-    /// Hash of the transaction.
+    /// The transaction's hash.
     pub transaction: B256,
-    /// The L1 block that holds it.
+    /// The L1 block that contains the transaction.
     pub block: L1BlockNumber,
-    /// Hash of that block.
+    /// The hash of `block`.
     pub block_hash: B256,
-    /// Whether the outer call succeeded. A Multicall3 bundle succeeds even when `propose` in it was refused.
+    /// True if the outer call succeeded. A Multicall3 bundle succeeds even if its `propose` call reverted.
     pub succeeded: bool,
-    /// Whether the rollup logged `CheckpointProposed` in it: the only sign of success.
+    /// True if the rollup emitted `CheckpointProposed` in this transaction. This is the only reliable sign that the proposal
+    /// succeeded.
     pub checkpoint_proposed: bool,
-    /// The checkpoints that the rollup logged.
+    /// The `CheckpointProposed` events that the rollup emitted in this transaction.
     pub proposed: Vec<CheckpointProposed>,
-    /// Gas used.
+    /// The gas that the transaction used.
     pub gas_used: u64,
-    /// Price paid, wei per gas.
+    /// The price paid, in wei per gas.
     pub effective_gas_price_wei: u128,
 }
 
-/// Why an endpoint did not take a transaction. None of these changes any state (rule R21): the same bytes may be on their way.
+/// An error from sending a transaction to L1. The caller must not change its recorded state because of any of these errors (rule
+/// R21), as the same transaction may still be mined.
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
-    /// The pool has these bytes.
+    /// The endpoint's transaction pool already has this transaction.
     #[error("the transaction is known already")]
     AlreadyKnown,
-    /// The pool has another transaction at this nonce that pays too much to be replaced, or the fees are below the base fee.
+    /// The fees are too low to replace another pending transaction with this nonce, or are below the base fee.
     #[error("underpriced: {0}")]
     Underpriced(String),
-    /// The endpoint counts more transactions of this account.
+    /// The endpoint reports that the account has already used this nonce.
     #[error("nonce too low: {0}")]
     NonceTooLow(String),
-    /// The account cannot pay gas, blobs and value at the fee caps.
+    /// The account cannot pay for gas, blobs and value at the transaction's fee caps.
     #[error("the publisher has too little ether: {0}")]
     InsufficientFunds(String),
-    /// Any other refusal.
+    /// The endpoint rejected the transaction for any other reason.
     #[error("refused: {0}")]
     Rejected(String),
-    /// No endpoint answered: the bytes may have arrived or not.
+    /// No endpoint responded. The transaction may or may not have been received.
     #[error(transparent)]
     Unreachable(#[from] PoolExhausted),
 }
 
-/// Makes the error of a class from the endpoint's message.
+/// A constructor that builds one `SendError` variant from an endpoint's error message.
 type Class = fn(String) -> SendError;
 
-/// The refusals that have a class, by fragments of the messages of geth, reth, nethermind, erigon, besu and anvil, in lower case.
-/// There are no codes for them: all clients answer -32000 or -32003. The first match counts.
+/// The table that maps lower-case fragments of error messages from geth, reth, nethermind, erigon, besu and anvil to a
+/// `SendError`. The first match wins. Error codes cannot be used, because all clients return -32000 or -32003 for all of these.
 const REFUSALS: &[(&str, Class)] = &[
     ("already known", |_| SendError::AlreadyKnown),
     ("alreadyknown", |_| SendError::AlreadyKnown),
@@ -126,7 +128,8 @@ impl SendError {
         }
     }
 
-    /// With what another endpoint said: the first refusal tells most.
+    /// Merges this error with another endpoint's error. The first rejection is kept because it is the most informative. If both
+    /// endpoints were unreachable, their failures are combined.
     fn and(self, other: Self) -> Self {
         match (self, other) {
             (Self::Unreachable(mut known), Self::Unreachable(more)) => {
@@ -145,35 +148,37 @@ impl SendError {
 }
 
 impl L1 {
-    /// Transactions of `account` in the latest block: its next nonce as far as mined.
+    /// Returns the transaction count of `account` in the latest block, which is its next nonce if pending transactions are
+    /// ignored.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn transaction_count(&self, account: Address) -> Result<u64, L1Error> {
         answer("eth_getTransactionCount", self.provider().get_transaction_count(account).await)
     }
 
-    /// Transactions of `account` including those in the endpoint's pool.
+    /// Returns the transaction count of `account`, including transactions pending in the endpoint's pool.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn pending_transaction_count(&self, account: Address) -> Result<u64, L1Error> {
         answer("eth_getTransactionCount", self.provider().get_transaction_count(account).pending().await)
     }
 
-    /// Balance of `account` in the latest block, wei.
+    /// Returns the balance of `account` in the latest block, in wei.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn balance(&self, account: Address) -> Result<U256, L1Error> {
         answer("eth_getBalance", self.provider().get_balance(account).await)
     }
 
-    /// Hands a signed transaction to all endpoints at the same time: one that is slow, or keeps it to itself, costs no slot. Returns as soon as
-    /// one has it; the others are still given it.
+    /// Sends a signed transaction to all endpoints concurrently, so that an endpoint that is slow or does not propagate it cannot
+    /// cost a slot. Returns as soon as one endpoint has the transaction. The other requests continue in the background.
     ///
     /// # Errors
-    /// [`SendError`] if none takes it: the first refusal, or what each of them failed with.
+    /// [`SendError`] if no endpoint accepts the transaction as new. It is `AlreadyKnown` if an endpoint had it before, and
+    /// otherwise the first rejection, or the failures of all endpoints if none responded.
     pub async fn send_raw(&self, transaction: &[u8]) -> Result<B256, SendError> {
         let transaction = Bytes::copy_from_slice(transaction);
         let endpoints = self.inner.reader.pool.endpoints().iter().filter(|endpoint| !endpoint.health.lock().is_foreign());
@@ -200,21 +205,23 @@ impl L1 {
         }
     }
 
-    /// The receipt of a transaction, `None` if the endpoint knows of none: not mined, or not mined as far as it has read.
+    /// Fetches the receipt of a transaction. Returns `None` if the transaction is not mined, or if the endpoint has not yet
+    /// synced its block.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn receipt(&self, transaction: B256) -> Result<Option<Receipt>, L1Error> {
         let receipt = answer("eth_getTransactionReceipt", self.provider().get_transaction_receipt(transaction).await)?;
         receipt.map(|receipt| self.read_receipt(&receipt)).transpose()
     }
 
-    /// What L1 asks for now.
+    /// Estimates the current fees on L1.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     ///
-    /// Source: npm @aztec/ethereum 4.1.2, `src/l1_tx_utils/fee-strategies`; the tips of the pending block are left out.
+    /// Source: npm @aztec/ethereum 4.1.2, `src/l1_tx_utils/fee-strategies`. Unlike there, the priority fees of the pending block
+    /// are not used.
     pub async fn market_fees(&self) -> Result<MarketFees, L1Error> {
         let provider = self.provider();
         let (history, suggestion, blob_base_fee_wei) = futures::join!(
@@ -230,14 +237,16 @@ impl L1 {
         let limit = if suggestion == 0 { u128::MAX } else { suggestion.saturating_mul(TIP_LIMIT_FACTOR) };
         Ok(MarketFees {
             base_fee_wei: history.base_fee_per_gas.iter().rev().take(2).copied().max().unwrap_or(0),
-            // Geth tells the head's; the history ends with the next block's at every client.
+            // Geth's `eth_blobBaseFee` is the fee of the head block. The fee history ends with the next block's fee on every
+            // client, so take the higher value.
             blob_base_fee_wei: answer("eth_blobBaseFee", blob_base_fee_wei)?.max(history.next_block_blob_base_fee().unwrap_or(0)),
             priority_fee_wei: median.max(suggestion).min(limit),
         })
     }
 
-    /// Whether the fork Osaka is in force, since which pools want blobs with proofs of their cells. It brought `eth_config` (EIP-7910) and
-    /// the precompile `P256VERIFY` (EIP-7951); once it was seen, nobody is asked again.
+    /// Checks whether L1 has activated the Osaka fork, after which transaction pools require cell proofs with blobs. The fork is
+    /// detected by the precompile `P256VERIFY` (EIP-7951) in the response to `eth_config` (EIP-7910). A positive result is
+    /// cached.
     pub async fn has_osaka(&self) -> bool {
         if !self.inner.osaka.load(Ordering::Relaxed) {
             let config: Result<serde_json::Value, _> = self.provider().client().request_noparams("eth_config").await;
@@ -247,10 +256,10 @@ impl L1 {
         self.inner.osaka.load(Ordering::Relaxed)
     }
 
-    /// The newest block that L1 will not take back.
+    /// Fetches the newest finalized L1 block.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn finalized(&self) -> Result<L1Block, L1Error> {
         let block = self.l1_block(BlockId::finalized()).await?;
         block.ok_or(L1Error::Malformed { call: "eth_getBlockByNumber", reason: "no finalized block".to_owned() })

@@ -1,4 +1,4 @@
-//! Votes of proposers that L1 has counted.
+//! Reads the governance signals and slashing votes that proposers have cast on L1.
 
 use alloy::primitives::{Address, B256};
 use alloy::rpc::types::{Filter, Log};
@@ -13,30 +13,30 @@ use crate::outline::Outline;
 use crate::reader::Reader;
 use crate::rollup::Place;
 
-/// The contracts that count the votes of proposers; `None` where L1 names none.
+/// The addresses of the contracts that count proposers' votes. A field is `None` if the deployment has no such contract.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VoteContracts {
-    /// Counts signals for governance payloads.
+    /// The contract that counts signals for governance payloads.
     pub governance: Option<Address>,
-    /// Counts votes to slash.
+    /// The contract that counts votes to slash.
     pub slashing: Option<Address>,
 }
 
-/// A vote was counted: a signal for a governance payload, or a vote to slash.
+/// An L1 event for a counted vote, which is either a signal for a governance payload or a vote to slash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VoteCounted {
-    /// The contract that counted it.
+    /// The contract that counted the vote.
     pub contract: Address,
-    /// Whose it is: the proposer of the slot.
+    /// The attester that voted, which is the proposer of the slot.
     pub voter: Address,
-    /// The L1 block.
+    /// The L1 block that contains the event.
     pub l1_block: L1BlockNumber,
-    /// The transaction.
+    /// The hash of the L1 transaction that emitted the event.
     pub transaction: B256,
 }
 
 impl VoteCounted {
-    /// Both events name the voter last.
+    /// Decodes a `SignalCast` or `VoteCast` log. Both events have the voter as their last topic.
     pub(crate) fn read(log: &Log) -> Result<Self, L1Error> {
         const CALL: &str = "SignalCast or VoteCast";
         let Place { block, transaction, .. } = Place::of(CALL, log)?;
@@ -46,10 +46,10 @@ impl VoteCounted {
 }
 
 impl L1 {
-    /// Votes that were counted in L1 blocks `from..=to`, in the order of L1, by the contracts that count them now.
+    /// Returns the votes counted in L1 blocks `from..=to`, in log order. Only the current voting contracts are queried.
     ///
     /// # Errors
-    /// [`L1Error`].
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn votes_counted(
         &self,
         from: L1BlockNumber,
@@ -57,7 +57,7 @@ impl L1 {
         scrutiny: Scrutiny,
     ) -> Result<Shown<VoteCounted>, L1Error> {
         let events = vec![IEmpire::SignalCast::SIGNATURE_HASH, ITallySlashingProposer::VoteCast::SIGNATURE_HASH];
-        // Governance may replace both contracts: they are asked for anew.
+        // Governance can replace both contracts, so their addresses are read again on every call.
         let (reader, contracts) = (&self.inner.reader, self.contracts());
         let counters =
             vec![governance_proposer(reader, contracts.registry).await?, slashing_proposer(reader, contracts.rollup).await?];
@@ -67,10 +67,10 @@ impl L1 {
 }
 
 impl Outline {
-    /// The contracts that count votes now.
+    /// Returns the contracts that currently count votes. A lookup that reverts yields `None` for that contract.
     ///
     /// # Errors
-    /// [`L1Error`], but for refusals of the contracts.
+    /// [`L1Error`] if L1 cannot be read.
     pub async fn vote_contracts(&self) -> Result<VoteContracts, L1Error> {
         let if_any = |found: Result<Address, L1Error>| match found {
             Err(error) if error.is_contracts_refusal() => Ok(None),
@@ -88,7 +88,7 @@ async fn governance_proposer(reader: &Reader, registry: Address) -> Result<Addre
     reader.call("Governance.governanceProposer", governance, IGovernance::governanceProposerCall {}).await
 }
 
-/// Zero for a rollup without a slasher.
+/// Returns the contract that counts votes to slash, or the zero address if the rollup has no slasher.
 async fn slashing_proposer(reader: &Reader, rollup: Address) -> Result<Address, L1Error> {
     let slasher = reader.call("Rollup.getSlasher", rollup, IRollup::getSlasherCall {}).await?;
     if slasher.is_zero() { Ok(slasher) } else { reader.call("Slasher.PROPOSER", slasher, ISlasher::PROPOSERCall {}).await }
@@ -106,7 +106,7 @@ mod tests {
         VoteCounted::read(&Log { inner, block_hash, block_number: Some(7), transaction_hash, ..Log::default() }).unwrap()
     }
 
-    /// The topics are those of the ABI in npm @aztec/l1-artifacts 4.1.2, `EmpireBaseAbi` and `TallySlashingProposerAbi`.
+    /// The expected topics come from `EmpireBaseAbi` and `TallySlashingProposerAbi` in npm @aztec/l1-artifacts 4.1.2.
     #[test]
     fn both_kinds_of_votes_name_their_voter() {
         let signal = b256!("2df1cd192fdb24be652b19858ee33f7fc0aff1a85485e3a44d29d1ef79472f65");

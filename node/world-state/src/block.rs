@@ -1,4 +1,5 @@
-//! A block whose state is computed: first without its own hash, then with it.
+//! The two final stages of a block's state. A `Sealed` block has its tree roots, and a `Closed` block also has its own hash in
+//! the archive tree.
 
 use std::sync::Arc;
 
@@ -12,7 +13,8 @@ use crate::error::SealError;
 use crate::tree::{BlockState, Tree};
 use crate::view::{Layer, View};
 
-/// A block after its last transaction: the state for its header is known. Its hash, which closes it, depends on that header.
+/// A block whose transactions are all applied and hashed, so the roots for its header are known. The block's hash depends on that
+/// header, and is added later by [`Self::close`].
 #[derive(Debug)]
 pub struct Sealed {
     parent: View,
@@ -20,7 +22,7 @@ pub struct Sealed {
     changes: Changes,
 }
 
-/// A block with its hash in the archive: it can be committed, and the next one can stand on it.
+/// A finished block, whose hash has been appended to the archive tree. It can be committed, and the next block can build on it.
 #[derive(Debug)]
 pub struct Closed {
     parent: View,
@@ -32,15 +34,15 @@ impl Sealed {
         Self { parent, state, changes }
     }
 
-    /// The state trees after the block.
+    /// Returns the roots and sizes of the four state trees after the block, for its header.
     pub const fn state(&self) -> &StateReference {
         &self.state.state
     }
 
-    /// Appends the block's hash to the archive.
+    /// Appends the block's hash to the archive tree, which finishes the block.
     ///
     /// # Errors
-    /// [`SealError`]: a full archive, a state that cannot be read.
+    /// [`SealError`] if the archive is full or the state cannot be read.
     pub fn close(self, block_hash: Fr) -> Result<Arc<Closed>, SealError> {
         let Self { parent, state, mut changes } = self;
         let reader = parent.read()?;
@@ -54,17 +56,17 @@ impl Sealed {
 }
 
 impl Closed {
-    /// The block's number.
+    /// Returns the block's number.
     pub fn number(&self) -> BlockNumber {
         self.parent.block().saturating_add(1)
     }
 
-    /// The trees after the block.
+    /// Returns the roots and sizes of the five trees after the block.
     pub fn state(&self) -> &BlockState {
         &self.layer.state
     }
 
-    /// The state after the block.
+    /// Returns a readable view of the state after the block.
     pub fn view(&self) -> View {
         self.parent.with(Arc::clone(&self.layer))
     }

@@ -1,4 +1,4 @@
-//! What a block changes: pages and leaves, each as it was and as it becomes.
+//! The set of tree pages and leaves that a block changes, each with its old and new value.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,21 +7,22 @@ use crate::leaf::{Leaf, LeafAt};
 use crate::page::{Page, PageAt};
 use crate::row::Row;
 
-/// A row before and after a block.
+/// The value of a database row before and after a block.
 #[derive(Clone, Debug)]
 pub(crate) struct Change<T> {
     pub(crate) before: Option<T>,
     pub(crate) after: T,
 }
 
-/// All that a block changes. The values before it are kept with it: for the second block of a checkpoint they are not on disk yet.
+/// All pages and leaves that a block changes. The old values are kept here too, because they may come from an earlier block of
+/// the same checkpoint that is not on disk yet.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     pub(crate) pages: BTreeMap<PageAt, Change<Arc<Page>>>,
     pub(crate) leaves: BTreeMap<LeafAt, Change<Leaf>>,
 }
 
-/// A changed row as bytes. `before` is empty where there was none.
+/// A changed row, encoded as bytes. `before` is empty if the row did not exist.
 pub(crate) struct ChangedRow {
     pub(crate) key: Vec<u8>,
     pub(crate) before: Vec<u8>,
@@ -29,13 +30,13 @@ pub(crate) struct ChangedRow {
 }
 
 impl Changes {
-    /// The changed rows, pages first.
+    /// Returns the changed rows in encoded form, pages first.
     pub(crate) fn rows(&self) -> impl Iterator<Item = ChangedRow> {
         let pages = self.pages.iter().map(|(at, change)| changed_row(at, change.before.as_deref(), &*change.after));
         pages.chain(self.leaves.iter().map(|(at, change)| changed_row(at, change.before.as_ref(), &change.after)))
     }
 
-    /// Adds changes of other trees.
+    /// Merges in `others`, which must be changes to different trees.
     pub(crate) fn extend(&mut self, others: Self) {
         self.pages.extend(others.pages);
         self.leaves.extend(others.leaves);

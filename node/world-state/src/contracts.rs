@@ -1,4 +1,5 @@
-//! The part of the state that no tree holds: the trees know of a published contract only its nullifier.
+//! The published contracts, which are the part of the state that no tree holds. For each published contract, the trees contain
+//! only a nullifier.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -10,34 +11,38 @@ use ollin_protocol::units::BlockNumber;
 
 use crate::error::ReadError;
 
-/// The classes, instances and upgrades that transactions have published, kept by whoever keeps the blocks.
+/// Lookups of the contract classes, instances and upgrades that transactions have published. The component that stores the blocks
+/// implements this trait.
 pub trait Contracts: Debug + Send + Sync {
-    /// The instance at an address.
+    /// Returns the contract instance at an address, if it has been published.
     fn instance(&self, address: Fr) -> Result<Option<ContractInstance>, ReadError>;
 
-    /// A class with its code.
+    /// Returns a contract class with its code, if it has been published.
     fn class(&self, id: Fr) -> Result<Option<ContractClass>, ReadError>;
 
-    /// Whether there is such a class, without the cost of reading its code.
+    /// Checks whether a contract class has been published, without the cost of reading its code.
     fn has_class(&self, id: Fr) -> Result<bool, ReadError>;
 
-    /// Returns the announcement of an upgrade that counts for a contract in `block`. Those of that block and of later ones do not.
+    /// Returns the upgrade announcement that applies to a contract in `block`. Announcements made in `block` or later are
+    /// ignored.
     fn update(&self, address: Fr, block: BlockNumber) -> Result<Option<ContractUpdate>, ReadError>;
 }
 
-/// Contracts that are not on disk: those of a transaction, or of blocks that L1 does not hold yet.
+/// An in-memory set of published contracts, from one transaction or from blocks that are not on L1 yet.
 #[derive(Clone, Debug, Default)]
 pub struct Published {
-    /// By id.
+    /// The contract classes, by class id.
     pub classes: BTreeMap<Fr, ContractClass>,
-    /// By address.
+    /// The contract instances, by address.
     pub instances: BTreeMap<Fr, ContractInstance>,
-    /// The announced upgrade that counts for each contract, with its [rank](ContractUpdate::ranked). Only whole blocks add to it.
+    /// The upgrade announcement that applies to each contract, with its [rank](ContractUpdate::ranked), which orders competing
+    /// announcements. Entries are added only for whole blocks.
     pub updates: BTreeMap<Fr, (u32, ContractUpdate)>,
 }
 
 impl Published {
-    /// Returns what the effects of one block publish. A log whose id or address is not that of its contents publishes nothing.
+    /// Collects the contracts that the effects of one block publish. A log whose class id or address does not match its contents
+    /// is ignored.
     pub fn of(effects: &[TxEffect]) -> Self {
         let class_logs = effects.iter().flat_map(|effect| &effect.contract_class_logs);
         let classes = class_logs.filter_map(|log| ContractClass::from_log(log.contract_address, &log.fields).ok()?);
@@ -51,12 +56,12 @@ impl Published {
         }
     }
 
-    /// Tells whether nothing is published.
+    /// Checks whether the set has no classes, instances or upgrades.
     pub fn is_empty(&self) -> bool {
         self.classes.is_empty() && self.instances.is_empty() && self.updates.is_empty()
     }
 
-    /// Adds what was published later in the same checkpoint.
+    /// Adds contracts that were published later in the same checkpoint.
     pub fn extend(&mut self, more: Self) {
         self.classes.extend(more.classes);
         self.instances.extend(more.instances);

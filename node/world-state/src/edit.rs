@@ -1,7 +1,7 @@
-//! Leaves that enter the trees, and the one hashing of what lies above them.
+//! Inserts leaves into the trees, and then hashes the changed nodes in a single pass.
 //!
-//! A tree's root depends on its final leaves only, and only the end of a block is ever written down. So nothing is hashed while
-//! leaves are placed, and every changed node once: level by level, the trees side by side.
+//! A tree's root depends only on its final leaves, and only the state at the end of a block is stored. Nothing is therefore
+//! hashed while leaves are inserted. Afterwards each changed node is hashed once, level by level, for all trees together.
 
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use crate::page::{Node, Page};
 use crate::tree::{BlockState, Tree};
 use crate::view::Reader;
 
-/// Number of hashes that one core takes at a time. Fewer are not worth waking another core for.
+/// The number of hashes in one parallel task. A smaller batch is not worth waking another core for.
 const HASHES_PER_TASK: usize = 64;
 
-/// Changes in the making, on top of a state.
+/// A set of tree changes under construction, on top of a base state.
 pub(crate) struct Edit<'a> {
-    /// What the trees were; nothing before genesis.
+    /// The state before the changes, or `None` while the genesis state is being built.
     base: Option<&'a Reader<'a>>,
     state: BlockState,
     changes: Changes,
-    /// Leaves of append-only trees, which are their own nodes.
+    /// The new leaves of append-only trees. In these trees, a leaf's value is its node and needs no hashing.
     nodes: Vec<(Node, Fr)>,
 }
 
@@ -36,13 +36,13 @@ impl<'a> Edit<'a> {
         Self { base, state, changes: Changes::default(), nodes: Vec::new() }
     }
 
-    /// Appends leaves to an append-only tree. Zeros take their place and change no node.
+    /// Appends leaves to an append-only tree. A zero leaf uses up an index but changes no node.
     pub(crate) fn append(&mut self, tree: Tree, leaves: &[Fr]) -> Result<(), SealError> {
         let first = self.grow(tree, leaves.len())?;
         for (index, value) in (first..).zip(leaves).filter(|(_, value)| !value.is_zero()) {
             self.nodes.push((Node::leaf(tree, index), *value));
             let at = LeafAt { tree, key: *value };
-            // Values are found at their first place.
+            // If a value occurs more than once, lookups return its first index, so keep the existing entry.
             if self.leaf(&at)?.is_none() {
                 self.changes.leaves.insert(at, Change { before: None, after: Leaf { index, ..Leaf::default() } });
             }
@@ -50,7 +50,8 @@ impl<'a> Edit<'a> {
         Ok(())
     }
 
-    /// Appends nullifiers, none of which is there yet. Zeros take their place and enter no list.
+    /// Appends nullifiers, none of which may be in the tree yet. A zero is padding, which uses up an index but is not linked into
+    /// the tree's sorted list.
     pub(crate) fn insert_nullifiers(&mut self, nullifiers: &[Fr]) -> Result<(), SealError> {
         let first = self.grow(Tree::Nullifier, nullifiers.len())?;
         for (index, nullifier) in (first..).zip(nullifiers).filter(|(_, nullifier)| !nullifier.is_zero()) {
@@ -59,7 +60,7 @@ impl<'a> Edit<'a> {
         Ok(())
     }
 
-    /// Sets the value of a slot, which gets the next place if it has none.
+    /// Sets the value of a public data slot. A slot that has no leaf yet gets the next free index.
     pub(crate) fn write(&mut self, slot: Fr, value: Fr) -> Result<(), SealError> {
         let at = LeafAt { tree: Tree::PublicData, key: slot };
         match self.leaf(&at)? {
@@ -74,7 +75,7 @@ impl<'a> Edit<'a> {
         }
     }
 
-    /// Fills an indexed tree that has no leaves with linked ones.
+    /// Fills an empty indexed tree with leaves that are already linked to each other.
     pub(crate) fn fill(&mut self, tree: Tree, leaves: &[IndexedLeaf]) -> Result<(), SealError> {
         let first = self.grow(tree, leaves.len())?;
         let changes = (first..).zip(leaves).map(|(index, leaf)| {
@@ -86,9 +87,9 @@ impl<'a> Edit<'a> {
         Ok(())
     }
 
-    /// Hashes all that changed.
+    /// Hashes all changed nodes, and returns the new roots and the changed rows.
     pub(crate) fn finish(mut self) -> Result<(BlockState, Changes), ReadError> {
-        // A value written as it was changes nothing.
+        // Drop the leaves whose new value equals their old value, as they need no hashing.
         self.changes.leaves.retain(|_, change| change.before != Some(change.after));
         let leaves = self.changes.leaves.iter();
         let (nodes, indexed): (Vec<Node>, Vec<IndexedLeaf>) =
@@ -105,7 +106,8 @@ impl<'a> Edit<'a> {
         Ok((self.state, self.changes))
     }
 
-    /// The hashed parents of nodes of one level, which are in order and have been set. Roots have none: their trees are done.
+    /// Computes the parents of the changed nodes of one level. `children` must be sorted and already stored in their pages. Roots
+    /// are skipped, because their trees are finished.
     fn parents(&self, children: &[(Node, Fr)]) -> Vec<(Node, Fr)> {
         let mut parents: Vec<Node> = children.iter().filter(|(node, _)| !node.is_root()).map(|(node, _)| node.parent()).collect();
         parents.dedup();
@@ -114,7 +116,7 @@ impl<'a> Edit<'a> {
         parents.into_iter().zip(hashes).collect()
     }
 
-    /// The two nodes below a node, one of which has changed.
+    /// Returns the hashes of a node's two children. At least one of the children must have changed.
     fn children(&self, parent: Node) -> [Fr; 2] {
         let left = parent.left_child();
         let page = self.changes.pages.get(&left.page()).expect("the page of a changed node was set");
@@ -135,13 +137,14 @@ impl<'a> Edit<'a> {
         Ok(())
     }
 
-    /// Puts a new key of an indexed tree between its neighbours.
+    /// Inserts a new key into an indexed tree, linking it between the next lower key and the next higher key.
     fn link(&mut self, at: LeafAt, index: u32, value: Fr) -> Result<(), SealError> {
         if let Some(base) = self.base {
             let (low, leaf) = base.low_leaf(at.tree, at.key)?;
             self.change(low, leaf);
         }
-        // The neighbour is there now, unless a new key is nearer.
+        // The base state's next lower leaf is now among the changed leaves. The true predecessor is that leaf, or a closer key
+        // that this block added.
         let lower = LeafAt { tree: at.tree, key: Fr::ZERO }..at;
         let (_, low) = self.changes.leaves.range_mut(lower).next_back().expect("every indexed tree has a leaf with key 0");
         let after = Leaf { index, value, next_key: low.after.next_key, next_index: low.after.next_index };
@@ -150,7 +153,7 @@ impl<'a> Edit<'a> {
         Ok(())
     }
 
-    /// The leaf as it has become.
+    /// Returns a leaf's current value, including the changes made so far.
     fn leaf(&self, at: &LeafAt) -> Result<Option<Leaf>, ReadError> {
         match self.changes.leaves.get(at) {
             Some(change) => Ok(Some(change.after)),
@@ -158,12 +161,12 @@ impl<'a> Edit<'a> {
         }
     }
 
-    /// The change of a leaf that was `before`, if it has not changed yet.
+    /// Returns the change entry of a leaf. If the leaf has no entry yet, one is created with `before` as its old value.
     fn change(&mut self, at: LeafAt, before: Leaf) -> &mut Change<Leaf> {
         self.changes.leaves.entry(at).or_insert(Change { before: Some(before), after: before })
     }
 
-    /// Adds `count` leaves to a tree's size; the first one's index.
+    /// Grows a tree by `count` leaves, and returns the index of the first new leaf.
     fn grow(&mut self, tree: Tree, count: usize) -> Result<u32, SealError> {
         let size = &mut self.state.of_mut(tree).next_available_leaf_index;
         let first = *size;
@@ -173,7 +176,7 @@ impl<'a> Edit<'a> {
     }
 }
 
-/// Hashes many items, on all cores if there are enough.
+/// Hashes `items`, in parallel if there are more than `HASHES_PER_TASK`.
 fn hash_all<T: Sync>(items: &[T], hashes: fn(&[T]) -> Vec<Fr>) -> Vec<Fr> {
     if items.len() <= HASHES_PER_TASK { hashes(items) } else { items.par_chunks(HASHES_PER_TASK).flat_map_iter(hashes).collect() }
 }

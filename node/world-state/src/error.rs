@@ -1,37 +1,36 @@
-//! Why the state cannot be opened, read or changed.
+//! The errors from opening, reading and changing the world state.
 
 use ollin_protocol::field::Fr;
 use ollin_protocol::units::BlockNumber;
 
 use crate::tree::Tree;
 
-/// Why something could not be read.
+/// An error from reading the world state.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The state that was read from is no longer part of the chain. Begin anew from the tip.
+    /// The block that the view is based on has been unwound or pruned. The caller should start again from the tip.
     #[error("the state after block {block} is gone: the block was unwound or pruned")]
     Moved {
-        /// The block on disk that the state stood on.
+        /// The stored block that the view was based on.
         block: BlockNumber,
     },
-    /// The block has been pruned, or is not there yet.
+    /// The requested block has been pruned, or does not exist yet.
     #[error("the state after block {block} is not kept, only those after blocks {oldest} to {newest}")]
     Outside {
-        /// The block asked for.
+        /// The requested block.
         block: BlockNumber,
         /// The oldest block whose state is kept.
         oldest: BlockNumber,
-        /// The tip.
+        /// The newest stored block.
         newest: BlockNumber,
     },
-    /// Stored bytes are not what was written. The state must be built anew from L1.
+    /// The stored data is damaged. The state must be rebuilt from L1.
     #[error("the world state is damaged: {what} at key 0x{key} of column family {family}")]
     Damaged {
-        /// What is wrong.
+        /// A description of the damage.
         what: &'static str,
-        /// The column family.
         family: &'static str,
-        /// The key, hexadecimal.
+        /// The key of the damaged row, in hex.
         key: String,
     },
     /// The database failed.
@@ -45,40 +44,40 @@ impl ReadError {
     }
 }
 
-/// Why the world state cannot be opened.
+/// An error from opening the world state.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum OpenError {
     /// The database was opened without one of [`crate::column_families`].
     #[error("the database was opened without the column family {0}")]
     Family(&'static str),
-    /// The state was written by another version.
-    #[error("the world state has format {found}, expected {expected}: remove it, it is built anew from L1")]
+    /// The state was written in another format, by a different release.
+    #[error("the world state has format {found}, expected {expected}: remove it to rebuild it from L1")]
     Format {
-        /// The format on disk.
+        /// The format version on disk.
         found: u8,
-        /// The format of this version.
+        /// The format version that this release uses.
         expected: u8,
     },
-    /// The state is that of another network.
+    /// The stored state has a different genesis, so it belongs to another network.
     #[error("the world state begins with archive root {found}, expected {expected}: check the funded accounts, or remove it")]
     Genesis {
         /// The archive root after block 0 on disk.
         found: Fr,
-        /// The expected one.
+        /// The archive root of the configured genesis.
         expected: Fr,
     },
-    /// What is there cannot be read.
+    /// The stored state cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
 }
 
-/// Why a transaction's effects were not applied. Nothing of them remains.
+/// An error from applying a transaction's effects. The failed call leaves the fork unchanged.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ApplyError {
-    /// The transaction cannot be part of the block.
+    /// The nullifier already exists, so the transaction cannot be included in the block.
     #[error("nullifier {0} is already present")]
     DuplicateNullifier(Fr),
-    /// More than the 64 note hashes or nullifiers that a transaction may have.
+    /// The transaction has more than the allowed 64 note hashes or 64 nullifiers.
     #[error("a transaction has more than 64 leaves in the {0:?} tree")]
     TooMany(Tree),
     /// The state cannot be read.
@@ -86,10 +85,11 @@ pub enum ApplyError {
     Read(#[from] ReadError),
 }
 
-/// Why a block's state could not be computed.
+/// An error from computing a block's state.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum SealError {
-    /// Snapshots write a tree's size in four bytes.
+    /// The tree has no free leaves left. Its size is limited by its height, and by the four bytes in which a snapshot stores the
+    /// size.
     #[error("the {0:?} tree is full")]
     Full(Tree),
     /// The state cannot be read.
@@ -97,15 +97,15 @@ pub enum SealError {
     Read(#[from] ReadError),
 }
 
-/// Why blocks could not be committed.
+/// An error from committing blocks.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CommitError {
-    /// A block stands on another state than that of the tip or of the block before it.
+    /// A block was not built on the state that it would follow, which is the stored tip or the previous block in the same commit.
     #[error("the state after block {block} does not follow block {tip} as it is on disk")]
     NotNext {
         /// The block to commit.
         block: BlockNumber,
-        /// The block that it would follow.
+        /// The block that `block` would follow.
         tip: BlockNumber,
     },
     /// The tip cannot be read.

@@ -1,4 +1,5 @@
-//! A block under construction: values on top of a state. Nothing is hashed before it is sealed.
+//! The state of a block under construction. Writes are kept as plain values on top of the parent state, and are hashed only when
+//! the block is sealed.
 
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
@@ -12,10 +13,10 @@ use crate::pending::{Mark, Pending};
 use crate::tree::Tree;
 use crate::view::{Reader, View};
 
-/// The block that follows a state, under construction.
+/// The writable state of a block under construction, on top of its parent's state.
 ///
-/// Reads see what was written so far. A fork outlives later commits; when its base is unwound, its reads and its sealing say
-/// [`ReadError::Moved`].
+/// Reads include the writes made so far. A fork stays usable when later blocks are committed. If its parent block is unwound,
+/// reading and sealing fail with [`ReadError::Moved`].
 #[derive(Clone, Debug)]
 pub struct Fork {
     parent: View,
@@ -23,29 +24,30 @@ pub struct Fork {
 }
 
 impl View {
-    /// Begins the block that follows.
+    /// Starts building the block that follows this state.
     pub fn fork(&self) -> Fork {
         Fork { parent: self.clone(), pending: Pending::default() }
     }
 }
 
 impl Closed {
-    /// Begins the next block.
+    /// Starts building the block that follows this block.
     pub fn fork(&self) -> Fork {
         self.view().fork()
     }
 }
 
 impl Fork {
-    /// The state that the block follows: its archive is the header's `last_archive`.
+    /// Returns the state that the block builds on. The archive of that state is the `last_archive` in the block's header.
     pub const fn parent(&self) -> &View {
         &self.parent
     }
 
-    /// Appends a checkpoint's messages from L1, padded to 1024: before its first block, and only there.
+    /// Appends a checkpoint's L1-to-L2 messages, padded to 1024 leaves. Call this only at the start of the checkpoint's first
+    /// block.
     ///
     /// # Errors
-    /// [`TooManyLeaves`] above 1024 messages.
+    /// [`TooManyLeaves`] if there are more than 1024 messages.
     pub fn begin_checkpoint(&mut self, messages: &[Fr]) -> Result<(), TooManyLeaves> {
         if messages.len() > MESSAGES_PER_CHECKPOINT {
             return Err(TooManyLeaves { count: messages.len(), limit: MESSAGES_PER_CHECKPOINT });
@@ -56,10 +58,10 @@ impl Fork {
         Ok(())
     }
 
-    /// Applies a whole transaction, or nothing of it.
+    /// Applies all effects of a transaction. After an error, none of them is applied.
     ///
     /// # Errors
-    /// [`ApplyError`]: a nullifier that is there already, too many leaves, a state that cannot be read.
+    /// [`ApplyError`] if a nullifier already exists, the transaction has too many leaves, or the state cannot be read.
     pub fn apply(&mut self, effect: &TxEffect) -> Result<(), ApplyError> {
         let before = self.mark();
         let state = self.parent.read()?;
@@ -70,18 +72,18 @@ impl Fork {
         applied
     }
 
-    /// Appends a note hash of the transaction under way.
+    /// Appends a note hash for the current transaction.
     ///
     /// # Errors
-    /// [`ApplyError::TooMany`].
+    /// [`ApplyError::TooMany`] if the transaction already has 64 note hashes.
     pub fn append_note_hash(&mut self, note_hash: Fr) -> Result<(), ApplyError> {
         self.pending.push_note_hash(note_hash)
     }
 
-    /// Inserts a nullifier of the transaction under way.
+    /// Inserts a nullifier for the current transaction.
     ///
     /// # Errors
-    /// [`ApplyError`].
+    /// [`ApplyError`] if the nullifier already exists, the transaction already has 64 nullifiers, or the state cannot be read.
     pub fn insert_nullifier(&mut self, nullifier: Fr) -> Result<(), ApplyError> {
         insert_nullifier(&self.parent.read()?, &mut self.pending, nullifier)
     }
@@ -91,62 +93,64 @@ impl Fork {
         self.pending.write(slot, value);
     }
 
-    /// Ends the transaction under way: the next one's leaves begin at a multiple of 64.
+    /// Ends the current transaction, padding its note hashes and its nullifiers to 64 leaves each.
     pub fn end_transaction(&mut self) {
         self.pending.end_transaction();
     }
 
-    /// The present moment of the construction, to come back to: before a transaction, a phase or a nested call.
+    /// Returns a savepoint to which [`Self::undo`] can roll back. Callers take a savepoint before a transaction, a phase or a
+    /// nested call.
     pub const fn mark(&self) -> Mark {
         self.pending.mark()
     }
 
-    /// Takes back all that transactions wrote after `to` was marked.
+    /// Rolls back everything that transactions wrote after the savepoint `to`.
     pub fn undo(&mut self, to: Mark) {
         self.pending.undo(to);
     }
 
-    /// The value of a public data slot: zero if it was never written.
+    /// Returns the value of a public data slot, or zero if it was never written.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the state cannot be read.
     pub fn public_data(&self, slot: Fr) -> Result<Fr, ReadError> {
         self.pending.value(slot).map_or_else(|| self.parent.public_data(slot), Ok)
     }
 
-    /// Whether a nullifier is there.
+    /// Checks whether a nullifier exists, in this block or in an earlier block.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the state cannot be read.
     pub fn has_nullifier(&self, nullifier: Fr) -> Result<bool, ReadError> {
         Ok(self.pending.has_nullifier(nullifier) || self.parent.find(Tree::Nullifier, nullifier)?.is_some())
     }
 
-    /// The note hash at a place, zero where there is none.
+    /// Returns the note hash at a leaf index, or zero if there is none.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the state cannot be read.
     pub fn note_hash(&self, index: u64) -> Result<Fr, ReadError> {
         self.appended(Tree::NoteHash, self.pending.note_hashes(), index)
     }
 
-    /// The place that the next note hash will take.
+    /// Returns the leaf index that the next note hash will get.
     pub fn next_note_hash_index(&self) -> u64 {
         u64::from(self.parent.state().of(Tree::NoteHash).next_available_leaf_index) + self.pending.note_hashes().len() as u64
     }
 
-    /// The message from L1 at a place, zero where there is none.
+    /// Returns the L1-to-L2 message at a leaf index, or zero if there is none.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the state cannot be read.
     pub fn message(&self, index: u64) -> Result<Fr, ReadError> {
         self.appended(Tree::L1ToL2Message, &self.pending.messages, index)
     }
 
-    /// Computes the state after the block. The transaction under way must have been ended.
+    /// Hashes the block's writes into the trees, which yields the state after the block. The current transaction must have been
+    /// ended.
     ///
     /// # Errors
-    /// [`SealError`]: a full tree, a state that cannot be read.
+    /// [`SealError`] if a tree is full or the state cannot be read.
     pub fn seal(self) -> Result<Sealed, SealError> {
         let state = self.parent.read()?;
         let mut edit = Edit::new(Some(&state), *self.parent.state());

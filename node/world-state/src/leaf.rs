@@ -1,4 +1,4 @@
-//! Where a value is in its tree, and in indexed trees what is stored with it.
+//! The leaf rows, which map a value to its index in a tree. For indexed trees, a row also holds the link to the next higher key.
 
 use ollin_protocol::field::{FIELD_BYTES, Fr};
 use ollin_protocol::tree::IndexedLeaf;
@@ -6,14 +6,14 @@ use ollin_protocol::tree::IndexedLeaf;
 use crate::row::Row;
 use crate::tree::Tree;
 
-/// A leaf by its value: the nullifier, the slot, the note hash, the message or the block hash.
+/// The lookup key of a leaf. `key` is the nullifier, public data slot, note hash, message or block hash that the leaf holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LeafAt {
     pub(crate) tree: Tree,
     pub(crate) key: Fr,
 }
 
-/// What is stored for a leaf. Append-only trees use the index alone, the nullifier tree has no value.
+/// The data stored for a leaf. Append-only trees use only `index`, and only the public data tree uses `value`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Leaf {
     pub(crate) index: u32,
@@ -23,7 +23,8 @@ pub(crate) struct Leaf {
 }
 
 impl Leaf {
-    /// The leaf as the tree hashes it; none in append-only trees, whose leaves are their own nodes.
+    /// Returns the leaf in the form that an indexed tree hashes. Returns `None` for an append-only tree, whose leaf values are
+    /// used as nodes directly.
     pub(crate) fn indexed(&self, at: &LeafAt) -> Option<IndexedLeaf> {
         let value = match at.tree {
             Tree::Nullifier => None,
@@ -33,13 +34,15 @@ impl Leaf {
         Some(IndexedLeaf { key: at.key, value, next_key: self.next_key, next_index: self.next_index })
     }
 
-    /// Whether no key lies between this leaf's and `key`: then `key` belongs right behind it, or is its own.
+    /// Checks whether this leaf has the greatest key up to `key`. That is the case if `key` is at least this leaf's key and is
+    /// below the next linked key, if there is any.
     pub(crate) fn precedes(&self, at: &LeafAt, key: Fr) -> bool {
         at.key <= key && (self.next_key.is_zero() || key < self.next_key)
     }
 }
 
-/// Bytes that a tree's leaves have of the longest form: index, next index, next key, value.
+/// Returns the encoded size in bytes of a leaf of `tree`. Each tree stores a prefix of the fields index, next index, next key and
+/// value.
 const fn width(tree: Tree) -> usize {
     match tree {
         Tree::NoteHash | Tree::L1ToL2Message | Tree::Archive => 4,

@@ -1,16 +1,24 @@
-//! The world state of Aztec 4.1.2: the trees of nullifiers, note hashes, public data, messages from L1 and block hashes.
+//! The world state of Aztec 4.1.2, which consists of five Merkle trees. They hold nullifiers, note hashes, public data, L1-to-L2
+//! messages and block hashes (the archive).
 //!
-//! [`WorldState`] holds them on disk, in column families of a database that belongs to the archiver, so that a checkpoint's record and
-//! its state are one atomic batch. A block is built on a [`Fork`], which reads and writes values and hashes nothing; [`Fork::seal`]
-//! hashes once; [`Sealed::close`] appends the block's hash, after which the next block can stand on it, on disk or not.
+//! [`WorldState`] stores the trees in column families of the archiver's database, so that a checkpoint's record and its state are
+//! written in one atomic batch. A block takes this path:
+//!
+//! 1. [`WorldState::tip`] returns a [`View`], which is the read-only state after one block.
+//! 2. [`View::fork`] starts the next block as a [`Fork`]. Transactions read and write values on the fork, and nothing is hashed
+//!    yet.
+//! 3. [`Fork::seal`] hashes all changes once and returns a [`Sealed`] block, which has the roots for the block's header.
+//! 4. [`Sealed::close`] appends the block's hash to the archive and returns a [`Closed`] block. The next block can build on it
+//!    even before it is on disk.
+//! 5. [`WorldState::commit`] adds closed blocks to a write batch, which the caller writes.
 //!
 //! Invariants:
-//! - After every block that is kept, the five roots are those of its header and of the archive behind it.
-//! - Unwinding to a block leaves the very rows that were there when it was the tip.
-//! - A stored byte that changed is an error that names its place, never a value.
-//! - A read sees one state. Where its block was unwound it says so, and never mixes two histories.
+//! - After every block that is kept, four roots equal the roots in the block's header, and the archive includes the block's hash.
+//! - Unwinding to a block restores exactly the rows that existed when that block was the tip.
+//! - A read of a corrupted byte returns an error that names its key, never a wrong value.
+//! - A read sees one consistent state. If its block has been unwound, the read fails instead of mixing two histories.
 //!
-//! Left to others: what a block writes (`TxEffect`), its header, which blocks are kept, and the database itself.
+//! Other crates decide what a block writes (`TxEffect`), build its header, choose which blocks are kept, and own the database.
 
 mod block;
 mod change;

@@ -1,4 +1,4 @@
-//! The database as it was at one moment. A commit or an unwinding between two reads would otherwise mix two states.
+//! Consistent reads from a RocksDB snapshot. Without a snapshot, a commit or an unwind between two reads would mix two states.
 
 use ollin_protocol::field::Fr;
 use ollin_protocol::units::BlockNumber;
@@ -12,19 +12,21 @@ use crate::store::{
 };
 use crate::tree::{BlockState, Tree};
 
-/// Reads that all see the same writes. Short-lived: RocksDB keeps what it shows.
+/// A RocksDB snapshot through which all reads see the same state. It should be short-lived, because RocksDB retains all data that
+/// is visible to a snapshot.
 pub(crate) struct Moment<'a> {
     store: &'a Store,
     snapshot: rocksdb::Snapshot<'a>,
 }
 
 impl<'a> Moment<'a> {
-    /// The database as it is now, whatever is written afterwards.
+    /// Takes a snapshot of the database. Later writes are not visible through it.
     pub(crate) fn of(store: &'a Store) -> Self {
         Self { store, snapshot: store.snapshot() }
     }
 
-    /// Whether the state is there. Another format or another genesis than the one with this archive root is an error.
+    /// Checks whether the database already holds a world state. Fails if that state has another format, or if its genesis archive
+    /// root is not `expected`.
     pub(crate) fn is_begun(&self, expected: Fr) -> Result<bool, OpenError> {
         let Some(format) = self.stored(BLOCKS, FORMAT_KEY)? else { return Ok(false) };
         if format[..] != [FORMAT] {
@@ -34,55 +36,56 @@ impl<'a> Moment<'a> {
         if found == expected { Ok(true) } else { Err(OpenError::Genesis { found, expected }) }
     }
 
-    /// Stored bytes as they are, unchecked.
+    /// Returns the raw bytes stored under a key, without verifying their checksum.
     fn stored(&self, family: &str, key: &[u8]) -> Result<Option<DBPinnableSlice<'_>>, ReadError> {
         Ok(self.snapshot.get_pinned_cf(self.store.family(family), key)?)
     }
 
-    /// What is stored under a key, if anything.
+    /// Reads the value under a key, verifies its checksum and decodes it with `read`. Returns `None` if the key is absent.
     fn read<T>(&self, family: &'static str, key: &[u8], read: impl FnOnce(&[u8]) -> Option<T>) -> Result<Option<T>, ReadError> {
         self.stored(family, key)?.map(|stored| decode(family, key, &stored, read)).transpose()
     }
 
-    /// Roots and sizes after a block, if they are kept.
+    /// Returns the roots and sizes of the trees after a block, if that block's state is kept.
     pub(crate) fn state(&self, block: BlockNumber) -> Result<Option<BlockState>, ReadError> {
         self.read(BLOCKS, &state_key(block), read_state)
     }
 
-    /// The oldest and the newest block whose state is kept.
+    /// Returns the oldest and the newest block whose state is kept.
     pub(crate) fn kept(&self) -> Result<(BlockNumber, BlockNumber), ReadError> {
         let mut blocks = self.snapshot.raw_iterator_cf(self.store.family(BLOCKS));
         blocks.seek(state_key(BlockNumber::new(0)));
         Ok((read_number(&blocks)?, self.newest()?))
     }
 
-    /// Returns the tip. Unlike [`Self::kept`], it does not step over the deleted rows of pruned blocks.
+    /// Returns the newest stored block. This is cheaper than [`Self::kept`], which has to skip the deleted rows of pruned blocks.
     pub(crate) fn newest(&self) -> Result<BlockNumber, ReadError> {
         let mut blocks = self.snapshot.raw_iterator_cf(self.store.family(BLOCKS));
         blocks.seek_for_prev(state_key(BlockNumber::new(u64::MAX)));
         read_number(&blocks)
     }
 
-    /// The keys that a block changed, one behind the other.
+    /// Returns the keys of the rows that a block changed, concatenated.
     pub(crate) fn keys(&self, block: BlockNumber) -> Result<Vec<u8>, ReadError> {
         let key = keys_key(block);
         let keys = self.read(BLOCKS, &key, |keys| Some(keys.to_vec()))?;
         keys.ok_or_else(|| ReadError::damaged("no list of a block's changes", BLOCKS, &key))
     }
 
-    /// What was under a key before a block that changed it; empty if nothing was.
+    /// Returns the value that a row had before `block` changed it. The value is empty if the row did not exist.
     pub(crate) fn before(&self, key: &[u8], block: BlockNumber) -> Result<Vec<u8>, ReadError> {
         let key = before_key(key, block);
         let value = self.read(BEFORE, &key, |value| Some(value.to_vec()))?;
         value.ok_or_else(|| ReadError::damaged("no earlier value", BEFORE, &key))
     }
 
-    /// The row as it is at the tip.
+    /// Returns a row's value at the tip.
     pub(crate) fn present<R: Row>(&self, at: &R::At) -> Result<Option<R>, ReadError> {
         self.read(PRESENT, &R::key(at), |bytes| R::read(at, bytes))
     }
 
-    /// The row as it was after a block: before the next block that changed it, or else as it is.
+    /// Returns a row's value after `block`. This is the old value saved by the next block that changed the row, or the value at
+    /// the tip if no later block changed it.
     pub(crate) fn after<R: Row>(&self, at: &R::At, block: BlockNumber) -> Result<Option<R>, ReadError> {
         let key = R::key(at);
         let mut options = ReadOptions::default();
@@ -101,7 +104,8 @@ impl<'a> Moment<'a> {
         }
     }
 
-    /// The leaf with the greatest key up to `key` among the first `size` ones of an indexed tree, as it is at the tip.
+    /// Returns the leaf with the greatest key up to `key` among the first `size` leaves of an indexed tree. The leaf's contents
+    /// are as of the tip.
     pub(crate) fn low_leaf(&self, tree: Tree, key: Fr, size: u32) -> Result<(LeafAt, Leaf), ReadError> {
         let first = Leaf::key(&LeafAt { tree, key: Fr::ZERO });
         let mut options = ReadOptions::default();
@@ -110,7 +114,10 @@ impl<'a> Moment<'a> {
         leaves.seek_for_prev(Leaf::key(&LeafAt { tree, key }));
         while let Some((stored_key, stored)) = leaves.item() {
             let key = stored_key.split_last_chunk().and_then(|(_, key)| Fr::from_be_bytes(key).ok());
-            let at = LeafAt { tree, key: key.ok_or_else(|| ReadError::damaged("no field element", PRESENT, stored_key))? };
+            let at = LeafAt {
+                tree,
+                key: key.ok_or_else(|| ReadError::damaged("a key that is not a field element", PRESENT, stored_key))?,
+            };
             let leaf = decode(PRESENT, stored_key, stored, |bytes| Leaf::read(&at, bytes))?;
             if leaf.index < size {
                 return Ok((at, leaf));
@@ -122,7 +129,7 @@ impl<'a> Moment<'a> {
     }
 }
 
-/// The block whose state an iterator is at.
+/// Returns the block number from the state key at which the iterator is positioned.
 fn read_number(blocks: &rocksdb::DBRawIterator<'_>) -> Result<BlockNumber, ReadError> {
     blocks.status()?;
     let key = blocks.key().unwrap_or_default();
@@ -131,5 +138,7 @@ fn read_number(blocks: &rocksdb::DBRawIterator<'_>) -> Result<BlockNumber, ReadE
 }
 
 fn decode<T>(family: &'static str, key: &[u8], stored: &[u8], read: impl FnOnce(&[u8]) -> Option<T>) -> Result<T, ReadError> {
-    without_checksum(key, stored).and_then(read).ok_or_else(|| ReadError::damaged("bytes that were not written so", family, key))
+    without_checksum(key, stored)
+        .and_then(read)
+        .ok_or_else(|| ReadError::damaged("a value with a wrong checksum or encoding", family, key))
 }

@@ -1,4 +1,5 @@
-//! Nodes are stored in pages of four levels. A node and its sibling always share a page, so a path is read with a page per four levels.
+//! The storage of tree nodes in pages of four levels. A node and its sibling always share a page, so reading a Merkle path takes
+//! one page for every four levels.
 
 use ollin_protocol::field::{FIELD_BYTES, Fr};
 use ollin_protocol::tree::empty_root;
@@ -6,16 +7,16 @@ use ollin_protocol::tree::empty_root;
 use crate::row::Row;
 use crate::tree::Tree;
 
-/// Levels of a page.
+/// The number of tree levels in a page.
 pub(crate) const PAGE_LEVELS: u8 = 4;
 
-/// Nodes of a page: 16, 8, 4 and 2.
+/// The number of nodes in a page, whose four levels have 16, 8, 4 and 2 nodes.
 const PAGE_NODES: usize = 30;
 
-/// Bytes of the map that says which nodes follow.
+/// The size in bytes of the bitmap at the start of an encoded page. The bitmap marks the nodes that are stored.
 const MAP_BYTES: usize = 4;
 
-/// A node of a tree: `position` counts from the left within its level, 0 being the level of the leaves.
+/// The address of a node in a tree. Level 0 holds the leaves, and `position` counts from the left within a level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Node {
     pub(crate) tree: Tree,
@@ -23,7 +24,8 @@ pub(crate) struct Node {
     pub(crate) position: u32,
 }
 
-/// Which page: its lowest level, a multiple of four, and its place among the pages of that level.
+/// The address of a page. `level` is the page's lowest tree level, a multiple of four. `position` counts the pages of that level
+/// from the left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PageAt {
     pub(crate) tree: Tree,
@@ -31,7 +33,7 @@ pub(crate) struct PageAt {
     pub(crate) position: u32,
 }
 
-/// The four levels of nodes below one node.
+/// The hashes of the four levels of nodes below one tree node, stored as one database row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Page([Fr; PAGE_NODES]);
 
@@ -40,7 +42,7 @@ impl Node {
         Self { tree, level: 0, position: index }
     }
 
-    /// Whether this is its tree's root, which is stored with the block instead of in a page.
+    /// Checks whether this node is its tree's root. The root is stored with the block instead of in a page.
     pub(crate) const fn is_root(self) -> bool {
         self.level == self.tree.height()
     }
@@ -57,13 +59,13 @@ impl Node {
         Self { tree: self.tree, level: self.level, position: self.position ^ 1 }
     }
 
-    /// The page that holds the node.
+    /// Returns the address of the page that holds this node.
     pub(crate) const fn page(self) -> PageAt {
         let depth = self.level % PAGE_LEVELS;
         PageAt { tree: self.tree, level: self.level - depth, position: self.position >> (PAGE_LEVELS - depth) }
     }
 
-    /// The node's place in its page: the lowest level first.
+    /// Returns the node's index within its page, in which the lowest level comes first.
     fn slot(self) -> usize {
         let (start, width) = match self.level % PAGE_LEVELS {
             0 => (0, 16),
@@ -76,7 +78,7 @@ impl Node {
 }
 
 impl Page {
-    /// The page over leaves that are all zero.
+    /// Returns the page at `level` of a subtree whose leaves are all zero.
     pub(crate) fn empty(level: u8) -> Self {
         let mut nodes = [Fr::ZERO; PAGE_NODES];
         for (range, above) in [(0..16, 0), (16..24, 1), (24..28, 2), (28..30, 3)] {
@@ -103,7 +105,8 @@ impl Row for Page {
         key
     }
 
-    /// A map with a bit for each node that is not the root of an empty tree, and those nodes.
+    /// Encodes the page as a bitmap followed by the nodes that it marks. Nodes that are the root of an empty subtree are left
+    /// out.
     fn write(&self, at: &PageAt) -> Vec<u8> {
         let empty = Self::empty(at.level);
         let mut map = 0u32;

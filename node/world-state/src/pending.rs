@@ -1,4 +1,4 @@
-//! What a block under construction has written so far, as values.
+//! The writes that a block under construction has made so far, kept as plain values without hashing.
 
 use std::collections::{HashMap, HashSet};
 
@@ -7,10 +7,11 @@ use ollin_protocol::field::Fr;
 use crate::error::ApplyError;
 use crate::tree::Tree;
 
-/// Places that a transaction takes in the trees of note hashes and nullifiers, whatever it fills.
+/// The number of leaves that each transaction occupies in the note hash tree and in the nullifier tree. Unused leaves are padded
+/// with zeros.
 const LEAVES_PER_TRANSACTION: usize = 64;
 
-/// How much a block had written at some time: see [`crate::Fork::undo`].
+/// A savepoint in a block under construction, to which [`crate::Fork::undo`] can roll back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
     transactions: usize,
@@ -19,21 +20,23 @@ pub struct Mark {
     writes: usize,
 }
 
-/// Everything is appended, so that undoing is cutting off.
+/// The writes of a block under construction. They are recorded in append-only lists, so that an undo only has to truncate the
+/// lists.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pending {
-    /// Messages from L1, padded.
+    /// The L1-to-L2 messages, padded with zeros to 1024 leaves.
     pub(crate) messages: Vec<Fr>,
     transactions: usize,
-    /// Padded up to the transaction under way.
+    /// The note hashes so far. Each finished transaction is padded with zeros to 64 leaves.
     note_hashes: Vec<Fr>,
-    /// Padded likewise.
+    /// The nullifiers so far. Each finished transaction is padded with zeros to 64 leaves.
     nullifiers: Vec<Fr>,
     present_nullifiers: HashSet<Fr>,
     values: HashMap<Fr, Fr>,
-    /// The written slots, in the order of their first writes.
+    /// The public data slots written so far, in the order of their first write.
     slots: Vec<Fr>,
-    /// Each write's slot, and what the block had written there before.
+    /// The undo log of public data writes. Each entry has the slot and the value that this block had written there before, if
+    /// any.
     writes: Vec<(Fr, Option<Fr>)>,
 }
 
@@ -75,7 +78,7 @@ impl Pending {
         &self.nullifiers
     }
 
-    /// The written slots with their last values, in the order of their first writes.
+    /// Returns the written public data slots with their latest values, in the order of their first write.
     pub(crate) fn values(&self) -> impl Iterator<Item = (Fr, Fr)> {
         self.slots.iter().filter_map(|slot| Some((*slot, *self.values.get(slot)?)))
     }
@@ -96,7 +99,7 @@ impl Pending {
         Ok(())
     }
 
-    /// Adds a nullifier that the state does not have.
+    /// Adds a nullifier. The caller must have checked that the parent state does not contain it.
     pub(crate) fn push_nullifier(&mut self, nullifier: Fr) -> Result<(), ApplyError> {
         if self.nullifiers.len() >= self.room() {
             return Err(ApplyError::TooMany(Tree::Nullifier));
@@ -123,7 +126,8 @@ impl Pending {
         self.transactions += 1;
     }
 
-    /// Leaves up to the end of the transaction under way.
+    /// Returns the number of leaves that the block will occupy in the note hash tree, and in the nullifier tree, once the current
+    /// transaction ends.
     const fn room(&self) -> usize {
         (self.transactions + 1) * LEAVES_PER_TRANSACTION
     }

@@ -1,25 +1,26 @@
-//! How a row is written: every value carries a checksum over its key and itself, so that neither a damaged byte nor the value of
-//! another key is ever taken for a row.
+//! The encoding of database rows. Every value carries a checksum over its key and its contents, so that a damaged value, or a
+//! value stored under the wrong key, is detected.
 
-/// Bytes of the checksum behind a value.
+/// The size in bytes of the checksum that follows each value.
 const CHECKSUM_BYTES: usize = 4;
 
-/// A part of a tree that is stored under a key of its own.
+/// A part of a tree (a page or a leaf) that is stored as one database row.
 pub(crate) trait Row: Sized {
-    /// Which row.
+    /// The address that identifies a row of this kind.
     type At;
 
-    /// The key. Its first byte tells the kind, by which [`split_key`] knows its length.
+    /// Returns the row's database key. The first byte identifies the kind of row, from which [`split_key`] derives the key's
+    /// length.
     fn key(at: &Self::At) -> Vec<u8>;
 
-    /// The value without its checksum; never empty.
+    /// Encodes the row's value without a checksum. The result is never empty.
     fn write(&self, at: &Self::At) -> Vec<u8>;
 
-    /// Reads what [`Self::write`] made; `None` for all other bytes.
+    /// Decodes a value that [`Self::write`] encoded. Returns `None` for any other bytes.
     fn read(at: &Self::At, bytes: &[u8]) -> Option<Self>;
 }
 
-/// The first of several keys that were written one behind the other, and the rest.
+/// Splits a concatenation of row keys into the first key and the remaining bytes.
 pub(crate) fn split_key(keys: &[u8]) -> Option<(&[u8], &[u8])> {
     let length = match keys.first()? {
         b'p' => 7,
@@ -29,13 +30,13 @@ pub(crate) fn split_key(keys: &[u8]) -> Option<(&[u8], &[u8])> {
     keys.split_at_checked(length)
 }
 
-/// A value as it is stored under `key`.
+/// Appends the checksum to a value that will be stored under `key`.
 pub(crate) fn with_checksum(key: &[u8], mut value: Vec<u8>) -> Vec<u8> {
     value.extend(checksum(key, &value));
     value
 }
 
-/// The value of stored bytes; `None` if they were not written under `key` as they are.
+/// Verifies and strips the checksum of a stored value. Returns `None` if the bytes are damaged or were written under another key.
 pub(crate) fn without_checksum<'a>(key: &[u8], stored: &'a [u8]) -> Option<&'a [u8]> {
     let (value, found) = stored.split_last_chunk::<CHECKSUM_BYTES>()?;
     (checksum(key, value) == *found).then_some(value)

@@ -1,4 +1,4 @@
-//! Made-up rows, with which a benchmark gives the state the size of a long chain's.
+//! Synthetic rows, with which a benchmark grows the state to the size of a long chain's state.
 
 use ollin_protocol::field::Fr;
 
@@ -6,11 +6,11 @@ use crate::leaf::{Leaf, LeafAt};
 use crate::row::{Row, with_checksum};
 use crate::tree::Tree;
 
-/// The column family that holds the rows.
+/// The column family into which the synthetic rows must be written.
 pub const FAMILY: &str = crate::store::PRESENT;
 
-/// Returns key and value of a nullifier's leaf. Reads accept it if `next` is the next greater nullifier, or zero, and if the tree has
-/// more than `index` leaves. The tree's nodes do not cover it.
+/// Returns the key and value of a synthetic nullifier leaf. Reads accept the leaf if `next` is the next greater nullifier (or
+/// zero for the last) and the tree has more than `index` leaves. The tree's hashes do not include the leaf.
 pub fn nullifier_row(nullifier: Fr, next: Fr, index: u32) -> (Vec<u8>, Vec<u8>) {
     let at = LeafAt { tree: Tree::Nullifier, key: nullifier };
     let key = Leaf::key(&at);

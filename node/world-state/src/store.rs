@@ -1,4 +1,4 @@
-//! The column families of the world state, and how a block enters and leaves them.
+//! The column families of the world state, and the writes that add a block to them or restore older rows.
 
 use std::sync::Arc;
 
@@ -12,31 +12,34 @@ use crate::error::OpenError;
 use crate::row::with_checksum;
 use crate::tree::{BlockState, Tree};
 
-/// Pages and leaves as they are at the tip.
+/// The column family with the pages and leaves as of the tip.
 pub(crate) const PRESENT: &str = "state";
 
-/// Pages and leaves as they were before a block: their key and the block's number. Empty where there was none.
+/// The column family with the old values of the pages and leaves that each block changed, keyed by row key and block number. An
+/// empty value means that the row did not exist before the block.
 pub(crate) const BEFORE: &str = "state-before";
 
-/// By block, roots and sizes after it and the keys that it changed; the format and the genesis.
+/// The column family with each block's tree roots and sizes, and the list of keys that the block changed. It also holds the
+/// format version and the genesis archive root.
 pub(crate) const BLOCKS: &str = "state-blocks";
 
-/// The version of everything that this crate writes.
+/// The version of the on-disk format of this crate.
 pub(crate) const FORMAT: u8 = 1;
 
 pub(crate) const FORMAT_KEY: &[u8] = b"format";
 pub(crate) const GENESIS_KEY: &[u8] = b"genesis";
 
-/// Memory for what was written, for each family.
+/// The size of RocksDB's write buffer for each column family.
 const WRITE_BUFFER_BYTES: usize = 8 << 20;
 
-/// Returns options for table files whose memory stays within `cache_bytes`, however large the database grows. All column families that
-/// are given the same options share that memory.
+/// Returns RocksDB table options that keep read memory within `cache_bytes`, however large the database grows. All column
+/// families that use the returned options share one cache.
 pub fn table_options(cache_bytes: usize) -> BlockBasedOptions {
     let mut tables = BlockBasedOptions::default();
     tables.set_block_cache(&Cache::new_lru_cache(cache_bytes));
     tables.set_bloom_filter(10.0, false);
-    // Indexes and filters grow with the data. In partitions, they are cached like the data, and a miss reads a few kilobytes.
+    // Indexes and filters grow with the data. Partitioning lets them be cached like data blocks, and a cache miss then reads only
+    // a few kilobytes.
     tables.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     tables.set_partition_filters(true);
     tables.set_cache_index_and_filter_blocks(true);
@@ -44,17 +47,18 @@ pub fn table_options(cache_bytes: usize) -> BlockBasedOptions {
     tables
 }
 
-/// Returns the column families that the database must be opened with, beside the caller's own.
+/// Returns the column families of the world state. The caller must open the database with them, in addition to its own column
+/// families.
 pub fn column_families(tables: &BlockBasedOptions) -> Vec<ColumnFamilyDescriptor> {
     let mut options = Options::default();
     options.set_block_based_table_factory(tables);
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
-    // Hashes do not compress.
+    // Compression is off because the rows are mostly hashes, which do not compress.
     options.set_compression_type(rocksdb::DBCompressionType::None);
     [PRESENT, BEFORE, BLOCKS].into_iter().map(|name| ColumnFamilyDescriptor::new(name, options.clone())).collect()
 }
 
-/// The database, shared with its owner.
+/// The world state's handle to the RocksDB database, which it shares with the archiver.
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
     db: Arc<DB>,
@@ -80,7 +84,7 @@ impl Store {
         self.db.write(batch)
     }
 
-    /// Writes block 0, and what the state is for.
+    /// Adds the genesis state (block 0) to a batch, together with the genesis archive root and the format version.
     pub(crate) fn put_genesis(&self, batch: &mut WriteBatch, state: &BlockState, changes: &Changes) {
         for row in changes.rows() {
             self.put(batch, PRESENT, &row.key, row.after);
@@ -90,7 +94,7 @@ impl Store {
         batch.put_cf(self.family(BLOCKS), FORMAT_KEY, [FORMAT]);
     }
 
-    /// Writes a block that follows the tip.
+    /// Adds the block that follows the tip to a batch, including the old values needed to unwind it.
     pub(crate) fn put_block(&self, batch: &mut WriteBatch, block: BlockNumber, state: &BlockState, changes: &Changes) {
         let mut keys = Vec::new();
         for row in changes.rows() {
@@ -102,7 +106,7 @@ impl Store {
         self.put(batch, BLOCKS, &state_key(block), write_state(state));
     }
 
-    /// Writes a row, or deletes it if `value` is empty: no row is.
+    /// Restores a row to the old value `value`. An empty `value` means that the row did not exist, so the row is deleted.
     pub(crate) fn restore(&self, batch: &mut WriteBatch, key: &[u8], value: Vec<u8>) {
         if value.is_empty() {
             batch.delete_cf(self.family(PRESENT), key);
@@ -116,17 +120,17 @@ impl Store {
     }
 }
 
-/// Key of a block's [`BlockState`].
+/// Returns the key of a block's [`BlockState`].
 pub(crate) fn state_key(block: BlockNumber) -> Vec<u8> {
     [&b"s"[..], &block.get().to_be_bytes()].concat()
 }
 
-/// Key of the keys that a block changed.
+/// Returns the key under which the list of a block's changed keys is stored.
 pub(crate) fn keys_key(block: BlockNumber) -> Vec<u8> {
     [&b"k"[..], &block.get().to_be_bytes()].concat()
 }
 
-/// Key of what a row was before a block.
+/// Returns the key under which a row's value from before `block` is stored.
 pub(crate) fn before_key(key: &[u8], block: BlockNumber) -> Vec<u8> {
     [key, &block.get().to_be_bytes()].concat()
 }

@@ -1,32 +1,33 @@
-//! The five trees, and what each of them is after a block.
+//! The five trees of the world state, and their roots and sizes after a block.
 
 use ollin_protocol::header::{PartialState, Snapshot, StateReference};
 use ollin_protocol::tree::{
     ARCHIVE_HEIGHT, MESSAGE_TREE_HEIGHT, NOTE_HASH_TREE_HEIGHT, NULLIFIER_TREE_HEIGHT, PUBLIC_DATA_TREE_HEIGHT, empty_root,
 };
 
-/// One of the trees. Nullifiers and public data are indexed: their leaves are linked in the order of their keys.
+/// One of the five trees of the world state. The nullifier tree and the public data tree are indexed trees, whose leaves are
+/// linked in key order. The other three are append-only.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/trees/merkle_tree_id.ts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Tree {
-    /// Nullifiers, 64 leaves a transaction.
+    /// The nullifier tree has 64 leaves for each transaction.
     Nullifier,
-    /// Note hashes, 64 leaves a transaction.
+    /// The note hash tree has 64 leaves for each transaction.
     NoteHash,
-    /// Values by slot, a leaf per slot ever written.
+    /// The public data tree has one leaf for each storage slot that was ever written.
     PublicData,
-    /// Messages from L1, 1024 leaves a checkpoint.
+    /// The L1-to-L2 message tree has 1024 leaves for each checkpoint.
     L1ToL2Message,
-    /// Block hashes, genesis included.
+    /// The archive tree has the hash of each block, including the genesis block.
     Archive,
 }
 
 impl Tree {
-    /// All of them, by official number.
+    /// All five trees, ordered by their ids in the official node.
     pub const ALL: [Self; 5] = [Self::Nullifier, Self::NoteHash, Self::PublicData, Self::L1ToL2Message, Self::Archive];
 
-    /// Levels above the leaves.
+    /// Returns the number of levels above the leaves.
     pub const fn height(self) -> u8 {
         match self {
             Self::Nullifier => NULLIFIER_TREE_HEIGHT,
@@ -37,7 +38,7 @@ impl Tree {
         }
     }
 
-    /// The official number, which keys on disk begin with.
+    /// Returns the tree's id in the official node. The id is also part of the database keys.
     pub(crate) const fn id(self) -> u8 {
         match self {
             Self::Nullifier => 0,
@@ -49,17 +50,17 @@ impl Tree {
     }
 }
 
-/// Roots and sizes of the five trees after a block.
+/// The roots and sizes of the five trees after a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockState {
-    /// The four trees of the block's header.
+    /// The roots and sizes of the four trees that appear in the block's header.
     pub state: StateReference,
-    /// The archive with the block's own hash in it. Its size is the number of the following block.
+    /// The archive tree, including this block's hash. Its size equals the number of the next block.
     pub archive: Snapshot,
 }
 
 impl BlockState {
-    /// Five trees without leaves.
+    /// Returns the state of five empty trees.
     pub(crate) fn empty() -> Self {
         let empty = |tree: Tree| Snapshot { root: empty_root(tree.height()), next_available_leaf_index: 0 };
         Self {
@@ -75,7 +76,7 @@ impl BlockState {
         }
     }
 
-    /// Root and size of one tree.
+    /// Returns the root and size of one tree.
     pub const fn of(&self, tree: Tree) -> &Snapshot {
         match tree {
             Tree::Nullifier => &self.state.partial.nullifier,

@@ -1,4 +1,4 @@
-//! The state after one block, on disk or not yet.
+//! Read access to the world state after one block, whether or not that block is on disk yet.
 
 use std::sync::Arc;
 
@@ -15,18 +15,18 @@ use crate::row::Row;
 use crate::store::{PRESENT, Store};
 use crate::tree::{BlockState, Tree};
 
-/// The state after one block. It stays readable while the tip moves on, until its block is unwound or pruned.
+/// A read-only view of the state after one block. It stays readable while the tip advances, until its block is unwound or pruned.
 #[derive(Clone, Debug)]
 pub struct View {
     store: Store,
-    /// The block on disk that everything stands on, and the trees after it.
+    /// The stored block on which this view is based. `base_state` has the roots and sizes after that block.
     base: BlockNumber,
     base_state: BlockState,
-    /// Blocks on top of it that are not on disk, oldest first.
+    /// The blocks on top of `base` that are held in memory, oldest first.
     above: Vec<Arc<Layer>>,
 }
 
-/// What one block has changed, and the trees after it.
+/// The changes of one block that is held in memory, and the roots and sizes after that block.
 #[derive(Debug)]
 pub(crate) struct Layer {
     pub(crate) state: BlockState,
@@ -34,50 +34,52 @@ pub(crate) struct Layer {
 }
 
 impl View {
-    /// The state after a block on disk.
+    /// Creates a view of the state after a stored block.
     pub(crate) const fn new(store: Store, base: BlockNumber, base_state: BlockState) -> Self {
         Self { store, base, base_state, above: Vec::new() }
     }
 
-    /// The state after a block that follows this one.
+    /// Returns a view with one more in-memory block on top of this view.
     pub(crate) fn with(&self, block: Arc<Layer>) -> Self {
         let mut view = self.clone();
         view.above.push(block);
         view
     }
 
-    /// The block after which the state is this.
+    /// Returns the number of the last block that this view includes.
     pub fn block(&self) -> BlockNumber {
         self.base.saturating_add(self.above.len() as u64)
     }
 
-    /// Roots and sizes of the trees.
+    /// Returns the roots and sizes of the trees.
     pub fn state(&self) -> &BlockState {
         self.above.last().map_or(&self.base_state, |block| &block.state)
     }
 
-    /// The value of a public data slot: zero if it was never written.
+    /// Returns the value of a public data slot, or zero if it was never written.
     ///
     /// # Errors
-    /// [`ReadError::Moved`] and failures of the database, as all reads.
+    /// [`ReadError::Moved`] if the view's block has been unwound or pruned, or another error if the database fails. The same
+    /// applies to all reads of a view.
     pub fn public_data(&self, slot: Fr) -> Result<Fr, ReadError> {
         let leaf = self.read()?.leaf(&LeafAt { tree: Tree::PublicData, key: slot })?;
         Ok(leaf.map_or(Fr::ZERO, |leaf| leaf.value))
     }
 
-    /// Where a nullifier, slot, note hash, message or block hash is in its tree: the first place, should there be several.
+    /// Returns the leaf index of a nullifier, public data slot, note hash, message or block hash in `tree`. If the value occurs
+    /// more than once, the first index is returned.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the state cannot be read.
     pub fn find(&self, tree: Tree, value: Fr) -> Result<Option<u32>, ReadError> {
         Ok(self.read()?.leaf(&LeafAt { tree, key: value })?.map(|leaf| leaf.index))
     }
 
-    /// Place and contents of the leaf with the greatest key up to `key`: it proves that `key` is in the tree, or that it is not.
-    /// `None` in an append-only tree, whose leaves have no order.
+    /// Returns the index and contents of the leaf with the greatest key up to `key`. This leaf proves whether `key` is in the
+    /// tree. Returns `None` for an append-only tree, whose leaves are not ordered.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the state cannot be read.
     pub fn low_leaf(&self, tree: Tree, key: Fr) -> Result<Option<(u32, IndexedLeaf)>, ReadError> {
         if !matches!(tree, Tree::Nullifier | Tree::PublicData) {
             return Ok(None);
@@ -86,10 +88,10 @@ impl View {
         Ok(leaf.indexed(&at).map(|contents| (leaf.index, contents)))
     }
 
-    /// The node at a leaf's place: in append-only trees the value itself. Zero where there is none.
+    /// Returns the node at a leaf index, or zero if there is none. In an append-only tree, this node is the leaf's value itself.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the state cannot be read.
     pub fn leaf_node(&self, tree: Tree, index: u64) -> Result<Fr, ReadError> {
         match u32::try_from(index) {
             Ok(index) => self.read()?.node(Node::leaf(tree, index)),
@@ -97,10 +99,10 @@ impl View {
         }
     }
 
-    /// The siblings on the way from a leaf to the root, lowest first.
+    /// Returns the Merkle path of a leaf, which lists the sibling hashes from the leaf's level up to the root.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the state cannot be read.
     pub fn path(&self, tree: Tree, index: u32) -> Result<Vec<Fr>, ReadError> {
         let state = self.read()?;
         let mut siblings = Vec::with_capacity(usize::from(tree.height()));
@@ -115,7 +117,7 @@ impl View {
         Ok(siblings)
     }
 
-    /// Reads that all see the database at one moment.
+    /// Takes a database snapshot for a series of consistent reads. Fails if the view's base block has been unwound or pruned.
     pub(crate) fn read(&self) -> Result<Reader<'_>, ReadError> {
         let moment = Moment::of(&self.store);
         if moment.state(self.base)? != Some(self.base_state) {
@@ -126,10 +128,10 @@ impl View {
     }
 }
 
-/// A [`View`] at one moment of the database.
+/// A [`View`] combined with a database snapshot, so that several reads see the same data.
 pub(crate) struct Reader<'a> {
     moment: Moment<'a>,
-    /// Nothing has changed since the view's base, so that rows need not be looked for among earlier ones.
+    /// True if the view's base block is the stored tip. Rows can then be read directly, without searching the saved old values.
     is_tip: bool,
     view: &'a View,
 }
@@ -156,7 +158,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The leaf of an indexed tree with the greatest key up to `key`.
+    /// Returns the leaf of an indexed tree with the greatest key up to `key`.
     pub(crate) fn low_leaf(&self, tree: Tree, key: Fr) -> Result<(LeafAt, Leaf), ReadError> {
         let size = self.view.base_state.of(tree).next_available_leaf_index;
         let (mut at, mut leaf) = self.moment.low_leaf(tree, key, size)?;
@@ -169,7 +171,8 @@ impl Reader<'_> {
                 (at, leaf) = (*later, change.after);
             }
         }
-        // The list of leaves proves that no row is missing between the two.
+        // The leaf's link to the next key must lead past `key`. Otherwise a row between the leaf and `key` is missing from the
+        // database.
         if leaf.precedes(&at, key) {
             Ok((at, leaf))
         } else {

@@ -1,4 +1,4 @@
-//! The state of the chain on disk: blocks enter, leave, and are forgotten.
+//! The stored world state, with the operations that commit, unwind and prune blocks.
 
 use std::sync::Arc;
 
@@ -17,20 +17,20 @@ use crate::store::{BEFORE, BLOCKS, Store, before_key, keys_key, state_key};
 use crate::tree::{BlockState, Tree};
 use crate::view::View;
 
-/// The five trees after every block that is kept.
+/// The five trees as of every block whose state is kept.
 ///
-/// The disk is the only truth: nothing of the tip is held in memory, so that a batch which is never written has never happened.
-/// One owner writes, and writes each batch before it asks for the next; anyone may read meanwhile.
+/// Nothing about the tip is cached in memory, so a write batch that is never written has no effect. There must be a single
+/// writer, which writes each batch before it prepares the next batch. Any number of readers may run concurrently.
 #[derive(Clone, Debug)]
 pub struct WorldState {
     store: Store,
 }
 
 impl WorldState {
-    /// Opens the state in a database that has [`crate::column_families`]; an empty one begins with the genesis.
+    /// Opens the world state in a database that has [`crate::column_families`]. An empty database is initialised with `genesis`.
     ///
     /// # Errors
-    /// [`OpenError`]: a state of another format or genesis, column families that are missing, damage.
+    /// [`OpenError`] if the state has another format or genesis, a column family is missing, or the data is damaged.
     pub fn open(db: Arc<DB>, genesis: &Genesis) -> Result<Self, OpenError> {
         let store = Store::new(db)?;
         if !Moment::of(&store).is_begun(genesis.archive().root)? {
@@ -39,19 +39,19 @@ impl WorldState {
         Ok(Self { store })
     }
 
-    /// The state after the newest block.
+    /// Returns the state after the newest stored block.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the state cannot be read.
     pub fn tip(&self) -> Result<View, ReadError> {
         let now = Moment::of(&self.store);
         self.view(&now, now.newest()?)
     }
 
-    /// The state after a block that is kept.
+    /// Returns the state after a stored block.
     ///
     /// # Errors
-    /// [`ReadError::Outside`] for a block that was pruned or is not there yet.
+    /// [`ReadError::Outside`] if the block has been pruned or does not exist yet.
     pub fn at(&self, block: BlockNumber) -> Result<View, ReadError> {
         let now = Moment::of(&self.store);
         let (oldest, newest) = now.kept()?;
@@ -62,26 +62,27 @@ impl WorldState {
         }
     }
 
-    /// The oldest block whose state is kept.
+    /// Returns the oldest block whose state is kept.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the state cannot be read.
     pub fn oldest(&self) -> Result<BlockNumber, ReadError> {
         Ok(Moment::of(&self.store).kept()?.0)
     }
 
-    /// Begins the block that follows the tip.
+    /// Starts building the block that follows the tip.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`] if the state cannot be read.
     pub fn fork(&self) -> Result<Fork, ReadError> {
         Ok(self.tip()?.fork())
     }
 
-    /// Adds blocks that follow the tip, in order, to a batch. They are committed when the caller writes it, with its own record.
+    /// Adds the writes for `blocks` to a batch. The blocks must follow the tip, in order. They are committed when the caller
+    /// writes the batch, together with the caller's own records.
     ///
     /// # Errors
-    /// [`CommitError`]; the batch must then be dropped.
+    /// [`CommitError`] if a block does not follow the previous state, or the tip cannot be read. The batch must then be dropped.
     pub fn commit(&self, blocks: &[Arc<Closed>], batch: &mut WriteBatch) -> Result<(), CommitError> {
         let mut tip = self.tip()?;
         for block in blocks {
@@ -94,20 +95,22 @@ impl WorldState {
         Ok(())
     }
 
-    /// Adds to a batch what takes the state back to that after block `to`. The batch must hold no commit: what it would write is not
-    /// there to be taken back.
+    /// Adds the writes that roll the state back to block `to` to a batch. The batch must not already contain a commit, because
+    /// only blocks that are on disk are rolled back.
     ///
-    /// The batch grows with the blocks that go. Several checkpoints are best unwound one by one, each with its record.
+    /// The batch grows with the number of unwound blocks. It is best to unwind several checkpoints one at a time, each in one
+    /// batch with the deletion of its record.
     ///
     /// # Errors
-    /// [`ReadError::Outside`] for a block that was pruned or is not there; the batch must then be dropped.
+    /// [`ReadError::Outside`] if the block has been pruned or does not exist. The batch must then be dropped.
     pub fn unwind(&self, to: BlockNumber, batch: &mut WriteBatch) -> Result<(), ReadError> {
         let now = Moment::of(&self.store);
         let (oldest, newest) = now.kept()?;
         if !(oldest..=newest).contains(&to) {
             return Err(ReadError::Outside { block: to, oldest, newest });
         }
-        // The newest first: what the oldest of them found is written last, and stays.
+        // Unwind the newest block first. If several blocks changed a row, the value from before the oldest of them is then
+        // written last and wins.
         for block in numbers(to, newest).rev() {
             for_each_key(&now, block, |key| {
                 self.store.restore(batch, key, now.before(key, block)?);
@@ -120,21 +123,23 @@ impl WorldState {
         Ok(())
     }
 
-    /// Adds to a batch what forgets the states before that of `oldest`: they can neither be read nor unwound to afterwards.
+    /// Adds the deletions that prune the states of all blocks before `oldest` to a batch. Afterwards those states cannot be read
+    /// or unwound to.
     ///
-    /// A block past the tip counts as the tip.
+    /// If `oldest` is past the tip, the tip is used instead.
     ///
     /// # Errors
-    /// [`ReadError`]; the batch must then be dropped.
+    /// [`ReadError`] if the state cannot be read. The batch must then be dropped.
     pub fn prune(&self, oldest: BlockNumber, batch: &mut WriteBatch) -> Result<(), ReadError> {
         let (first, newest) = Moment::of(&self.store).kept()?;
         numbers(first, oldest.min(newest)).try_for_each(|next| self.prune_block(next.saturating_sub(1), batch))
     }
 
-    /// Adds to a batch what forgets the state after one block. That must be the oldest state that is kept, and not the tip.
+    /// Adds the deletions that prune the state after one block to a batch. The block must be the oldest block whose state is
+    /// kept, and must not be the tip.
     ///
     /// # Errors
-    /// [`ReadError`]; the batch must then be dropped.
+    /// [`ReadError`] if the state cannot be read. The batch must then be dropped.
     pub fn prune_block(&self, oldest: BlockNumber, batch: &mut WriteBatch) -> Result<(), ReadError> {
         let next = oldest.saturating_add(1);
         for_each_key(&Moment::of(&self.store), next, |key| {
@@ -152,7 +157,7 @@ impl WorldState {
     }
 }
 
-/// Writes the state before the first block.
+/// Writes the genesis state into an empty database.
 fn begin(store: &Store, genesis: &Genesis) -> Result<(), ReadError> {
     let (state, changes) = build(genesis).expect("nothing is read before genesis, and no tree is full");
     let mut batch = WriteBatch::default();
@@ -168,12 +173,12 @@ fn build(genesis: &Genesis) -> Result<(BlockState, Changes), SealError> {
     Ok(edit.finish()?)
 }
 
-/// The blocks after `after` up to `last`.
+/// Returns the block numbers after `after`, up to and including `last`.
 fn numbers(after: BlockNumber, last: BlockNumber) -> impl DoubleEndedIterator<Item = BlockNumber> {
     (after.get().saturating_add(1)..=last.get()).map(BlockNumber::new)
 }
 
-/// Hands over every key that a block changed.
+/// Calls `each` with the key of every row that a block changed.
 fn for_each_key(
     now: &Moment<'_>,
     block: BlockNumber,

@@ -1,4 +1,5 @@
-//! Random histories beside a model that holds all leaves in memory and hashes them by definition.
+//! Property tests that compare the world state, over random histories, with a simple model. The model holds all leaves in memory
+//! and computes the roots directly from their definition.
 
 #![allow(clippy::unwrap_used, reason = "a panic is the verdict")]
 
@@ -19,17 +20,17 @@ use proptest::prelude::*;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Blocks of transactions, committed together.
+    /// The step commits these blocks of transactions together.
     Checkpoint(Vec<Vec<TxEffect>>),
-    /// Takes back so many blocks, if they are kept.
+    /// The step unwinds this many blocks, if their states are still kept.
     Unwind(usize),
-    /// Keeps so many blocks below the tip.
+    /// The step prunes all states except for this many blocks below the tip.
     Prune(usize),
-    /// Begins a block and leaves it until the end.
+    /// The step starts a fork, which is finished only at the end of the test.
     Fork,
 }
 
-/// All leaves, zeros included, by index.
+/// The reference model of the trees. It holds every leaf by index, including zero padding.
 #[derive(Clone, Debug, Default)]
 struct Model {
     messages: Vec<Fr>,
@@ -100,7 +101,7 @@ fn root(tree: Tree, leaves: &[Fr]) -> Snapshot {
     frontier.snapshot()
 }
 
-/// The nodes of an indexed tree: each key leads to the next greater one, wherever that is.
+/// Returns the leaf hashes of an indexed tree, with each key linked to the next greater key.
 fn linked(entries: &[(Fr, Option<Fr>)]) -> Vec<Fr> {
     let is_padding = |index: usize, key: Fr| index > 0 && key.is_zero();
     let present = entries.iter().enumerate().filter(|(index, (key, _))| !is_padding(*index, *key));
@@ -117,7 +118,7 @@ fn linked(entries: &[(Fr, Option<Fr>)]) -> Vec<Fr> {
 
 fn transaction() -> impl Strategy<Value = TxEffect> {
     let few = |values: std::ops::Range<u64>, count| prop::collection::vec(values.prop_map(Fr::from_u64), 0..count);
-    // Few enough slots to be written again, and nullifiers close enough to be neighbours and now and then the same.
+    // The ranges are small, so that slots are overwritten and nullifiers are often adjacent and sometimes equal.
     let write = (120..150u64, 0..3u64)
         .prop_map(|(slot, value)| PublicDataWrite { leaf_slot: Fr::from_u64(slot), value: Fr::from_u64(value) });
     (few(1..50, 4), few(126..400, 4), prop::collection::vec(write, 0..5)).prop_map(
@@ -139,13 +140,13 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The database and what it should hold: the model after every block since genesis.
+/// The database under test, together with the expected model after every block since genesis.
 struct History {
     database: Database,
     chain: Vec<(Model, BlockState)>,
     oldest: usize,
     forks: Vec<(usize, BlockState, Fork)>,
-    /// Makes block hashes of another branch different.
+    /// A counter that gives each block a unique hash, even if it replaces an unwound block.
     blocks_built: u64,
 }
 
@@ -194,7 +195,7 @@ impl History {
         self.database.commit(&closed);
     }
 
-    /// Every kept state is what it was, and none other is given.
+    /// Checks that every kept state matches the model, and that pruned and future states cannot be read.
     fn check(&self) {
         let state = self.database.state();
         for (height, (model, expected)) in self.chain.iter().enumerate() {
@@ -221,7 +222,8 @@ impl History {
         assert!(matches!(state.at(number(self.chain.len())), Err(ReadError::Outside { .. })));
     }
 
-    /// Blocks begun on an earlier tip follow that tip, or say that it is gone.
+    /// Finishes the forks that were started earlier. Each must either build correctly on its original parent, or report that the
+    /// parent is gone.
     fn finish_forks(&mut self) {
         let effects = [TxEffect {
             nullifiers: vec![Fr::from_u64(401), Fr::from_u64(125_000)],
@@ -242,7 +244,8 @@ impl History {
     }
 }
 
-/// Applies the same transactions to both, with detours that are undone.
+/// Applies the same transactions to the fork and to the model. The fork also gets extra writes that are undone, which must leave
+/// no trace.
 fn fill(fork: &mut Fork, model: &mut Model, effects: &[TxEffect]) {
     for effect in effects {
         let mark = fork.mark();

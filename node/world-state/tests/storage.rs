@@ -1,4 +1,4 @@
-//! What is on disk: bytes that changed, other formats and networks, batches that were never written.
+//! Tests of the stored data, covering corrupted bytes, other formats and networks, and batches that are never written.
 
 #![allow(clippy::unwrap_used, reason = "a panic is the verdict")]
 
@@ -17,7 +17,7 @@ use rocksdb::{DB, Options, WriteBatch};
 
 const GENESIS: BlockNumber = BlockNumber::new(0);
 
-/// A block that writes to every tree, and whose leaves follow from `seed`.
+/// Builds a block that writes to every tree, with leaves derived from `seed`.
 fn block(fork: ollin_world_state::Fork, seed: u64) -> Arc<Closed> {
     let mut fork = fork;
     let value = Fr::from_u64(seed);
@@ -34,7 +34,8 @@ fn begun() -> Database {
     database
 }
 
-/// Reads every row: all leaves and their paths at the tip and before the last block, and what an unwinding and a pruning need.
+/// Reads every stored row. This covers all leaves and their paths at the tip and before the last block, and the rows that
+/// unwinding and pruning need.
 fn read_all(database: &Database, genesis: &Genesis) -> Result<(), ReadError> {
     let state = database.state();
     for block in [GENESIS, BlockNumber::new(1)] {

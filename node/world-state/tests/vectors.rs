@@ -1,4 +1,5 @@
-//! Golden vectors of the official world state, and whole chains built from their effects: see `../protocol/fixtures/README.md`.
+//! Tests against golden vectors from the official world state, including whole chains rebuilt from their effects. See
+//! `../protocol/fixtures/README.md`.
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
 
@@ -18,7 +19,7 @@ use ollin_protocol::units::BlockNumber;
 use ollin_world_state::{ApplyError, BlockState, Fork, Tree};
 use serde_json::Value;
 
-/// The fee payment contract that `--local-network` funds beside those of the settings.
+/// The fee payment contract that the official node's `--local-network` mode funds, in addition to the accounts in the settings.
 const BANANA_FPC: &str = "0x099602ed42e355e5338ade3a9e314b3d15b6030b058a0c17c385f4a0f2d2b71a";
 
 fn main() {
@@ -44,7 +45,8 @@ fn main() {
     vectors.finish_part();
 }
 
-/// Every operation is a block of its own; then the operations of a tree are one block.
+/// Checks the official tree operations twice. First each operation is its own block, and then all operations on a tree form one
+/// block.
 fn tree_operations(vectors: &mut Fixture) {
     let operations = vectors.at("treeOps");
     let database = Database::begin(&Genesis::default());
@@ -78,7 +80,7 @@ fn tree_operations(vectors: &mut Fixture) {
 fn operate(fork: &mut Fork, operation: &Value) -> Tree {
     match text(&operation["tree"]) {
         "NOTE_HASH_TREE" => {
-            // Not ended as a transaction: the official operations append without padding.
+            // `end_transaction` is not called, because the official operations append without padding.
             frs(&operation["leaves"]).into_iter().for_each(|leaf| fork.append_note_hash(leaf).unwrap());
             Tree::NoteHash
         }
@@ -101,7 +103,7 @@ fn operate(fork: &mut Fork, operation: &Value) -> Tree {
     }
 }
 
-/// The official texts name the nullifier that is refused.
+/// Checks that duplicate nullifiers are rejected. The nullifier of each case is parsed from the official node's error message.
 fn duplicates(vectors: &mut Fixture) {
     let texts = vectors.at("nullifierDuplicates");
     let names: Vec<Value> = texts.as_object().unwrap().keys().cloned().map(Value::String).collect();
@@ -129,7 +131,7 @@ fn duplicates(vectors: &mut Fixture) {
     });
 }
 
-/// A block as a follower sees it.
+/// A block from the test vectors, with its inputs and the expected state after it.
 struct Block {
     messages: Option<Vec<Fr>>,
     effects: Vec<TxEffect>,
@@ -156,7 +158,7 @@ impl Replay {
         Self { database: Database::begin(&genesis), genesis, blocks: Vec::new() }
     }
 
-    /// Takes a checkpoint, and opens the database again.
+    /// Builds and commits the blocks of a checkpoint, and then reopens the database.
     fn follow(&mut self, checkpoint: &Value) {
         let first = self.blocks.len();
         for (index, block) in list(&checkpoint["blocks"]).iter().enumerate() {
@@ -171,7 +173,7 @@ impl Replay {
         self.database.reopen(&self.genesis);
     }
 
-    /// Builds the blocks from `first` on, and commits them together.
+    /// Builds the blocks starting at index `first`, and commits them together.
     fn build(&self, first: usize) {
         let mut fork = self.database.state().fork().unwrap();
         let mut closed = Vec::new();
@@ -189,7 +191,7 @@ impl Replay {
         self.database.commit(&closed);
     }
 
-    /// Every state is still there, with the values of its time.
+    /// Checks that the state after every block can still be read, and has the values from that time.
     fn look_back(&self) {
         let mut values = std::collections::BTreeMap::new();
         for (number, block) in (1..).map(BlockNumber::new).zip(&self.blocks) {
@@ -216,7 +218,7 @@ impl Replay {
         }
     }
 
-    /// Back to each height and forwards again: the rows are the same as before.
+    /// Unwinds to each height and rebuilds the chain from there, checking that the stored rows end up identical.
     fn unwind_to_every_height(&self) {
         let whole = self.database.rows();
         for height in (0..self.blocks.len()).rev() {

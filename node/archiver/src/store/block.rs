@@ -1,4 +1,4 @@
-//! Blocks by number, and the effects of their transactions by hash.
+//! Stores blocks by number, and the effects of their transactions by transaction hash.
 
 use ollin_protocol::blob::{TxEffect, decode_transaction};
 use ollin_protocol::field::{Fr, fields_from_bytes, fields_to_bytes};
@@ -12,7 +12,7 @@ use crate::place::Place;
 use crate::record::{MinedTx, StoredBlock};
 use crate::verification::VerifiedBlock;
 
-/// What was found under a name.
+/// A database row that `Store::find` returned, with the position of the transaction that added it.
 pub(super) struct Found {
     place: Place,
     pub(super) value: Box<[u8]>,
@@ -23,7 +23,7 @@ impl Store {
         self.get(&block_key(number), "block")
     }
 
-    /// `None` if the block has left the chain since it was read.
+    /// Returns the effects of a block's transactions, or `None` if the block has been unwound since the caller read it.
     pub(crate) fn effects(&self, block: &StoredBlock) -> Result<Option<Vec<TxEffect>>, ArchiverError> {
         effect_keys(block).map(|key| self.effect(&key)).collect()
     }
@@ -41,7 +41,7 @@ impl Store {
     pub(crate) fn transaction(&self, hash: TxHash) -> Result<Option<MinedTx>, ArchiverError> {
         let Some(Found { place, value }) = self.find(Table::EFFECT, hash.get(), IteratorMode::Start)? else { return Ok(None) };
         let effect = self.decode_effect(&value)?;
-        // Another block may have taken the number between the two reads.
+        // A reorg may have replaced the block between the two reads, so check that it still contains the transaction.
         let block = self.block(place.block)?.filter(|block| block.transactions.get(usize::from(place.index)) == Some(&hash));
         Ok(block.map(|block| MinedTx { block, index: place.index, effect }))
     }
@@ -49,7 +49,7 @@ impl Store {
     pub(super) fn put_block(&self, batch: &mut WriteBatch, block: &VerifiedBlock) -> Result<(), ArchiverError> {
         let number = block.record.number();
         for (effect, place) in block.effects.iter().zip(Place::all_in(number)) {
-            // As in a blob: the official bytes pad every log to its full width.
+            // Effects are stored in the blob encoding, because the official byte encoding pads every log to its full width.
             let fields = effect.to_fields().map_err(|error| self.corrupt(format!("effect not written: {error}")))?;
             batch.put(Table::EFFECT.row(effect.tx_hash, place), fields_to_bytes(&fields.to_fields()));
             for (key, value) in super::contract::rows(effect, place) {
@@ -61,7 +61,7 @@ impl Store {
         self.put(batch, block_key(number), &block.record)
     }
 
-    /// Deletes the last block with all that it brought.
+    /// Deletes the last block, together with its effects, contracts and index rows.
     pub(super) fn unwind_block(&self, batch: &mut WriteBatch, number: BlockNumber) -> Result<(), ArchiverError> {
         let block: StoredBlock = self.require(&block_key(number), "block to unwind")?;
         let effects = self.required_effects(&block)?;
@@ -74,12 +74,14 @@ impl Store {
         self.unindex(batch, &block, &effects)
     }
 
-    /// For the store's only writer, under whom no block leaves the chain.
+    /// Returns the effects of a block's transactions, and treats a missing effect as corruption. Only the store's single writer
+    /// may call this, because for any other caller the block could be unwound concurrently.
     pub(super) fn required_effects(&self, block: &StoredBlock) -> Result<Vec<TxEffect>, ArchiverError> {
-        self.effects(block)?.ok_or_else(|| self.corrupt(format!("block {} is not whole", block.number())))
+        self.effects(block)?.ok_or_else(|| self.corrupt(format!("block {} lacks the effect of a transaction", block.number())))
     }
 
-    /// The earliest or the latest row of a name.
+    /// Returns the earliest or the latest row stored under `name` (a transaction hash, class id or address), as selected by
+    /// `which`.
     pub(super) fn find(&self, table: Table, name: Fr, which: IteratorMode<'_>) -> Result<Option<Found>, ArchiverError> {
         let mut options = ReadOptions::default();
         options.set_iterate_range(PrefixRange(key(table, &name.to_be_bytes())));

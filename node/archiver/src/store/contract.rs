@@ -1,4 +1,4 @@
-//! Contract classes, instances and upgrades, kept as the logs that published them.
+//! Stores contract classes, instances and upgrades, in the form of the logs that published them.
 
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::{Fr, fields_from_bytes, fields_to_bytes};
@@ -13,7 +13,8 @@ use crate::record::StoredBlock;
 
 impl Store {
     pub(crate) fn contract_class(&self, id: Fr) -> Result<Option<ContractClass>, ArchiverError> {
-        // Its id was checked before it was stored, and RocksDB's checksums cover it since.
+        // The class id is not computed again. It was checked before the class was stored, and RocksDB's checksums have protected
+        // the row since.
         self.published(Table::CLASS, id, |log| ContractClass::from_checked_log(log).ok())
     }
 
@@ -25,7 +26,7 @@ impl Store {
         self.published(Table::INSTANCE, address, |log| ContractInstance::from_log(log).ok()?)
     }
 
-    /// Returns the announcement that counts for a contract, among those of the blocks before `before`.
+    /// Returns the upgrade announcement that applies to a contract, considering only blocks before `before`.
     pub(crate) fn contract_update(&self, address: Fr, before: BlockNumber) -> Result<Option<ContractUpdate>, ArchiverError> {
         let mut options = ReadOptions::default();
         options.set_iterate_range(PrefixRange(key(Table::UPDATE, &address.to_be_bytes())));
@@ -45,8 +46,8 @@ impl Store {
     }
 }
 
-/// Keys and values of what a transaction publishes. A log whose id or address is not that of its contents publishes nothing: no root
-/// depends on it, so that it need not stop the archiver.
+/// Returns the database rows for the contract classes and instances that a transaction publishes. A log whose class id or address
+/// does not match its contents is ignored. No root depends on that match, so such a log need not stop the archiver.
 pub(super) fn rows(effect: &TxEffect, place: Place) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let classes = effect.contract_class_logs.iter().filter_map(move |log| {
         let class = ContractClass::from_log(log.contract_address, &log.fields).ok()??;
@@ -60,7 +61,8 @@ pub(super) fn rows(effect: &TxEffect, place: Place) -> impl Iterator<Item = (Vec
     classes.chain(instances)
 }
 
-/// Returns keys and values of the upgrades that a block announces. A contract's last row is the one that counts.
+/// Returns the database rows for the contract upgrades that a block announces. For each contract, the row with the highest key
+/// applies.
 pub(super) fn update_rows(block: &StoredBlock, effects: &[TxEffect]) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     ContractUpdate::ranked(effects).map(|(rank, update)| {
         let key = update_key(update.address, (block.header.global_variables.timestamp, rank), block.number());

@@ -1,5 +1,5 @@
-//! Blocks and checkpoints that were executed here and may not be on L1 yet. Their blob fields are all that a successor needs to finish
-//! the slot.
+//! Stores the blob fields of blocks and checkpoints that this replica has executed and that may not be on L1 yet. A new leader
+//! needs only these fields to finish the slot.
 
 use ollin_protocol::blob::{BlockEnd, DecodedBlock, checkpoint_fields, decode_checkpoint};
 use ollin_protocol::chain::BlockContent;
@@ -12,15 +12,16 @@ use super::{Store, Table, key};
 use crate::error::ArchiverError;
 use crate::proposed::ProposedBlock;
 
-/// Slots for which they stay. L1 takes a checkpoint in its own slot only; afterwards they spare the archiver a download.
+/// The number of slots for which the blob fields of executed blocks and checkpoints are kept. L1 accepts a checkpoint only in its
+/// own slot. After that slot, the fields only save the archiver a download.
 const KEPT_SLOTS: u64 = 32;
 
-/// Whether a write of executed effects waits for the disk.
+/// The choice of whether a write of executed effects is fsynced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// The write waits for the disk, because a successor may need the effects to finish our slot (safety rule R17).
+    /// The write is fsynced, because a new leader may need the effects to finish our slot (safety rule R17).
     Synced,
-    /// The write does not wait for the disk. Another proposer's effects only spare the archiver a download.
+    /// The write is not fsynced. This suffices for another proposer's effects, which only save the archiver a download.
     Buffered,
 }
 
@@ -38,7 +39,8 @@ impl Store {
         self.kept(header.slot, header.hash())
     }
 
-    /// In the form of a checkpoint that has no other block, so that the decoder of blobs reads it.
+    /// Stores the effects of an executed block. They are encoded as a checkpoint with only this block, so that the blob decoder
+    /// can read them back.
     pub(crate) fn keep_executed_block(&self, block: &ProposedBlock, durability: Durability) -> Result<(), ArchiverError> {
         let fields = alone(block).ok_or_else(|| self.corrupt(format!("block {} fits no blob", block.record.number())))?;
         self.keep(block.record.header.global_variables.slot, block.record.hash, &fields, durability)
@@ -60,7 +62,8 @@ impl Store {
         self.db.write_opt(batch, &options).map_err(|source| self.failed(source))
     }
 
-    /// Damaged ones count as missing: they are made again from the transactions, or fetched from L1.
+    /// Returns the stored blob fields of an executed block or checkpoint. A damaged entry counts as missing, because the fields
+    /// can be rebuilt from the transactions or fetched from L1.
     fn kept(&self, slot: Slot, hash: Fr) -> Result<Option<Vec<Fr>>, ArchiverError> {
         let Some(value) = self.db.get_pinned(executed_key(slot, hash)).map_err(|source| self.failed(source))? else {
             return Ok(None);
@@ -68,7 +71,7 @@ impl Store {
         let whole = value.split_last_chunk().filter(|(bytes, sum)| crc32fast::hash(bytes).to_be_bytes() == **sum);
         let fields = whole.and_then(|(bytes, _)| fields_from_bytes(bytes).ok());
         if fields.is_none() {
-            tracing::warn!(%slot, "what was executed is damaged on disk");
+            tracing::warn!(%slot, "the stored effects of an executed block or checkpoint are damaged and are ignored");
         }
         Ok(fields)
     }

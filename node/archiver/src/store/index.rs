@@ -1,7 +1,7 @@
-//! Transactions by the topics of their logs, and blocks by the archive root after them.
+//! The index that finds transactions by the topics of their logs, and blocks by the archive root after them.
 //!
-//! The index follows from the blocks. Releases without it read and write the same store, so it records how far it reaches, and is brought
-//! up to the tip when the store is opened.
+//! The index is derived from the stored blocks. Older releases write to the same store without updating the index. The index
+//! therefore records the last block that it covers, and is extended to the tip when the store is opened.
 
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
@@ -15,7 +15,7 @@ use crate::place::Place;
 use crate::record::StoredBlock;
 use crate::topic::Topic;
 
-/// The archive after the last block that is indexed.
+/// The key of the record that marks the end of the index. Its value is the archive snapshot after the last indexed block.
 const INDEXED_KEY: &[u8] = b"indexed";
 
 impl Store {
@@ -34,28 +34,29 @@ impl Store {
         })
     }
 
-    /// Adds the block that follows the last indexed one.
+    /// Adds a block to the index. The block must follow the last indexed block.
     pub(super) fn index(&self, batch: &mut WriteBatch, block: &StoredBlock, effects: &[TxEffect]) -> Result<(), ArchiverError> {
         topic_rows(block, effects).try_for_each(|(key, count)| self.put(batch, key, &count))?;
         self.put(batch, root_key(block.archive.root), &block.number())?;
         self.put(batch, key(Table::META, INDEXED_KEY), &block.archive)
     }
 
-    /// Takes the last indexed block out.
+    /// Removes the last indexed block from the index.
     pub(super) fn unindex(&self, batch: &mut WriteBatch, block: &StoredBlock, effects: &[TxEffect]) -> Result<(), ArchiverError> {
         topic_rows(block, effects).for_each(|(key, _)| batch.delete(key));
         batch.delete(root_key(block.archive.root));
         self.put(batch, key(Table::META, INDEXED_KEY), &block.header.last_archive)
     }
 
-    /// Indexes what an earlier release has stored. Block by block, so that the next start goes on where a kill has ended it.
+    /// Indexes the blocks that an earlier release stored without an index. Each block is written separately, so that the next
+    /// start resumes the work if the process is killed.
     pub(super) fn complete_index(&self) -> Result<(), ArchiverError> {
         let missing = self.resume_index()?.get().saturating_add(1)..=self.height()?.get();
         if !missing.is_empty() {
             tracing::info!(from = missing.start(), to = missing.end(), "the logs of stored blocks are being indexed");
         }
         for number in missing.map(BlockNumber::new) {
-            // Earlier releases deleted old blocks.
+            // A block may be missing, because earlier releases deleted old blocks.
             let Some(block) = self.block(number)? else { continue };
             let mut batch = WriteBatch::default();
             self.index(&mut batch, &block, &self.required_effects(&block)?)?;
@@ -64,7 +65,8 @@ impl Store {
         Ok(())
     }
 
-    /// The last block that is indexed. If that block has left the chain unnoticed, the index is emptied.
+    /// Returns the number of the last indexed block. If an older release unwound that block without updating the index, this
+    /// clears the index and returns 0.
     fn resume_index(&self) -> Result<BlockNumber, ArchiverError> {
         let Some(archive) = self.get::<Snapshot>(&key(Table::META, INDEXED_KEY), "end of the index")? else {
             return Ok(BlockNumber::new(0));
@@ -85,7 +87,7 @@ fn root_key(root: Fr) -> Vec<u8> {
     key(Table::ROOT, &root.to_be_bytes())
 }
 
-/// No topic's encoding begins with another's.
+/// Returns the key prefix of a topic's index rows. No topic's prefix is a prefix of another topic's.
 fn topic_prefix(topic: Topic) -> Vec<u8> {
     key(Table::TOPIC, &postcard::to_stdvec(&topic).expect("numbers can be written"))
 }
@@ -98,14 +100,14 @@ fn topic_rows(block: &StoredBlock, effects: &[TxEffect]) -> impl Iterator<Item =
 
 #[cfg(test)]
 impl Store {
-    /// Every row of the index.
+    /// Returns every row of the index.
     pub(crate) fn index_rows(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
         let rows = self.db.iterator(IteratorMode::Start).map(Result::unwrap).map(|(key, value)| (key.to_vec(), value.to_vec()));
         rows.filter(|(row, _)| [Table::TOPIC.0, Table::ROOT.0].contains(&row[0]) || *row == key(Table::META, INDEXED_KEY))
             .collect()
     }
 
-    /// Makes a change as a release does that knows nothing of the index.
+    /// Runs `change` and then restores the index rows, to imitate an older release that does not maintain the index.
     pub(crate) fn without_index(&self, change: impl FnOnce()) {
         let before = self.index_rows();
         change();

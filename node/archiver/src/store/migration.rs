@@ -1,4 +1,4 @@
-//! Brings a store of an earlier schema up to date. A step may be interrupted, and then runs again at the next start.
+//! Migrates a store from an earlier schema. A step that is interrupted runs again at the next start.
 //!
 //! | Schema | Change |
 //! |---|---|
@@ -17,7 +17,7 @@ use crate::place::Place;
 
 /// The schema that this release writes. Raising it needs a step in [`Store::migrate`].
 pub(super) const SCHEMA: u32 = 4;
-/// The first schema that held anything that L1 does not keep.
+/// The oldest schema that is migrated. Earlier schemas held nothing that cannot be read from L1 again.
 pub(super) const OLDEST_MIGRATED: u32 = 3;
 
 impl Store {
@@ -29,11 +29,13 @@ impl Store {
         Ok(())
     }
 
-    /// Writes the announcements of upgrades again from their blocks. The old rows go with the last batch, which also raises the schema.
+    /// Migrates from schema 3 to 4 by rebuilding the rows of contract upgrade announcements from their blocks. The last batch
+    /// deletes the old rows and raises the schema number.
     fn rank_updates(&self) -> Result<(), ArchiverError> {
         let (old, mut options, mut done) = (Table::UPDATE_OF_SCHEMA_3, ReadOptions::default(), BTreeSet::new());
         options.set_iterate_range(PrefixRange(key(old, &[])));
-        // An interrupted migration may have left rows of blocks that the earlier release has unwound since.
+        // Clear the new table first. An interrupted migration may have left rows for blocks that the earlier release has unwound
+        // since.
         let mut batch = WriteBatch::default();
         batch.delete_range(key(Table::UPDATE, &[]), Table::UPDATE.end());
         self.write(batch)?;
@@ -48,7 +50,8 @@ impl Store {
                 update_rows(&block, &self.required_effects(&block)?).for_each(|(key, value)| batch.put(key, value));
                 done.insert(place.block);
             } else {
-                // An earlier release has deleted the block. Its number stands in for its time, and sorts before every real one.
+                // An earlier release deleted the block, so its timestamp is unknown. The block number is used instead, which
+                // sorts before every real timestamp.
                 let update: ContractUpdate = self.decode(&value, "contract update")?;
                 batch.put(update_key(update.address, (place.block.get(), place.index.into()), place.block), value);
             }

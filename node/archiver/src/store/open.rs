@@ -1,4 +1,5 @@
-//! Opening the store. L1 drops blobs after 18 days, so an archive may hold the only copy of its blocks, and is never deleted.
+//! Opens the archiver's store. A store is never deleted, because L1 drops blobs after 18 days and the store may hold the only
+//! copy of its blocks.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,21 +17,23 @@ use super::{BINDING_KEY, SCHEMA_KEY, Store, Table, key};
 use crate::error::ArchiverError;
 use crate::record::StoreBinding;
 
-/// Default memory for what is read from the archive, indexes and filters included.
+/// The default size of the store's read cache, including RocksDB's indexes and filters.
 pub const DEFAULT_CACHE_BYTES: usize = 64 << 20;
 
-/// Most table files that stay open, which is some 250 GB. A read of any other file has to open it first.
+/// The maximum number of RocksDB table files kept open, enough for about 250 GB of data. Reading any other file requires opening
+/// it first.
 const MAX_OPEN_FILES: u64 = 4096;
 
 impl Store {
-    /// Opens or creates the store of one rollup, and migrates one of an earlier schema.
+    /// Opens or creates the store for one rollup. A store with an earlier schema is migrated.
     pub(crate) fn open(
         path: &Path,
         binding: &StoreBinding,
         genesis: &Genesis,
         cache_bytes: usize,
     ) -> Result<Self, ArchiverError> {
-        // Before the database is opened for writing, which would add column families to a store that another release must still read.
+        // Check the schema before opening the database for writing. Opening it would add column families to a store that another
+        // release must still be able to read.
         let schema = usable_schema(path)?;
         let (tables, mut options) = (table_options(cache_bytes), options());
         options.set_block_based_table_factory(&tables);
@@ -55,7 +58,7 @@ impl Store {
         Ok(store)
     }
 
-    /// Writes which rollup a new store is for.
+    /// Records the rollup and the schema in a new store.
     fn bind(&self, binding: &StoreBinding) -> Result<(), ArchiverError> {
         let mut batch = WriteBatch::default();
         self.put(&mut batch, key(Table::META, BINDING_KEY), binding)?;
@@ -79,7 +82,8 @@ impl Store {
     }
 }
 
-/// Renames a store to `NAME.aside-SECONDS` beside it, and returns that path. Where `path` is a link, its target is renamed and made again.
+/// Renames the store's directory to `NAME.aside-SECONDS`, creates an empty directory in its place, and returns the new name. If
+/// `path` is a symbolic link, this is done to the link's target.
 pub(crate) fn move_aside(path: &Path) -> Result<PathBuf, ArchiverError> {
     let rename = || {
         let directory = path.canonicalize()?;
@@ -92,18 +96,18 @@ pub(crate) fn move_aside(path: &Path) -> Result<PathBuf, ArchiverError> {
     rename().map_err(|source| ArchiverError::NotMoved { path: path.to_owned(), source })
 }
 
-/// Reads the schema of a store without changing a file. Returns `None` where there is no store yet.
+/// Reads the schema of a store without changing any file. Returns `None` if there is no store yet.
 fn usable_schema(path: &Path) -> Result<Option<u32>, ArchiverError> {
     let corrupt = |what: &str| ArchiverError::Corrupt { path: path.to_owned(), what: what.to_owned() };
     if !path.join("CURRENT").exists() {
-        // RocksDB would begin a new database here, and delete the tables as belonging to none.
+        // Without a `CURRENT` file, RocksDB would create a new database and delete the existing table files as orphans.
         let mut files = std::fs::read_dir(path).into_iter().flatten().flatten();
         let has_tables = files.any(|file| file.path().extension().is_some_and(|extension| extension == "sst"));
         return if has_tables { Err(corrupt("its file CURRENT is missing")) } else { Ok(None) };
     }
     let stored = DB::open_for_read_only(&options(), path, false).and_then(|db| db.get(key(Table::META, SCHEMA_KEY)));
     let Some(stored) = stored.map_err(|source| ArchiverError::Store { path: path.to_owned(), source })? else { return Ok(None) };
-    match postcard::from_bytes(&stored).map_err(|_| corrupt("its schema is no number"))? {
+    match postcard::from_bytes(&stored).map_err(|_| corrupt("its schema is not a number"))? {
         schema @ OLDEST_MIGRATED..=SCHEMA => Ok(Some(schema)),
         schema @ ..OLDEST_MIGRATED => Err(ArchiverError::WithoutBlocks { path: path.to_owned(), schema }),
         found => Err(ArchiverError::Newer { path: path.to_owned(), what: "schema", found, newest: SCHEMA }),
@@ -114,17 +118,19 @@ fn options() -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
-    // The signing log and the connections need descriptors too.
+    // Use only a quarter of the file descriptor limit, because the signing log and network connections need descriptors too.
     let allowed = getrlimit(Resource::RLIMIT_NOFILE).map_or(1024, |(soft, _)| soft) / 4;
     options.set_max_open_files(i32::try_from(allowed.min(MAX_OPEN_FILES)).expect("it is at most 4096"));
-    // RocksDB divides that number among the shards, and a shard that is full closes files although others have room.
+    // Use a single table cache shard. RocksDB divides the limit on open files among the shards, and a full shard closes files
+    // even if other shards have spare capacity.
     options.set_table_cache_num_shard_bits(0);
     options.set_keep_log_file_num(2);
-    // Its statistics, every ten minutes, would let RocksDB's own log grow as long as the process lives.
+    // Turn off the statistics dump. Written every ten minutes, it would make RocksDB's info log grow for as long as the process
+    // runs.
     options.set_stats_dump_period_sec(0);
     options.set_write_buffer_size(4 << 20);
     options.set_compression_type(DBCompressionType::Lz4);
-    // A family that is seldom written would hold on to every log since.
+    // Cap the write-ahead log. Otherwise a rarely written column family would keep alive every log file since its last write.
     options.set_max_total_wal_size(16 << 20);
     options
 }

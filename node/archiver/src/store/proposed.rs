@@ -1,4 +1,4 @@
-//! The proposed blocks in step with the disk: they always follow its tip.
+//! Keeps the in-memory proposed blocks consistent with the database, so that they always build on the stored tip.
 
 use ollin_protocol::units::Slot;
 use rocksdb::WriteBatch;
@@ -8,12 +8,13 @@ use crate::error::ArchiverError;
 use crate::proposed::Proposed;
 
 impl Store {
-    /// Whoever reads both takes these first: a block that leaves them for the disk is then found in one of the two.
+    /// Returns the proposed blocks. A caller that also reads the database must call this first. A block that moves from memory to
+    /// the database in between is then found in at least one of the two.
     pub(crate) fn proposed(&self) -> Proposed {
         self.proposed.read().clone()
     }
 
-    /// Takes blocks that follow the tip in place of those before. Whether they do.
+    /// Replaces the proposed blocks with `blocks` if they build on the stored tip. Returns `true` if they were accepted.
     pub(crate) fn propose(&self, blocks: Proposed) -> Result<bool, ArchiverError> {
         let mut proposed = self.proposed.write();
         let tip = self.state.tip().map_err(|error| self.unread(error))?.state().archive;
@@ -24,7 +25,7 @@ impl Store {
         Ok(do_follow)
     }
 
-    /// Forgets proposed blocks of slots before `open`: L1 takes them no more.
+    /// Drops the proposed blocks if their slot is before `open`, because L1 no longer accepts their checkpoint.
     pub(crate) fn expire_proposed(&self, open: Slot) {
         let mut proposed = self.proposed.write();
         if proposed.slot().is_some_and(|slot| slot < open) {
@@ -32,7 +33,7 @@ impl Store {
         }
     }
 
-    /// Writes a batch that moves the tip.
+    /// Writes a batch that changes the stored tip, and clears the proposed blocks, which built on the old tip.
     pub(super) fn move_tip(&self, batch: WriteBatch) -> Result<(), ArchiverError> {
         let mut proposed = self.proposed.write();
         self.write(batch)?;

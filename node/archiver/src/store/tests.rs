@@ -132,7 +132,7 @@ fn a_store_that_cannot_be_read_is_moved_aside_with_all_its_files() {
         |path| std::fs::write(path.join("CURRENT"), "no manifest").unwrap(),
         |path| set_schema(&open(path).unwrap(), 2),
     ];
-    // All in one directory, and through a link, as on a disk of its own.
+    // All cases use the same directory, reached through a symbolic link as if the store were on a separate disk.
     let directory = tempfile::tempdir().unwrap();
     let (link, target) = (directory.path().join("archiver"), directory.path().join("disk"));
     std::fs::create_dir(&target).and_then(|()| std::os::unix::fs::symlink(&target, &link)).unwrap();
@@ -164,7 +164,7 @@ fn announcing(number: u64, timestamp: u64, upgrades: &[(u64, u64)]) -> (StoredBl
 fn announcements_of_schema_3_are_migrated_into_the_order_of_official_nodes() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path()).unwrap();
-    // Block 1 was deleted by an earlier release. Blocks 2 and 3 are of one checkpoint.
+    // An earlier release deleted block 1. Blocks 2 and 3 belong to the same checkpoint.
     let blocks = [
         announcing(1, 988, &[(7, 10), (9, 90)]),
         announcing(2, 1_000, &[(8, 80), (7, 20)]),

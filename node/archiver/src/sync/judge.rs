@@ -1,4 +1,4 @@
-//! The verdict on one checkpoint: it is verified and stored, or skipped as invalid, or has a fault.
+//! Processes one fetched checkpoint. The checkpoint is verified and stored, skipped as invalid, or reported as a fault.
 
 use ollin_l1::CheckpointProposed;
 use ollin_protocol::blob::{Blob, decode_blob_input};
@@ -17,7 +17,8 @@ use crate::tip::TipState;
 use crate::verification::{Unverified, Verification, Verified};
 
 impl Synchronizer {
-    /// Stores a checkpoint or skips it. Returns the fault of one that can be neither stored nor skipped.
+    /// Stores a valid checkpoint or skips an invalid checkpoint. Returns the fault if the checkpoint can be neither stored nor
+    /// skipped.
     pub(super) async fn judge(&mut self, event: &CheckpointProposed, published: Published) -> Result<Option<Fault>, SyncError> {
         let checkpoint = event.checkpoint;
         match published {
@@ -33,7 +34,7 @@ impl Synchronizer {
         Ok(None)
     }
 
-    /// Applies the checkpoint to our state, compares, stores.
+    /// Verifies an attested checkpoint against this replica's state and stores it. Returns the fault if verification fails.
     async fn take(&mut self, event: &CheckpointProposed, attested: Attested) -> Result<Option<Fault>, SyncError> {
         let Attested { call, block, blobs, .. } = attested;
         let (checkpoint, slot, is_guess) = (event.checkpoint, call.args.header.slot, blobs.is_none());
@@ -100,7 +101,7 @@ impl Synchronizer {
             executed: self.store.proposed(),
             state: self.store.state().tip().map_err(|error| self.store.unread(error))?,
         };
-        // Not on the runtime's threads, which the log's heartbeats share.
+        // Verification runs on a blocking thread so that it cannot delay Raft heartbeats on the async runtime.
         let verified = spawn_blocking(move || verification.verify(blobs.as_deref())).await;
         match verified.map_err(|_| SyncError::Interrupted)? {
             Ok(verified) => Ok(Ok(verified)),
@@ -123,13 +124,14 @@ impl Synchronizer {
         self.obstacle = None;
     }
 
-    /// A checkpoint that does not follow ours stands on one that was skipped, or logs are missing.
+    /// Handles a checkpoint that does not directly follow the stored tip. If an ancestor was skipped as invalid, this checkpoint
+    /// is recorded as invalid too. Otherwise logs are missing, and an error is returned.
     fn skip_descendant(&self, event: &CheckpointProposed) -> Result<(), SyncError> {
         let skipped = self.store.invalid_checkpoints()?;
         let Some(ancestor) = skipped.iter().find(|invalid| invalid.number < event.checkpoint) else {
             return Err(SyncError::CheckpointsMissing { expected: event.checkpoint, found: self.tip.checkpoint });
         };
-        let reason = format!("stands on checkpoint {}, which is invalid", ancestor.number);
+        let reason = format!("builds on checkpoint {}, which is invalid", ancestor.number);
         self.remember_invalid(event, None, reason, None)
     }
 

@@ -1,4 +1,4 @@
-//! The part of a pass that follows the inbox.
+//! The part of a sync pass that reads L1-to-L2 messages from the inbox contract.
 
 use std::time::Duration;
 
@@ -11,11 +11,13 @@ use crate::error::SyncError;
 use crate::inbox::follow;
 use crate::record::StoredMessage;
 
-/// For so many L1 slots the inbox must have more than was found before messages are looked for back to the last known one.
+/// The number of L1 slots for which inbox messages must stay missing before the search is widened. The wider search reads all
+/// logs since the last stored message.
 const FAR_LOOK_L1_SLOTS: u64 = 2;
 
 impl Synchronizer {
-    /// Brings the messages in line with the inbox; tells which tree it is filling.
+    /// Brings the stored messages in line with the inbox contract. Returns the checkpoint whose message tree the inbox is
+    /// currently filling.
     pub(super) async fn sync_messages(&mut self, head: &L1Head) -> Result<CheckpointNumber, SyncError> {
         let state = self.l1.inbox_state(head.hash).await?;
         let mut last = self.store.last_message()?;
@@ -28,10 +30,11 @@ impl Synchronizer {
             return Ok(state.in_progress);
         }
         while let Some(message) = last {
-            // Messages in a block that is still on L1 are still in the inbox, and so are all before them.
+            // Walk back to the newest message whose L1 block is still canonical. That message and all earlier messages are still
+            // in the inbox.
             let block = self.l1.block_at(message.l1_block).await?;
             if block.is_none() && message.l1_block <= head.number {
-                // Another endpoint has answered, which is behind.
+                // The response came from a different endpoint than the head, and that endpoint is behind.
                 return Err(SyncError::BlockUnknown { block: message.l1_block, head: head.number });
             }
             if block.is_some_and(|block| block.hash == message.l1_block_hash) && message.count <= state.total {
@@ -42,7 +45,8 @@ impl Synchronizer {
             self.messages_read = self.messages_read.min(message.l1_block);
             last = self.store.message_before(message.index)?;
         }
-        // Most likely an endpoint has a head and not yet its logs. Only then is it looked further back, for months it may be.
+        // Missing messages usually mean that an endpoint has the head block but not yet its logs. Search further back only after
+        // a delay, because that search may cover months of blocks.
         let missed = self.missed_since.get_or_insert_with(Instant::now).elapsed();
         let patience = Duration::from_secs(self.schedule.ethereum_slot_duration.saturating_mul(FAR_LOOK_L1_SLOTS));
         let again = if missed < patience { self.messages_read } else { L1BlockNumber::new(0) };
@@ -55,7 +59,7 @@ impl Synchronizer {
                 if last.is_none_or(|message| message.index < sent.index) {
                     let followed = follow(last.as_ref(), &sent);
                     if followed.is_err() {
-                        // One before it was not shown.
+                        // An earlier message was missing from the logs, so the next pass must read them again.
                         self.messages_read = again;
                     }
                     let message = followed?;
@@ -73,7 +77,8 @@ impl Synchronizer {
         }
         self.messages_read = again;
         let found = last.map_or(0, |message| message.count);
-        // A hash that differs at the same count means that what is stored is of another fork: begin with it again.
+        // If the count is reached but the rolling hash differs, the stored messages come from another L1 fork. Drop the latest
+        // messages and read them again.
         if let Some(message) = last.filter(|_| found >= state.total) {
             self.store.unwind_messages(message.index.saturating_sub(REWIND_BLOCKS))?;
             self.messages_read = L1BlockNumber::new(0);

@@ -1,7 +1,7 @@
-//! The part of a pass that reads the logs of proposals.
+//! The part of a sync pass that reads the `CheckpointProposed` logs.
 //!
-//! An archive root does not identify a checkpoint, because a proposer may copy any root. The order of the logs does: a proposal
-//! replaces every earlier one whose number is not lower.
+//! An archive root does not identify a checkpoint, because a proposer may copy any root. The order of the logs decides instead. A
+//! proposal replaces every earlier proposal with the same or a higher checkpoint number.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -20,28 +20,30 @@ use crate::kept;
 use crate::published::{self, CONCURRENT_FETCHES, Published};
 use crate::record::SyncPoint;
 
-/// Number of checkpoints whose blobs are checked together. At most two such groups are in memory, which is 24 MiB of blobs.
+/// The number of checkpoints whose blobs are checked together. At most two such groups are in memory, which is 24 MiB of blobs.
 const GROUP: usize = 16;
-/// Pause before the endpoints are asked again for a trace.
+/// The delay before a missing transaction trace is requested again.
 const TRACE_RETRY: Duration = Duration::from_secs(2);
 
-/// The checkpoint in front of which the archiver has stopped.
+/// A faulty checkpoint that keeps the archiver from advancing.
 #[derive(Clone, Debug)]
 pub(super) struct Obstacle {
     event: CheckpointProposed,
     reason: String,
-    /// The time at which the checkpoint is fetched again; `None` if that cannot help.
+    /// The time at which to fetch the checkpoint again, or `None` if a retry cannot help.
     retry_at: Option<Instant>,
 }
 
 impl Synchronizer {
-    /// Reads the logs that have not been read yet and judges each checkpoint up to `target`. Returns why it has stopped early, if it has.
+    /// Reads the new proposal logs, and stores or skips each checkpoint up to `target`. Returns the fault's message if a faulty
+    /// checkpoint stopped the sync.
     pub(super) async fn sync_checkpoints(
         &mut self,
         head: &L1Head,
         target: CheckpointNumber,
     ) -> Result<Option<String>, SyncError> {
-        // The logs since a skipped checkpoint are read in every pass: no root shows that we have missed its valid replacement.
+        // Every pass reads the logs again from the first skipped checkpoint. Its valid replacement may have the same archive
+        // root, so comparing roots would not reveal that we missed it.
         let skipped = self.store.invalid_checkpoints()?;
         let mut from = skipped.iter().map(|invalid| invalid.l1_block).fold(self.scan_start().await?, Ord::min);
         let mut obstacle = None::<Obstacle>;
@@ -49,7 +51,7 @@ impl Synchronizer {
             let to = self.batch_end(from, head.number);
             let mut events = not_replaced(self.l1.checkpoints_proposed(from, to, self.scrutiny).await?.events);
             from = to.saturating_add(1);
-            // The scan goes on after an obstacle, because a later proposal may have replaced it.
+            // The scan continues past a faulty checkpoint, because a later proposal may have replaced it.
             if let Some(stopped_at) = obstacle.as_ref().map(|obstacle| obstacle.event.checkpoint) {
                 match events.first() {
                     Some(first) if first.checkpoint <= stopped_at => {}
@@ -60,13 +62,14 @@ impl Synchronizer {
             self.unwind_replaced(&events).await?;
             events.retain(|event| self.tip.checkpoint < event.checkpoint && event.checkpoint <= target);
             self.reconcile_with_skipped(&mut events)?;
-            // The first goes alone, so that a pass which fails at it has downloaded nothing else.
+            // The first checkpoint is processed alone, so that a pass that fails on it downloads nothing else.
             let later = events.split_off(events.len().min(1));
             obstacle = self.judge_all(head, events).await?;
             if obstacle.is_none() {
                 obstacle = self.judge_all(head, later).await?;
             }
-            // A first pass over a long chain would else keep the state after every block until its end.
+            // Prune between batches. Otherwise the first pass over a long chain would keep the world state of every block until
+            // the pass ends.
             if to < head.number
                 && let Ok(finalized) = self.l1.proven_at_finalized().await
             {
@@ -81,7 +84,8 @@ impl Synchronizer {
         Ok(self.obstacle.as_ref().map(|obstacle| obstacle.reason.clone()))
     }
 
-    /// The first L1 block whose logs have not been read, if the last one that has is still on L1; else some way before the tip.
+    /// Returns the L1 block from which to read logs. This is the block after the sync point if the sync point is still canonical.
+    /// Otherwise it is `REWIND_BLOCKS` before the L1 block of the newest stored checkpoint.
     async fn scan_start(&self) -> Result<L1BlockNumber, SyncError> {
         let start = self.l1.constants().l1_start_block;
         if let Some(point) = self.store.sync_point()? {
@@ -94,12 +98,13 @@ impl Synchronizer {
         Ok(tip.map_or(start, |tip| tip.l1_block.saturating_sub(REWIND_BLOCKS).max(start)))
     }
 
-    /// Returns the greatest length of the unproven chain. A checkpoint with more than that on top of it was proven, and is never replaced.
+    /// Returns the maximum number of unproven checkpoints in the chain. A checkpoint with more descendants than this has been
+    /// proven and is never replaced.
     fn most_unproven(&self) -> u64 {
         self.l1.constants().proof_submission_epochs.saturating_add(1).saturating_mul(self.schedule.epoch_duration)
     }
 
-    /// Drops a stored checkpoint that a later proposal with the same archive root has replaced, and all that stand on it.
+    /// Unwinds a stored checkpoint and its descendants if a later proposal with the same archive root has replaced it.
     async fn unwind_replaced(&mut self, events: &[CheckpointProposed]) -> Result<(), SyncError> {
         for event in events.iter().filter(|event| event.checkpoint <= self.tip.checkpoint) {
             let Some(stored) = self.store.checkpoint(event.checkpoint)? else { continue };
@@ -113,7 +118,8 @@ impl Synchronizer {
         Ok(())
     }
 
-    /// Leaves out the proposals that were skipped before, and forgets the skipped ones that the others have replaced.
+    /// Removes from `events` the proposals that are already recorded as invalid. Then deletes the records of invalid checkpoints
+    /// that the remaining proposals replace.
     fn reconcile_with_skipped(&self, events: &mut Vec<CheckpointProposed>) -> Result<(), SyncError> {
         let skipped = self.store.invalid_checkpoints()?;
         let known = events.iter().take_while(|event| skipped.iter().any(|invalid| invalid.is_logged_by(event))).count();
@@ -124,7 +130,8 @@ impl Synchronizer {
         Ok(())
     }
 
-    /// Judges checkpoints in order while later ones are fetched.
+    /// Stores or skips checkpoints in order while later checkpoints are being fetched. Returns the first checkpoint that has a
+    /// fault.
     async fn judge_all(&mut self, head: &L1Head, events: Vec<CheckpointProposed>) -> Result<Option<Obstacle>, SyncError> {
         if let Some(known) = &self.obstacle
             && known.retry_at.is_none_or(|retry_at| Instant::now() < retry_at)
@@ -142,7 +149,7 @@ impl Synchronizer {
             while let Some(mut group) = groups.next().await {
                 published::download_blobs(l1, group.iter_mut().filter_map(attested).collect()).await;
                 for next in group {
-                    // The receiver lives as long as this future is polled.
+                    // The send result can be ignored, because the receiver lives as long as this future is polled.
                     drop(send.send(next).await);
                 }
             }
@@ -168,7 +175,7 @@ fn attested(fetched: &mut (Result<Option<Published>, SyncError>, CheckpointPropo
     if let Ok(Some(Published::Attested(attested))) = &mut fetched.0 { Some(attested) } else { None }
 }
 
-/// Returns the proposals that no later one among them has replaced. Their numbers rise.
+/// Returns the proposals in `events` that no later proposal in the list has replaced. Their checkpoint numbers are ascending.
 fn not_replaced(events: Vec<CheckpointProposed>) -> Vec<CheckpointProposed> {
     let mut chain: Vec<CheckpointProposed> = Vec::new();
     for event in events {

@@ -1,4 +1,5 @@
-//! Official chains from their blobs, and checkpoints that were changed in one place each.
+//! Tests that chains from official nodes are verified from their blobs, and that a checkpoint with any one value changed is
+//! rejected.
 
 #[allow(
     dead_code,
@@ -28,7 +29,7 @@ use crate::store::Store;
 use crate::tip::TipState;
 use crate::topic::Topic;
 
-/// One chain of the vectors, and a store that follows it.
+/// One chain from the test vectors, and a store that syncs it.
 struct Followed {
     chain: Value,
     store: Store,
@@ -56,7 +57,7 @@ impl Followed {
         Self::open(self.chain, self.directory, &genesis)
     }
 
-    /// The next checkpoint, as L1 would have it.
+    /// Returns the verification inputs and the blobs of the next checkpoint, as they would be read from L1.
     fn next(&self) -> Option<(Verification, Vec<Blob>)> {
         let last = self.store.last_checkpoint().unwrap();
         let next = last.as_ref().map_or(1, |last| last.number.get() + 1);
@@ -124,7 +125,7 @@ impl Followed {
         is_there
     }
 
-    /// How many of the classes and of the instances that the blocks publish are found.
+    /// Counts how many of the classes, and how many of the instances, that `blocks` publish are found in the store.
     fn contracts(&self, blocks: &[VerifiedBlock]) -> [usize; 2] {
         let effects = || blocks.iter().flat_map(|block| &block.effects);
         let logs = effects().flat_map(|effect| &effect.contract_class_logs);
@@ -220,13 +221,13 @@ fn every_changed_value_of_a_header_is_named() {
     assert_eq!(named(|changed| changed.args.header.timestamp += 1), "its timestamp");
     assert_eq!(named(|changed| changed.args.header.total_mana_used = Fr::from_u64(1)), "its mana");
     assert_eq!(named(|changed| changed.versioned_blob_hashes[0].0[9] ^= 1), "its blobs");
-    // These enter the block's header: the hash that covers it differs.
+    // These values are part of the block header, so changing them shows up as a different hash of the block headers.
     let covering = "the hash of its block headers";
     assert_eq!(named(|changed| changed.args.header.block_headers_hash = Fr::ZERO), covering);
     assert_eq!(named(|changed| changed.inputs.coinbase = Address::ZERO), covering);
     assert_eq!(named(|changed| changed.inputs.gas_fees.fee_per_l2_gas += 1), covering);
     assert_eq!(named(|changed| changed.inputs.chain_id = 1), covering);
-    // What the inbox has decides, not the header.
+    // The messages come from the inbox, and the header must match them.
     assert_eq!(named(|changed| changed.inputs.messages = vec![Fr::from_u64(1)]), "the hash of its messages");
     let inputs = CheckpointInputs { checkpoint: CheckpointNumber::new(2), ..verification.inputs.clone() };
     assert!(matches!(Verification { inputs, ..verification }.verify(None), Err(Unverified::Fault(Fault::Execution { .. }))));

@@ -1,4 +1,4 @@
-//! Checkpoints that L1 takes and that are hard to read.
+//! Tests with hostile checkpoints, which L1 accepts but which are hard for the archiver to read.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -68,7 +68,7 @@ async fn the_replacement_of_a_skipped_checkpoint_is_found_although_it_has_the_sa
     archiver.view("a pass behind the replacement", |view| view.synced_at.is_some_and(|head| head.number >= block)).await;
     account.hides_logs.store(false, Ordering::Relaxed);
     let view = archiver.view("the replacement", |view| view.invalid.is_empty()).await;
-    // The copied root is right if both were proposed in one slot.
+    // The copied archive root is the correct root only if both checkpoints were proposed in the same slot.
     let is_right = replacement.built.last_block.archive.root == root;
     assert_eq!((view.tip.checkpoint.get(), view.fault.is_none()), (u64::from(is_right), is_right));
     archiver.stop().await;
@@ -96,7 +96,7 @@ async fn a_checkpoint_that_nobody_can_invalidate_is_waited_out_whatever_root_it_
     away.stop().await;
     pruned().await;
 
-    // It copies the root of the pruned checkpoint, which one archiver still holds.
+    // This proposal copies the archive root of the pruned checkpoint, which the stopped archiver still has in its store.
     proposer.publish(Manner::WithArchive(root.to_word())).await;
     let away = Running::start(absent.path(), &l1);
     for running in [&archiver, &away] {

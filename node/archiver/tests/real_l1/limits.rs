@@ -1,4 +1,4 @@
-//! One chain, read through endpoints as people have them.
+//! Tests that read one chain through endpoints that imitate the limits of real providers and clients.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -15,7 +15,7 @@ use crate::proposer::{Manner, Proposer, l1_config, until};
 use crate::provider::{KEY, Limit, in_front_of, serving};
 use crate::{PATIENCE, Running, dev_l1};
 
-/// A message and a checkpoint, some blocks ago.
+/// A development L1 on which one inbox message and one checkpoint were published a few blocks ago.
 struct Chain {
     dev: DevL1,
     slot: Slot,
@@ -45,7 +45,7 @@ impl Chain {
             Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None }.publish(Manner::Honest).await;
         archiver.stop().await;
         let block = published.receipt.block;
-        // More blocks than the widest limit takes.
+        // Wait until the chain is longer than the widest range limit on log queries in these tests.
         let later = block.saturating_add(3).max(l1.constants().l1_start_block.saturating_add(12));
         until("later blocks", PATIENCE, async || l1.block_at(later).await.unwrap()).await;
         Self { dev, slot: published.slot, block }
@@ -59,7 +59,7 @@ impl Chain {
         L1::connect(L1Config { rpc_urls: urls.iter().copied().cloned().collect(), ..l1_config(&self.dev) }).await.unwrap()
     }
 
-    /// How many attestations are heard, and whether there may be more.
+    /// Returns the number of attestations that `keys_at_work` finds, and whether its result is partial.
     async fn heard(&self, l1: &L1) -> (usize, bool) {
         let keys: BTreeSet<Address> = self.dev.info().validators.iter().map(|one| one.address).collect();
         let heard = keys_at_work(l1, &keys, self.slot).await.unwrap();
@@ -75,7 +75,7 @@ impl Chain {
         assert_eq!(self.heard(l1).await, (1, false));
     }
 
-    /// Alchemy's free plan, QuickNode's trial, Besu.
+    /// Checks that log queries are split to fit the range limits of Alchemy's free plan, QuickNode's trial and Besu.
     async fn ranges_are_divided(&self) {
         for (blocks, code, status) in [(10, -32600, 400), (5, -32614, 413), (1, -32005, 200)] {
             let (url, account) = in_front_of(self.direct(), Limit::Range { blocks, code, status }).await;
@@ -107,7 +107,8 @@ impl Chain {
         self.is_followed(&self.through(&[&pruned, self.direct()]).await).await;
     }
 
-    /// Lighthouse without enough data columns, and S3 for whoever may not list the bucket; both want their key in the query.
+    /// Checks the errors from blob sources that lack a blob. The mocks imitate Lighthouse without enough data columns, and S3 for
+    /// a client that may not list the bucket. Both require an API key in the query string.
     async fn sources_of_blobs_say_what_they_lack(&self) {
         let (kept, lost) = (Blob::from_bytes(&[0; BLOB_BYTES]).unwrap().versioned_hash().unwrap(), B256::repeat_byte(1));
         let file =

@@ -1,4 +1,4 @@
-//! The archiver and the L1 client against the real contracts on a development L1.
+//! Tests of the archiver and the L1 client against the real contracts on a development L1.
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
@@ -26,7 +26,7 @@ use proposer::{Manner, Proposer, l1_config, until};
 
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// An archiver at work.
+/// An archiver that runs in a background task.
 struct Running {
     handle: ArchiverHandle,
     shutdown: CancellationToken,
@@ -74,7 +74,7 @@ async fn dev_l1(profile: Profile, prover: Prover) -> DevL1 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     let dev = dev_l1(Profile::Demo, Prover::Off).await;
-    // Nobody answers there: what can be made again must not wait for blobs.
+    // This blob store never responds. Empty checkpoints can be rebuilt locally, so they must not wait for blobs.
     let blob_store = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let blob_url = format!("http://{}", blob_store.local_addr().unwrap()).parse().unwrap();
     let l1 = L1::connect(L1Config { blob_file_store_urls: vec![blob_url], ..l1_config(&dev) }).await.unwrap();
@@ -84,7 +84,7 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     archiver.at_checkpoint(0).await;
     let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
 
-    // A message sent now is for checkpoint 2; its tree is sealed by checkpoint 1.
+    // A message sent now belongs to checkpoint 2. Proposing checkpoint 1 seals that message tree.
     let word = |byte: u8| B256::with_last_byte(byte);
     let message = dev.send_inbox_message(word(1), word(2), word(3)).await.unwrap();
     assert_eq!(message.checkpoint, 2);
@@ -103,7 +103,8 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     let sealed = archiver.handle.messages(second).unwrap().expect("sealed by checkpoint 1");
     assert_eq!(sealed.iter().map(|leaf| B256::from(leaf.to_be_bytes())).collect::<Vec<_>>(), [message.leaf]);
 
-    // Refused before anything is sent, with the contract's reason; also at an endpoint without `eth_simulateV1`.
+    // Simulation rejects a wrong bundle with the contract's revert reason before anything is sent. This also works on an endpoint
+    // without `eth_simulateV1`.
     let old = l1_config(&dev);
     let old =
         L1Config { rpc_urls: vec![provider::in_front_of(&dev.info().rpc_url, provider::Limit::NoSimulation).await.0], ..old };
@@ -121,7 +122,8 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     }
     assert!(matches!(l1.send_raw(&[2, 0xc0]).await, Err(SendError::Rejected(_))));
 
-    // Before a cluster begins to sign with these keys it hears that they are at work; a stranger's are not.
+    // The search that a cluster runs before it starts signing finds the attesters' keys in use, and finds nothing for an
+    // unrelated key.
     let keys: BTreeSet<Address> = dev.info().validators.iter().map(|one| one.address).collect();
     let heard = keys_at_work(&l1, &keys, first.slot).await.unwrap().events;
     let [heard] = heard.as_slice() else { panic!("one checkpoint, one validator: {heard:?}") };
@@ -129,13 +131,13 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     assert_eq!(keys_at_work(&l1, &keys, first.slot.next().unwrap()).await.unwrap().events, [], "it was earlier");
     assert_eq!(keys_at_work(&l1, &BTreeSet::from([Address::ZERO]), first.slot).await.unwrap().events, []);
 
-    // The second one, called directly, with the message in it.
+    // The second checkpoint is proposed by calling the rollup directly, and includes the message.
     let published = proposer.publish(Manner::Direct).await;
     let view = archiver.at_checkpoint(2).await;
     assert_eq!(view.tip.chain, published.built.state);
     assert_ne!(published.built.header.in_hash, first.built.header.in_hash);
 
-    // A reorg takes it away, and the next one takes its number and the message.
+    // A reorg removes the second checkpoint. The next proposal gets the same number and includes the message.
     let depth = l1.head().await.unwrap().number.get() - published.receipt.block.get() + 1;
     dev.reorg(depth).await.unwrap();
     let view = archiver.at_checkpoint(1).await;
@@ -145,7 +147,7 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     assert_eq!(view.tip.chain, again.built.state);
     assert_eq!(archiver.handle.checkpoint(second).unwrap().unwrap().header, again.built.header);
 
-    // A restart goes on from the store; an empty store comes to the same state.
+    // A restarted archiver resumes from its store, and an archiver with an empty store reaches the same state.
     drop(proposer);
     archiver.stop().await;
     let restarted = Archiver::open(directory.path(), l1.clone(), &Genesis::default()).unwrap();
@@ -200,7 +202,7 @@ async fn a_checkpoint_with_bad_attestations_is_skipped_remembered_and_dropped_by
     assert_eq!((invalid.number, invalid.slot), (CheckpointNumber::new(1), Some(published.slot)));
     assert_eq!(invalid.reason, "1 signatures, 3 needed");
     assert_eq!((view.tip.checkpoint, &view.fault, &view.last_error), (CheckpointNumber::new(0), &None, &None));
-    // It stays remembered over a restart, and is forgotten when L1 drops it.
+    // The record of the invalid checkpoint survives a restart, and is deleted when L1 drops the checkpoint.
     drop(proposer);
     archiver.stop().await;
     let archiver = Running::start(directory.path(), &l1);
@@ -208,7 +210,8 @@ async fn a_checkpoint_with_bad_attestations_is_skipped_remembered_and_dropped_by
     let depth = l1.head().await.unwrap().number.get() - published.receipt.block.get() + 1;
     dev.reorg(depth).await.unwrap();
     archiver.view("a valid chain", |view| view.synced_at.is_some() && view.invalid.is_empty()).await;
-    // Or when the next proposer has L1 drop it: each fault has a call of its own.
+    // The record is also deleted when the next proposer invalidates the checkpoint. Each kind of bad attestations needs a
+    // different invalidation call.
     let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
     for (manner, checkpoint) in [(Manner::OneAttestation, 1), (Manner::WrongAttestations, 2)] {
         proposer.publish(manner).await;
@@ -258,7 +261,7 @@ async fn unproven_checkpoints_are_dropped_when_a_prune_is_due() {
     let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
     proposer.publish(Manner::Honest).await;
     archiver.at_checkpoint(1).await;
-    // L1 itself still says that the pending tip is checkpoint 1: nothing prunes before the next proposal.
+    // L1 still reports checkpoint 1 as the pending tip, because the rollup prunes only with the next proposal.
     let pruned = until("the prune", Duration::from_secs(120), async || {
         Some(archiver.handle.view().borrow().clone()).filter(|view| view.tip.checkpoint == CheckpointNumber::new(0))
     })

@@ -1,4 +1,5 @@
-//! A proposer for tests: builds, signs and publishes one checkpoint, right or wrong, with keys that everybody knows.
+//! A proposer for tests. It builds, signs and publishes one valid or deliberately wrong checkpoint, using the well-known
+//! development keys.
 
 use std::time::Duration;
 
@@ -24,26 +25,26 @@ use ollin_protocol::propose::{ProposeArgs, ProposeCall, RawProposeCall};
 use ollin_protocol::signature::{RawSignature, Signature, eip191};
 use ollin_protocol::units::{SigningRoot, Slot};
 
-/// In what way a checkpoint is published.
+/// The way in which the test proposer publishes a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Manner {
-    /// As the protocol asks.
+    /// The checkpoint is published as the protocol requires.
     Honest,
-    /// Calling the rollup itself.
+    /// The transaction calls the rollup directly instead of through Multicall3.
     Direct,
-    /// Through a contract that assembles the call, which is then not in the calldata.
+    /// A contract assembles the `propose` call, so the call does not appear in the transaction's calldata.
     Assembled,
-    /// With this word as its archive root. L1 takes any.
+    /// The checkpoint states this value as its archive root. L1 accepts any value.
     WithArchive(B256),
-    /// With a transaction in its blobs that is not in its trees.
+    /// The blobs contain a transaction whose effects are not in the checkpoint's trees.
     WithTransaction,
-    /// With a hash of block headers that is not theirs. L1 cannot see that.
+    /// The header has a wrong hash of the block headers. L1 cannot detect this.
     WrongHeaders,
-    /// With only the proposer's attestation. L1 takes that.
+    /// The checkpoint has only the proposer's attestation. L1 accepts it.
     OneAttestation,
-    /// With the proposer's signature in everybody's place. L1 takes that, too.
+    /// The proposer's signature is used in place of every member's attestation. L1 accepts it.
     WrongAttestations,
-    /// With a fee that L1 refuses.
+    /// The header has a fee that L1 rejects.
     WrongFee,
 }
 
@@ -54,12 +55,12 @@ pub(crate) struct Published {
     pub(crate) receipt: Receipt,
 }
 
-/// Publishes checkpoints for every attester of a development L1.
+/// A test proposer that can publish checkpoints as any attester of a development L1.
 pub(crate) struct Proposer<'a> {
     pub(crate) l1: &'a L1,
     pub(crate) dev: &'a DevL1,
     pub(crate) archiver: ArchiverHandle,
-    /// Publishes only in this attester's slots.
+    /// The attester in whose slots alone checkpoints are published, or `None` to use any slot.
     pub(crate) only: Option<Address>,
 }
 
@@ -74,12 +75,12 @@ pub(crate) fn l1_config(dev: &DevL1) -> L1Config {
         rollup_version: None,
         expected_chain_id: Some(info.chain_id),
         ethereum_slot_duration: info.ethereum_slot_duration,
-        // anvil loads the trusted setup when the first blob arrives.
+        // The timeout is long because anvil loads the KZG trusted setup when the first blob arrives.
         request_timeout: Duration::from_secs(20),
     }
 }
 
-/// Waits until `condition` gives something.
+/// Polls `condition` until it returns a value. Panics after `limit`.
 pub(crate) async fn until<T>(what: &str, limit: Duration, mut condition: impl AsyncFnMut() -> Option<T>) -> T {
     let deadline = tokio::time::Instant::now() + limit;
     loop {
@@ -92,7 +93,8 @@ pub(crate) async fn until<T>(what: &str, limit: Duration, mut condition: impl As
 }
 
 impl Proposer<'_> {
-    /// The bundle for the next slot that has just begun, and what it holds.
+    /// Waits for a slot that has just begun and builds a bundle for it. Returns the calldata, the blobs, the checkpoint and the
+    /// slot.
     pub(crate) async fn bundle(&self, manner: Manner) -> (Vec<u8>, Vec<blob::Blob>, BuiltCheckpoint, Slot) {
         let (slot, head) = self.fresh_slot().await;
         let committee = self.l1.committee(slot).await.unwrap();
@@ -130,12 +132,12 @@ impl Proposer<'_> {
         (calldata, blobs, built, slot)
     }
 
-    /// Publishes a checkpoint and waits until it is mined. Machines that run tests are slow at times: a missed slot is followed by
-    /// the next one.
+    /// Publishes a checkpoint and waits until it is mined. Test machines are sometimes slow, so a missed slot is retried in a
+    /// later slot.
     pub(crate) async fn publish(&self, manner: Manner) -> Published {
         for _ in 0..3 {
             let (calldata, blobs, built, slot) = self.bundle(manner).await;
-            // The first one is a replica's, if there is one.
+            // Use the last publisher key, because a replica in the same test would use the first key.
             let publisher = self.dev.info().publisher_keys.last().unwrap();
             if ![Manner::Direct, Manner::Assembled].contains(&manner) {
                 let timestamp = self.l1.schedule().slot_start(slot);
@@ -145,7 +147,7 @@ impl Proposer<'_> {
                     continue;
                 }
                 let simulated = simulated.unwrap();
-                // Only the order of magnitude: a proposal that succeeds may take a little under 200,000.
+                // Check only the order of magnitude, because a successful proposal may use a little under 200,000 gas.
                 assert!((100_000..1_000_000).contains(&simulated.gas), "{simulated:?}");
             }
             let contracts = self.l1.contracts();
@@ -168,10 +170,11 @@ impl Proposer<'_> {
         panic!("three slots missed");
     }
 
-    /// A slot that has begun less than two seconds ago and has no checkpoint yet.
+    /// Waits for a slot that began less than two seconds ago and has no checkpoint yet.
     async fn fresh_slot(&self) -> (Slot, L1Head) {
         let schedule = self.l1.schedule();
-        // One of four attesters is drawn for a slot of 12 s once in 48 s, and may not be for minutes.
+        // With four attesters and 12 s slots, a given attester is the proposer once in 48 s on average, but may have to wait for
+        // minutes.
         let patience = Duration::from_secs(if self.only.is_some() { 600 } else { 40 });
         until("a fresh slot", patience, async || {
             let head = self.l1.head().await.unwrap();
@@ -289,7 +292,7 @@ fn signer(account: &Account) -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&account.private_key).unwrap()
 }
 
-/// The blobs of a checkpoint with a transaction before the block's end.
+/// Returns the blobs and commitments of `built` with an extra transaction inserted into its block.
 fn blobs_with_transaction(built: &BuiltCheckpoint) -> (Vec<blob::Blob>, Vec<BlobCommitment>) {
     let decoded = blob::decode_checkpoint(&built.blob_fields).unwrap();
     let mut block = decoded.blocks.into_iter().next().unwrap();

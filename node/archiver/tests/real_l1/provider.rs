@@ -1,4 +1,4 @@
-//! An endpoint with the limit of a real provider or client, in front of the development L1.
+//! A proxy in front of the development L1 that imitates a limit of a real provider or client.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -8,37 +8,38 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use url::Url;
 
-/// In the path of every provider's URL, and repeated in its refusals.
+/// The fake API key. It is part of every mock provider's URL, and the mock repeats it in error messages.
 pub(crate) const KEY: &str = "0a1b2c3d4e5f";
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Limit {
-    /// It lacks `eth_simulateV1`.
+    /// The endpoint lacks `eth_simulateV1`.
     NoSimulation,
-    /// It gives logs of so many blocks at a time, and refuses more with this code under this HTTP status.
+    /// The endpoint serves logs for at most `blocks` blocks per request. It rejects wider ranges with this JSON-RPC error code
+    /// and HTTP status.
     Range { blocks: u64, code: i64, status: u16 },
-    /// It has pruned the logs before this block, and does not say so.
+    /// The endpoint has pruned the logs before this block, and omits them without an error.
     LogsFrom(u64),
-    /// It has no index of transactions.
+    /// The endpoint has no transaction index, so it cannot look up a transaction by hash.
     NoIndex,
-    /// It has neither the debug nor the trace API.
+    /// The endpoint has neither the debug API nor the trace API.
     NoTraces,
-    /// It answers this method with this JSON, as another client would.
+    /// The endpoint responds to the given method with the given JSON, to imitate another client.
     Answers(&'static str, &'static str),
 }
 
 #[derive(Default)]
 pub(crate) struct Account {
     pub(crate) refused: AtomicUsize,
-    /// Which request for logs, counted from now, meets a rate limit; 0 for none.
+    /// A countdown of log requests. The request that brings it to zero is rate limited. The value 0 turns this off.
     pub(crate) limited_at: AtomicUsize,
-    /// Everything is refused, as by Infura when the day's credits are gone.
+    /// True if every request is rejected, as Infura does when the daily credits are used up.
     pub(crate) is_spent: AtomicBool,
-    /// It knows new blocks, but shows no logs.
+    /// True if the endpoint serves new blocks but returns no logs.
     pub(crate) hides_logs: AtomicBool,
 }
 
-/// Starts the endpoint; it lives as long as the test's runtime.
+/// Starts a proxy for `endpoint` that imposes `limit`. The proxy runs until the test's runtime ends.
 pub(crate) async fn in_front_of(endpoint: &Url, limit: Limit) -> (Url, Arc<Account>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = Url::parse(&format!("http://{}/v3/{KEY}", listener.local_addr().unwrap())).unwrap();
@@ -46,14 +47,15 @@ pub(crate) async fn in_front_of(endpoint: &Url, limit: Limit) -> (Url, Arc<Accou
     let kept = Arc::clone(&account);
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            // A broken connection is the client's to notice.
+            // Connection errors are ignored here, because the client under test has to detect them.
             tokio::spawn(answer(client, address, limit, Arc::clone(&kept)));
         }
     });
     (url, account)
 }
 
-/// A beacon node or a store of files, which answers the head of each request with a status and a body.
+/// Starts a mock beacon node or blob file store. `answer` maps the request line and headers of each request to an HTTP status and
+/// a body.
 pub(crate) async fn serving(answer: impl Fn(&str) -> (u16, Vec<u8>) + Send + 'static) -> Url {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = Url::parse(&format!("http://{}/?key={KEY}", listener.local_addr().unwrap())).unwrap();
@@ -75,7 +77,8 @@ fn refusal(code: i64, message: &str) -> Value {
     json!({"error": {"code": code, "message": format!("{message} at /v3/{KEY}")}})
 }
 
-/// What is answered without asking L1; else the call may be changed.
+/// Applies `limit` to a JSON-RPC call. Returns the response if the proxy responds by itself. Returns `None` if the call, possibly
+/// modified, should be forwarded to L1.
 fn impose(limit: Limit, call: &mut Value) -> Option<(u16, Value)> {
     let block = |key: &str| u64::from_str_radix(&call["params"][0][key].as_str().unwrap()[2..], 16).unwrap();
     match (limit, call["method"].as_str()?) {

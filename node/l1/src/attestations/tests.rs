@@ -1,4 +1,4 @@
-//! Tests of the search, with a recorded call of release 5.1.0 and with encodings that no official node writes.
+//! Tests of `find_attestations`, with a recorded call from release 5.1.0 and with encodings that no official node produces.
 
 use alloy::primitives::{Address, Bytes, U256};
 use alloy::sol_types::{SolCall, SolValue};

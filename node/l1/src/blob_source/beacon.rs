@@ -1,4 +1,4 @@
-//! A beacon node's blobs, for as long as it keeps them.
+//! Downloads blobs from a beacon node, which keeps them only for a limited time.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use crate::config::BeaconEndpoint;
 use crate::http::{HttpError, fetch, within};
 use crate::reader::L1Block;
 
-/// Largest answer with blobs: hex of 128 of them.
+/// The maximum size in bytes of a response with blobs, enough for 128 blobs in hex.
 const BLOBS_LIMIT: usize = 40 << 20;
-/// Largest answer about genesis.
+/// The maximum size in bytes of a response to the genesis request.
 const GENESIS_LIMIT: usize = 16 << 10;
 
-/// A node behind `L1_CONSENSUS_HOST_URLS`.
+/// A beacon node listed in `L1_CONSENSUS_HOST_URLS`.
 pub(super) struct BeaconNode<'a> {
     pub(super) http: &'a reqwest::Client,
     pub(super) endpoint: &'a BeaconEndpoint,
@@ -46,9 +46,11 @@ struct GenesisTime {
 }
 
 impl BeaconNode<'_> {
-    /// The blobs of a block: by `blobs`, which filters, or at older nodes by `blob_sidecars`, which gives all of the block's.
+    /// Fetches the blobs of a beacon block. It tries the `blobs` route, which filters by hash, and falls back to the older
+    /// `blob_sidecars` route, which returns all blobs of the block.
     ///
-    /// Source: the beacon API, <https://ethereum.github.io/beacon-APIs>; npm @aztec/blob-client 4.1.2 uses the older one only.
+    /// Source: the beacon API, <https://ethereum.github.io/beacon-APIs>. The package npm @aztec/blob-client 4.1.2 uses only the
+    /// older route.
     pub(super) async fn blobs(&self, block: u64, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
         let query: Vec<String> = hashes.iter().map(|hash| format!("versioned_hashes={hash}")).collect();
         let newer = self.get(&format!("eth/v1/beacon/blobs/{block}?{}", query.join("&")), BLOBS_LIMIT).await;
@@ -57,7 +59,7 @@ impl BeaconNode<'_> {
         }
         match (self.get(&format!("eth/v1/beacon/blob_sidecars/{block}"), BLOBS_LIMIT).await, newer) {
             (Ok(Some(body)), _) => parse_sidecars(&body),
-            // Lighthouse's answers without enough data columns; Prysm's is 404.
+            // Lighthouse responds with 400 or 500 when it has too few data columns to rebuild the blobs. Prysm responds with 404.
             (_, Err(error @ HttpError::Status { status: 400 | 500, .. })) => {
                 Err(SourceError::NotKept { said: error.to_string() })
             }
@@ -66,7 +68,7 @@ impl BeaconNode<'_> {
         }
     }
 
-    /// The beacon slot of an L1 block.
+    /// Returns the beacon slot of an L1 block.
     pub(super) async fn slot_of(&self, block: &L1Block, slot_duration: u64) -> Result<u64, SourceError> {
         let body = self.get("eth/v1/beacon/genesis", GENESIS_LIMIT).await?;
         let genesis_time = parse_genesis(&body.ok_or(SourceError::NotFound { what: "the beacon genesis" })?)?;
@@ -81,19 +83,19 @@ impl BeaconNode<'_> {
     }
 }
 
-/// The answer of `blobs`.
+/// Parses a response of the beacon API's `blobs` route.
 pub(crate) fn parse_blobs(body: &[u8]) -> Result<Vec<Blob>, SourceError> {
     let blobs: Blobs = serde_json::from_slice(body)?;
     blobs.data.iter().map(|text| parse_blob(text)).collect()
 }
 
-/// The answer of `blob_sidecars`.
+/// Parses a response of the beacon API's `blob_sidecars` route.
 pub(crate) fn parse_sidecars(body: &[u8]) -> Result<Vec<Blob>, SourceError> {
     let sidecars: Sidecars = serde_json::from_slice(body)?;
     sidecars.data.iter().map(|sidecar| parse_blob(&sidecar.blob)).collect()
 }
 
-/// The time of the beacon genesis, seconds.
+/// Parses the beacon chain's genesis time, in Unix seconds, from a response.
 pub(crate) fn parse_genesis(body: &[u8]) -> Result<u64, SourceError> {
     let genesis: Genesis = serde_json::from_slice(body)?;
     genesis.data.genesis_time.parse().map_err(|_| SourceError::BeaconTime)
@@ -109,7 +111,8 @@ mod tests {
 
     use super::*;
 
-    /// Serves what `respond` gives for a path to whoever has the key; `None` is 404, and a message 400.
+    /// Starts a mock beacon node that requires the API key and serves the body that `respond` returns for each path. `None` is
+    /// served as 404, and an error message as 400.
     async fn serve(respond: fn(&str) -> Option<String>) -> Url {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = Url::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();

@@ -1,4 +1,4 @@
-//! The official blob file store, read over HTTP.
+//! Downloads blobs over HTTP from a file store with the layout that official nodes use.
 
 use std::time::Duration;
 
@@ -11,31 +11,34 @@ use url::Url;
 use super::{SourceError, parse_blob};
 use crate::http::{HttpError, fetch, within};
 
-/// Largest file of one blob: hex of 131,072 bytes, its commitment, and what raw snappy may add.
+/// The maximum size in bytes of one blob's compressed file. It allows for 131,072 bytes in hex, the commitment, and the overhead
+/// of raw snappy.
 const FILE_LIMIT: usize = 512 << 10;
-/// Largest decompressed file.
+/// The maximum size in bytes of one blob's file after decompression.
 const TEXT_LIMIT: usize = 300 << 10;
 
-/// A blob as the file store and `blob_sidecars` write it; the commitment beside it is not believed.
+/// The JSON form of a blob in the file store and in `blob_sidecars` responses. The commitment in the JSON is ignored, because it
+/// is not trusted.
 #[derive(Deserialize)]
 pub(super) struct BlobJson {
     pub(super) blob: String,
 }
 
-/// A read-only store.
+/// A read-only client for one blob file store.
 pub(super) struct FileStore<'a> {
     pub(super) http: &'a reqwest::Client,
     pub(super) base: &'a Url,
     pub(super) timeout: Duration,
 }
 
-/// The folder of a rollup's blobs. Source: npm @aztec/blob-client 4.1.2, `src/filestore/factory.ts`.
+/// Returns the name of the folder that holds a rollup's blobs. Source: npm @aztec/blob-client 4.1.2, `src/filestore/factory.ts`.
 pub(super) fn folder(chain_id: u64, rollup_version: u64, rollup: Address) -> String {
     format!("aztec-{chain_id}-{rollup_version}-{rollup:#x}")
 }
 
 impl FileStore<'_> {
-    /// Those of the blobs that the store has: `{base}/{folder}/blobs/{hash}.data`, raw snappy of the blob's JSON.
+    /// Downloads the requested blobs, leaving out any that the store lacks. Each blob is at `{base}/{folder}/blobs/{hash}.data`,
+    /// as JSON compressed with raw snappy.
     ///
     /// Source: npm @aztec/blob-client 4.1.2, `src/filestore/filestore_blob_client.ts`, `src/encoding/index.ts`.
     pub(super) async fn blobs(&self, folder: &str, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
@@ -43,7 +46,7 @@ impl FileStore<'_> {
         for hash in hashes {
             let path = format!("{folder}/blobs/{hash}.data");
             match within(self.timeout, fetch(self.http, self.base, &path, &HeaderMap::new(), FILE_LIMIT)).await {
-                // What S3 says of a missing file to whoever may not list the bucket.
+                // S3 responds with 403 for a missing file if the client may not list the bucket.
                 Err(error @ HttpError::Status { status: 403, .. }) => forbidden = Some(error),
                 body => found.extend(body?.as_deref().map(parse_file).transpose()?),
             }
@@ -93,7 +96,7 @@ mod tests {
         assert!(parse_file(&file(r#"{"blob":"0x00"}"#)).is_err(), "too short");
         assert!(parse_file(&file(&format!(r#"{{"blob":"0x{}"}}"#, "00".repeat(BLOB_BYTES + 1)))).is_err(), "too long");
         assert!(parse_file(&file(&format!(r#"{{"blob":"0x{}"}}"#, "zz".repeat(BLOB_BYTES)))).is_err(), "no hex");
-        // A header that announces four gigabytes must not be believed.
+        // A snappy header that declares four gigabytes must be rejected.
         assert!(parse_file(&[0xff, 0xff, 0xff, 0xff, 0x0f, 0x00]).is_err());
         let good = file(&format!(r#"{{"blob":"0x{}"}}"#, "00".repeat(BLOB_BYTES)));
         for end in (0..good.len()).step_by(97).chain([good.len() - 1]) {

@@ -1,4 +1,4 @@
-//! The pool against small HTTP servers on loopback.
+//! Tests of the endpoint pool against small HTTP servers on loopback.
 
 use alloy::primitives::Address;
 use alloy::providers::{Provider, RootProvider};
@@ -14,26 +14,26 @@ use crate::endpoint::Served;
 use crate::error::L1Error;
 use crate::probe::probe_due;
 
-/// How a server answers.
+/// The behaviour of a mock endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Manner {
-    /// With chain id 1 and, to probes, a head of this number.
+    /// The server reports chain id 1, and responds to probes with `head` as its newest block number.
     Answers { head: u64 },
-    /// With a JSON-RPC error of a revert.
+    /// The server responds with the JSON-RPC error for a contract revert.
     Reverts,
-    /// With a JSON-RPC error that is none of a contract.
+    /// The server responds with a JSON-RPC error that is not a revert.
     LacksState,
-    /// With a JSON-RPC error of a rate limit.
+    /// The server responds with the JSON-RPC error for a rate limit.
     Limits,
-    /// With this status and no JSON.
+    /// The server responds with this HTTP status and no JSON.
     Status(u16),
-    /// With this status, these header lines, and this `data` in a JSON-RPC error.
+    /// The server responds with this HTTP status, these header lines, and this `data` in a JSON-RPC error.
     Refuses { status: u16, headers: &'static str, data: &'static str },
-    /// Never.
+    /// The server never responds.
     Hangs,
 }
 
-/// A server that answers every request in one manner, and counts.
+/// A mock endpoint that responds to every request in the same way, and counts the requests.
 struct Server {
     url: Url,
     asked: Arc<AtomicU64>,
@@ -216,7 +216,7 @@ async fn any_other_json_rpc_error_is_told_only_if_no_endpoint_does_better() {
 #[tokio::test]
 async fn an_endpoint_of_another_chain_is_not_asked_however_far_it_is_ahead() {
     let (ours, other) = (Server::start(Manner::Answers { head: 10 }).await, Server::start(Manner::Answers { head: 99 }).await);
-    // All servers say that they serve chain 1.
+    // Every mock server reports chain 1, so the first endpoint is marked by hand as serving another chain.
     let (pool, provider) = pool_of(vec![other.url.clone(), ours.url.clone()], Some(1));
     pool.endpoints()[0].health.lock().serves(Served::of(5, 1));
     probe_due(&pool).await;

@@ -1,4 +1,4 @@
-//! The table against the official selectors, and real refusals.
+//! Tests that the table of errors matches the official selectors, and that real reverts are decoded.
 
 use alloy::sol_types::SolError;
 use proptest::prelude::*;

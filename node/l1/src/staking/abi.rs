@@ -1,18 +1,18 @@
-//! The staking calls of the rollup, its escrow (GSE), governance and the staked token.
+//! Bindings for the staking functions of the rollup, the governance staking escrow (GSE), governance and the staked token.
 //!
 //! Source: npm @aztec/l1-artifacts 4.1.2, `l1-contracts/src/{core/interfaces/IStaking.sol,governance/GSE.sol,
 //! governance/interfaces/IGovernance.sol}`.
 
 alloy::sol! {
-    /// A point of BN254's first group.
+    /// A point in the group G1 of the BN254 curve.
     #[derive(Debug, PartialEq, Eq, serde::Deserialize)]
     struct G1Point { uint256 x; uint256 y; }
 
-    /// A point of BN254's second group, real parts first.
+    /// A point in the group G2 of the BN254 curve. The real part of each coordinate comes first.
     #[derive(Debug, PartialEq, Eq, serde::Deserialize)]
     struct G2Point { uint256 x0; uint256 x1; uint256 y0; uint256 y1; }
 
-    /// The rollup.
+    /// The staking functions of the rollup contract.
     interface IStaking {
         struct Exit { uint256 withdrawalId; uint256 amount; uint256 exitableAt; address recipientOrWithdrawer; bool isRecipient; bool exists; }
         struct AttesterConfig { G1Point publicKey; address withdrawer; }
@@ -35,12 +35,12 @@ alloy::sol! {
         function finalizeWithdraw(address attester) external;
     }
 
-    /// The escrow.
+    /// The governance staking escrow (GSE).
     interface IGse {
         function getGovernance() external view returns (address);
     }
 
-    /// Governance holds the stake, and has a delay of its own.
+    /// The governance contract, which holds the stake and has its own withdrawal delay.
     interface IGovernance {
         function getWithdrawal(uint256 id) external view returns (uint256 amount, uint256 unlocksAt, address recipient, bool claimed);
         function getConfiguration() external view returns (

@@ -1,4 +1,5 @@
-//! A database as the archiver has it: with a table of its own, whose record is written with the state.
+//! A test database that is set up like the archiver's. It has a record of its own, which is written in the same batch as the
+//! world state.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,12 +9,12 @@ use ollin_protocol::units::BlockNumber;
 use ollin_world_state::{Closed, WorldState, column_families, table_options};
 use rocksdb::{ColumnFamilyDescriptor, DB, IteratorMode, Options, WriteBatch};
 
-/// The column families of the world state, as they are on disk.
+/// The names of the world state's column families on disk.
 pub const FAMILIES: [&str; 3] = ["state", "state-before", "state-blocks"];
 
 const HEIGHT: &[u8] = b"height";
 
-/// Column family, key and value.
+/// A stored row, as its column family, key and value.
 pub type StoredRow = (&'static str, Box<[u8]>, Box<[u8]>);
 
 pub struct Database {
@@ -22,7 +23,7 @@ pub struct Database {
 }
 
 impl Database {
-    /// A new one.
+    /// Creates a database with the genesis state in a temporary directory.
     pub fn begin(genesis: &Genesis) -> Self {
         let mut database = Self { open: None, directory: tempfile::tempdir().unwrap() };
         database.reopen(genesis);
@@ -69,7 +70,7 @@ impl Database {
         self.db().write(batch).unwrap();
     }
 
-    /// All that the state has stored.
+    /// Returns every row that the world state has stored.
     pub fn rows(&self) -> Vec<StoredRow> {
         let rows = FAMILIES.into_iter().flat_map(|name| {
             let family = self.db().cf_handle(name).unwrap();
