@@ -1,4 +1,4 @@
-//! What L1 says of the cluster's checkpoints.
+//! The cluster's checkpoints as read from L1.
 
 use std::fs;
 use std::path::Path;
@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::ReadError;
 
-/// One `CheckpointProposed` log of a slot whose proposer is ours, with what the `propose` call carried.
+/// A checkpoint that one of our attesters proposed, taken from its `CheckpointProposed` log and the `propose` call on L1.
 ///
-/// Message hashes, not signing roots: the oracle prefixes them itself, so that an error in the cluster's own EIP-191 shows.
+/// The digests are message hashes, not signing roots. The oracle adds the EIP-191 prefix itself, so that it detects a bug in the
+/// cluster's own prefixing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChainFact {
@@ -23,15 +24,16 @@ pub struct ChainFact {
     pub slot: Slot,
     /// The checkpoint's height.
     pub checkpoint: CheckpointNumber,
-    /// Archive root in the log.
+    /// The archive root in the `CheckpointProposed` log.
     pub archive: B256,
-    /// Payload digest in the log: message hash of the attestations.
+    /// The payload digest in the `CheckpointProposed` log. It is the message hash that the attestations sign.
     pub payload_digest: B256,
-    /// Digest of attestations and signers in the call: message hash of the proposer's signature under them.
+    /// The digest of the attestations and signers in the `propose` call. It is the message hash of the proposer's signature over
+    /// them.
     pub bundle_digest: B256,
     /// Hash of the L1 transaction.
     pub transaction: B256,
-    /// L1 block that holds it.
+    /// The number of the L1 block that contains the transaction.
     pub l1_block: L1BlockNumber,
 }
 
@@ -45,12 +47,12 @@ impl ChainFact {
         serde_json::from_slice(&bytes).map_err(|source| ReadError::ChainFacts { path: path.to_path_buf(), source })
     }
 
-    /// The root that attesters signed.
+    /// Returns the signing root of the checkpoint's attestations.
     pub fn attestation_root(&self) -> SigningRoot {
         SigningRoot::new(eip191_hash_message(self.payload_digest))
     }
 
-    /// The root that the proposer signed under attestations and signers.
+    /// Returns the signing root of the proposer's signature over the attestations and signers.
     pub fn bundle_root(&self) -> SigningRoot {
         SigningRoot::new(eip191_hash_message(self.bundle_digest))
     }

@@ -1,6 +1,7 @@
-//! `chaos drill`, `chaos drills`, `chaos gate`, `chaos tally`, `chaos companion`: passed on to the program `chaos-drill` beside this one.
+//! Forwards the subcommands `drill`, `drills`, `gate`, `tally` and `companion` to the `chaos-drill` binary in the same directory.
 //!
-//! Drills need whole replicas and a development L1, and rooms that hold those rest on this crate's oracles: arrows point one way.
+//! Drills need whole replicas and a development L1. The crates that provide them depend on this crate's oracles, so linking them
+//! here would create a dependency cycle.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -11,20 +12,20 @@ use clap::Args;
 
 const PROGRAM: &str = "chaos-drill";
 
-/// Words for the program that plays drills.
+/// Command-line arguments that are forwarded unchanged to `chaos-drill`.
 #[derive(Args)]
 #[command(disable_help_flag = true)]
 pub(crate) struct PassedOn {
-    /// As `chaos drill --help` says.
+    /// The arguments of the subcommand. See `chaos drill --help`.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     words: Vec<OsString>,
 }
 
 impl PassedOn {
-    /// Becomes that program.
+    /// Replaces this process with `chaos-drill`, running the subcommand `command`.
     ///
     /// # Errors
-    /// When it was not built.
+    /// Fails if `chaos-drill` has not been built or cannot be started.
     pub(crate) fn run(self, command: &str) -> anyhow::Result<ExitCode> {
         let own = std::env::current_exe()?;
         let program = own.parent().context("this program has no directory")?.join(PROGRAM);

@@ -1,4 +1,4 @@
-//! One thing that left a process under the cluster's name.
+//! The parsed entries of an outlet record: signatures and L1 transactions that left a replica.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,18 +7,18 @@ use alloy_primitives::{Address, B256, FixedBytes};
 use ollin_guard::Duty;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 
-/// A `keystore` or `l1` line of an outlet record.
+/// A signature or L1 transaction that left a replica, parsed from a `keystore` or `l1` line of its outlet record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Emission {
-    /// Who wrote it, when, and where it is recorded.
+    /// The replica, the time, and the position of the line.
     pub origin: Origin,
-    /// What left.
+    /// The signature or transaction.
     pub emitted: Emitted,
 }
 
-/// A `gossip` line of an outlet record: a replica was about to publish or forward a signature of ours.
+/// A `gossip` line of an outlet record, written just before a replica publishes or forwards one of our signatures.
 ///
-/// Leaders and followers write one for each duty and process.
+/// Each process, whether leader or follower, writes one such line per duty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GossipLine {
     /// The replica, the time, and the position of the line.
@@ -27,20 +27,20 @@ pub struct GossipLine {
     pub signature: Signature,
 }
 
-/// Who emitted something, when, and the line that says so.
+/// The source of an outlet record line: the replica that wrote it, the time, and its position in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// The record's file name.
+    /// The file name of the outlet record.
     pub file: Arc<str>,
-    /// Line in it, from 1.
+    /// The line number in the file, starting at 1.
     pub line: usize,
     /// Wall clock of the replica, in milliseconds since 1970.
     pub time_ms: u64,
-    /// The replica.
+    /// The replica that wrote the line.
     pub replica: ReplicaId,
 }
 
-/// What left through an outlet.
+/// A signature or transaction that left a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Emitted {
     /// The keystore returned a signature.
@@ -52,56 +52,58 @@ pub enum Emitted {
 /// A signature over the root of a duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature {
-    /// The duty.
+    /// The duty that was signed, with its chain and rollup.
     pub key: DutyKey,
     /// The signing root.
     pub root: SigningRoot,
-    /// `r ‖ s ‖ v`.
+    /// The ECDSA signature, encoded as `r ‖ s ‖ v`.
     pub bytes: FixedBytes<65>,
 }
 
-/// A duty, on its chain and rollup: what may have one root only.
+/// A duty together with its chain and rollup. At most one signing root may ever be signed for each such key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DutyKey {
     /// L1 chain id.
     pub chain_id: u64,
     /// The rollup contract.
     pub rollup: Address,
-    /// The duty.
+    /// The attester, slot and kind of the duty.
     pub duty: Duty,
 }
 
 /// A signed L1 transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// The recorded attempt that it carries out.
+    /// The attempt in the signing log that this transaction was built from.
     pub attempt: Attempt,
-    /// The rollup contract that it is for.
+    /// The rollup contract that the transaction is for.
     pub rollup: Address,
-    /// The slot that it was made for.
+    /// The slot that the transaction was built for.
     pub slot: Slot,
-    /// Its hash.
+    /// The transaction hash.
     pub hash: B256,
-    /// Signing root of the bundle in it; `None` for a cancellation.
+    /// The signing root of the bundle that the transaction publishes, or `None` for a cancellation.
     pub root: Option<SigningRoot>,
 }
 
-/// One attempt at a publisher's nonce.
+/// The identifier of an attempt to send an L1 transaction: chain, publisher, nonce and attempt number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Attempt {
     /// L1 chain id.
     pub chain_id: u64,
-    /// The account that pays.
+    /// The L1 account that sends and pays for the transaction.
     pub publisher: Address,
-    /// Its nonce.
+    /// The publisher's account nonce.
     pub nonce: u64,
     /// Number of the attempt at this nonce, from 0.
     pub number: u32,
 }
 
 impl Origin {
-    /// Whether this line was written before `other`: by position in one file, by clock across files (replicas of one run share
-    /// the machine's clock).
+    /// Checks whether this line was written before `other`.
+    ///
+    /// Lines of the same file are compared by position. Lines of different files are compared by timestamp, which works because
+    /// all replicas of a run share the machine's clock.
     pub fn precedes(&self, other: &Self) -> bool {
         if self.file == other.file { self.line < other.line } else { self.time_ms <= other.time_ms }
     }

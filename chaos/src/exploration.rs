@@ -1,4 +1,5 @@
-//! `chaos model`: visits every state of the models' worlds, then drops rule after rule.
+//! The `chaos model` subcommand. It model-checks each configuration (world) with all safety rules on, then drops rules to show
+//! that each is needed.
 
 use std::fmt::Display;
 use std::fs;
@@ -10,28 +11,30 @@ use anyhow::Context;
 use clap::Args;
 use ollin_chaos::model::{Outcome, Rule, Switch, World, exhaust, ledger};
 
-/// Where the histories about L1 lie within the others' directory.
+/// The subdirectory of `--histories` that holds the counterexamples of the L1 publishing model.
 const L1: &str = "l1";
 
-/// What to explore.
+/// The arguments of `chaos model`.
 #[derive(Args)]
 pub(crate) struct Exploration {
-    /// The larger worlds instead of those of the tests: minutes.
+    /// Check the larger model configurations instead of the small ones that the tests use. This takes minutes.
     #[arg(long)]
     full: bool,
-    /// Only this world, and no switches unless rules are named.
+    /// Check only the model configuration with this name. All safety rules stay on unless `--without` names some.
     #[arg(long)]
     world: Option<String>,
-    /// Drops a rule in the world that was named; may be repeated.
+    /// Drop this safety rule in the configuration given by `--world`. May be repeated.
     #[arg(long, requires = "world")]
     without: Vec<String>,
-    /// Writes the histories that are found into this directory, one file for each switch, those about L1 into `l1` in it.
+    /// Write the counterexamples into this directory, one file per set of dropped rules. Those of the L1 model go into its `l1`
+    /// subdirectory.
     #[arg(long)]
     histories: Option<PathBuf>,
 }
 
 impl Exploration {
-    /// Prints one line for each world and each switch. Exit code 1 if any is not as stated.
+    /// Runs the model checks and prints one line per configuration and per set of dropped rules. Returns exit code 1 if any
+    /// result is unexpected.
     pub(crate) fn run(&self) -> anyhow::Result<ExitCode> {
         if let Some(name) = &self.world {
             return match name.parse::<ledger::World>() {
@@ -60,7 +63,8 @@ impl Exploration {
         Ok(exit_code(as_stated))
     }
 
-    /// One world, with the rules dropped that were named, and the way to where it breaks.
+    /// Checks one model configuration without the rules named by `--without`, and prints the steps that lead to a violation, if
+    /// any.
     fn one<W, R, A>(&self, world: W, place: &str, exhaust: impl Fn(W, &[R]) -> Outcome<A>) -> anyhow::Result<ExitCode>
     where
         W: Copy + Display,
@@ -77,7 +81,8 @@ impl Exploration {
         Ok(exit_code(outcome.violation.is_none()))
     }
 
-    /// Whether a switch breaks what it is said to break.
+    /// Prints and saves the outcome of dropping the rules of `switch`. Returns true if the violated property, if any, is the
+    /// expected one.
     fn judge<W, R, A>(&self, place: &str, switch: &Switch<W, R>, outcome: &Outcome<A>) -> anyhow::Result<bool>
     where
         W: Copy + Display,

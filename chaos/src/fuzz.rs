@@ -1,4 +1,5 @@
-//! Hostile evidence: what the judge believes must be what a process wrote.
+//! Fuzzes the parsers of outlet records and chain facts. The oracles must see exactly what a process wrote, so no line may be
+//! lost silently.
 
 use ollin_fuzz::Fuzz;
 

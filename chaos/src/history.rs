@@ -1,4 +1,4 @@
-//! Everything that left the cluster's processes in a run, read from their outlet records.
+//! Reads the outlet records of a run, which list everything that left the cluster's processes.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,65 +7,51 @@ use std::{fs, io};
 use crate::emission::{Emission, GossipLine, Origin};
 use crate::line::{Event, Line, LineFault};
 
-/// The emissions of all replicas over all their restarts: files by name, lines in order.
+/// The signatures and transactions that left all replicas during a run, across restarts. They are ordered by file name, then by
+/// line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     /// The signatures that left a keystore, and the transactions that were sent to L1.
     pub emissions: Vec<Emission>,
     /// The signatures that were gossiped. They are kept apart because gossip only passes on what a keystore has released.
     pub gossip: Vec<GossipLine>,
-    /// Last lines that a killed process did not finish; nothing left for them.
+    /// The number of lines that a killed process left unfinished. A line is written before its bytes are sent, so nothing was
+    /// sent for these lines.
     pub torn_lines: usize,
 }
 
-/// Why records cannot be judged. A record that is not read whole proves nothing.
+/// An error from reading outlet records or chain facts. The run cannot be judged then, because a partly read record proves
+/// nothing.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// A file or directory cannot be read.
     #[error("cannot read {}", path.display())]
-    Io {
-        /// Which one.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// The directory holds something besides files.
+    Io { path: PathBuf, source: io::Error },
+    /// The directory of outlet records contains an entry that is not a file.
     #[error("{} is not a file: an outlet directory holds records only", path.display())]
-    NotAFile {
-        /// What it is.
-        path: PathBuf,
-    },
-    /// Not one line was recorded.
+    NotAFile { path: PathBuf },
+    /// The directory's outlet records contain no lines at all.
     #[error("{} holds no outlet line: nothing to judge", path.display())]
-    Empty {
-        /// The directory.
-        path: PathBuf,
-    },
-    /// A line that is not the unfinished last one is no outlet line.
+    Empty { path: PathBuf },
+    /// A line is malformed, and it is not a last line that a killed process left unfinished.
     #[error("{file}:{line} is not a whole outlet line")]
     Line {
-        /// File name.
+        /// The file name of the outlet record.
         file: Arc<str>,
-        /// Line in it, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is wrong with it.
         source: LineFault,
     },
-    /// The chain facts are not of their format.
+    /// The file of chain facts is not a valid JSON array of `ChainFact` values.
     #[error("{} holds no chain facts", path.display())]
-    ChainFacts {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        source: serde_json::Error,
-    },
+    ChainFacts { path: PathBuf, source: serde_json::Error },
 }
 
 impl History {
-    /// Reads every file of a directory.
+    /// Reads every file in `directory` as an outlet record.
     ///
     /// # Errors
-    /// [`ReadError`] if anything in it is not a complete outlet record, or there is none.
+    /// Returns a [`ReadError`] if an entry is not a complete outlet record, or if the directory holds no record.
     pub fn read(directory: &Path) -> Result<Self, ReadError> {
         let mut history = Self::default();
         for path in files_of(directory)? {
@@ -79,11 +65,12 @@ impl History {
         Ok(history)
     }
 
-    /// Adds one file's lines. A line that ends with the file instead of a line feed, or before an empty line, and is no outlet line, was torn
-    /// by a kill or a full disk: it is counted. Anywhere else it is an error.
+    /// Parses the contents of one outlet record and adds its lines.
+    ///
+    /// A malformed line is counted as torn by a kill or a full disk if it has no final line feed or is followed by an empty line.
     ///
     /// # Errors
-    /// [`ReadError::Line`] for the first line that is not whole.
+    /// Returns [`ReadError::Line`] for the first malformed line in any other position.
     pub fn add_record(&mut self, file: &str, bytes: &[u8]) -> Result<(), ReadError> {
         let file: Arc<str> = file.into();
         let mut lines = bytes.split_inclusive(|byte| *byte == b'\n').enumerate().peekable();
@@ -110,7 +97,7 @@ impl History {
     }
 }
 
-/// The directory's files, by name.
+/// Returns the paths of the files in `directory`, sorted by name.
 fn files_of(directory: &Path) -> Result<Vec<PathBuf>, ReadError> {
     let fault = |source| ReadError::Io { path: directory.to_path_buf(), source };
     let mut paths = Vec::new();

@@ -1,4 +1,4 @@
-//! One file per invariant: pure functions from evidence to violations.
+//! The oracles, one file per invariant. Each is a pure function that takes the evidence of a run and returns the violations.
 
 mod gossip_in_window;
 mod gossip_released;

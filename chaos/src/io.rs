@@ -1,8 +1,12 @@
-//! Every IO point of a replica's files: each change of a scripted life fails, is torn, lost or late, and what follows is judged.
+//! Injects a disk fault at each file operation (IO point) of a replica and checks the result. An operation can fail, or be torn,
+//! lost or delayed.
 //!
-//! A [`life`] is one replica's on real files (RocksDB, anchor, marker), with two others, on a simulated network and clock. The faulty
-//! layer (`chaos/faulty-disk`, by `LD_PRELOAD`) writes down each change of its files in a [`journal`], and lets one fail. From one
-//! journal follows every [`image`] that a crash could leave; each is opened again ([`mod@inspect`]) and [judged](judge).
+//! 1. A scripted run ([`life`]) drives the replica under test on real files (RocksDB, anchor, marker). It has two peers, and the
+//!    network and clock are simulated.
+//! 2. The `ollin-faulty-disk` library, loaded with `LD_PRELOAD`, records each file operation in a [`journal`]. It can also make
+//!    one operation fail.
+//! 3. Every disk [`image`] that a crash could leave behind is computed from that journal.
+//! 4. Each image is opened again ([`mod@inspect`]), and its contents are [judged](judge).
 
 mod campaign;
 mod case;

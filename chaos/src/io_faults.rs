@@ -1,4 +1,4 @@
-//! `chaos io`: every IO point; and the two programs that it runs of itself.
+//! The `chaos io` subcommand, which injects disk faults, and the two subcommands that it runs as child processes.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -8,55 +8,57 @@ use clap::Args;
 use ollin_chaos::io::life::{Mishap, Place, Role, Script, play};
 use ollin_chaos::io::{Campaign, Plan, Sample, inspect};
 
-/// Which faults to make.
+/// The arguments of `chaos io`, which select the disk faults to inject.
 #[derive(Args)]
 pub(crate) struct IoArguments {
-    /// Every fault at every point; otherwise each sync and a drawn part of the rest.
+    /// Inject every fault at every file operation. By default, crashes are injected at each sync and the other faults are
+    /// sampled.
     #[arg(long)]
     full: bool,
-    /// Only this role: leader, follower or recovering.
+    /// Test the replica only in this role: leader, follower or recovering.
     #[arg(long)]
     role: Option<Role>,
-    /// Only this fault, by its name in the table.
+    /// Inject only the fault with this name, as shown in the result table.
     #[arg(long)]
     fault: Option<String>,
-    /// Only this point, and all that is known of it.
+    /// Inject faults only at the file operation with this index, and print the result of each.
     #[arg(long)]
     point: Option<usize>,
-    /// What is drawn, and which bits are flipped.
+    /// The seed that selects the sampled faults and the flipped bits.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Of what is drawn, one in so many.
+    /// The sampling rate: inject one in this many of the sampled faults.
     #[arg(long, default_value_t = 100)]
     one_in: u64,
-    /// The faulty layer; by default beside this program.
+    /// The path of `libollin_faulty_disk.so`. By default it is in the same directory as this program.
     #[arg(long)]
     layer: Option<PathBuf>,
-    /// Processes at a time; by default as many as there are processors.
+    /// The number of parallel workers. The default is the number of processors.
     #[arg(long)]
     threads: Option<usize>,
 }
 
-/// Where a life takes place.
+/// The directories that a scripted run of `chaos io` uses.
 #[derive(Args)]
 pub(crate) struct PlaceArguments {
-    /// For the stores.
+    /// The directory that holds the replicas' stores.
     #[arg(long)]
     data: PathBuf,
-    /// For the anchors.
+    /// The memory-backed directory that holds the replicas' anchors.
     #[arg(long)]
     memory: PathBuf,
 }
 
-/// What a life is asked to do.
+/// The arguments of `chaos io-life`, which executes one scripted run.
 #[derive(Args)]
 pub(crate) struct LifeArguments {
     #[command(flatten)]
     place: PlaceArguments,
-    /// The role of the replica under test; without one, what was granted is asked for again.
+    /// The role of the replica under test. If omitted, the replicas start on the existing files and repeat claims that were
+    /// granted earlier.
     #[arg(long)]
     role: Option<Role>,
-    /// What goes wrong without a call that fails.
+    /// A delay or snapshot corruption to inject: `write:SYNC:MS`, `sync:SYNC:MS` or `snapshot:BYTE:BIT`.
     #[arg(long, requires = "role")]
     mishap: Option<Mishap>,
 }

@@ -1,4 +1,4 @@
-//! All oracles over one run.
+//! Runs the oracles over the evidence of one run and collects their violations.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,54 +9,55 @@ use serde::{Deserialize, Serialize};
 use crate::invariant::{claimed_checkpoints, gossip_released, no_news_after_wake, one_attempt, one_root, write_ahead};
 use crate::{ChainFact, History, Violation};
 
-/// Whether signing the same root twice gives the same signature (RFC 6979) or may not (some remote signers).
+/// The behaviour of a signer that signs the same root twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SignerKind {
-    /// The same signature.
+    /// The signer always returns the same signature for a root (RFC 6979).
     Deterministic,
-    /// Maybe another one.
+    /// The signer may return a different signature each time, as some remote signers do.
     Varying,
 }
 
-/// A replica that was stopped and went on.
+/// The time window after a paused replica was resumed, in which it may only repeat earlier signatures and transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Wake {
-    /// The replica.
+    /// The replica that was paused.
     pub replica: ReplicaId,
-    /// When it went on, in milliseconds since 1970.
+    /// The time at which the replica was resumed, in milliseconds since 1970.
     pub woke_at_ms: u64,
-    /// Until when it may say nothing new: it may lead again later. `None`: for ever.
+    /// The end of the window, after which the replica may lead again and sign new duties. `None` means that the window never
+    /// ends.
     pub until_ms: Option<u64>,
 }
 
-/// What the evidence shows.
+/// The result of running the oracles over one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judgement {
-    /// How much was looked at: a verdict over nothing is worth nothing.
+    /// The amount of evidence that was checked. A run without violations proves nothing if there was no evidence.
     pub counts: Counts,
-    /// What was found.
+    /// The violations that the oracles found.
     pub violations: Vec<Violation>,
 }
 
-/// How much evidence there was.
+/// The amount of evidence in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Replicas that emitted something.
+    /// The number of replicas that emitted a signature or transaction.
     pub replicas: usize,
-    /// Signatures that left a keystore.
+    /// The number of signatures that left a keystore.
     pub signatures: usize,
-    /// Duties that they are for.
+    /// The number of distinct duties that were signed.
     pub duties: usize,
-    /// Gossip lines.
+    /// The number of `gossip` lines in the outlet records.
     pub gossiped: usize,
-    /// Sent transactions.
+    /// The number of transactions sent to L1, including resends.
     pub transactions: usize,
-    /// Attempts that they carry out.
+    /// The number of distinct attempts among the sent transactions.
     pub attempts: usize,
-    /// Checkpoints on L1.
+    /// The number of our checkpoints on L1.
     pub checkpoints: usize,
-    /// Lines that a kill tore.
+    /// The number of outlet record lines that a killed process left unfinished.
     pub torn_lines: usize,
 }
 

@@ -1,15 +1,24 @@
-//! Judges runs of a cluster by what left its processes, never by its own log.
+//! Checks Ollin's safety under faults. The oracles here judge a cluster's run by what left its processes, never by its own
+//! signing log.
 //!
-//! The evidence: outlet records, which every outlet writes before bytes leave (`line.rs` has the format), and facts read from L1
-//! by whoever ran the scenario ([`ChainFact`]). [`History`] holds the first, parsed and strict; the functions of [`invariant`]
-//! are pure and each keeps one invariant; [`judge`] runs those that need no more evidence than that. A caller who
-//! knows the slot schedule adds [`invariant::gossip_in_window`].
+//! A finished run is checked in these steps:
 //!
-//! [`model`] is apart from that: the signing log in the abstract, with every state visited.
-//! [`simulation`] runs a whole cluster from a seed, and has oracles of its own over more evidence.
+//! 1. During the run, each replica appends a line to its outlet record before a signature or transaction leaves it (`line.rs`
+//!    defines the format).
+//! 2. The test that ran the scenario reads the cluster's checkpoints from L1, each as a [`ChainFact`].
+//! 3. [`History`] parses the outlet records of all replicas and rejects any malformed record.
+//! 4. [`judge`] passes this evidence to the oracles in [`invariant`]. Each oracle is a pure function that checks one invariant.
+//! 5. The result is a [`Judgement`] that lists every [`Violation`]. A caller that knows the slot schedule also runs
+//!    [`invariant::gossip_in_window`].
 //!
-//! What a record cannot show, this crate does not judge: that an intent was committed before the bytes left is seen only where
-//! an emission rests on an earlier one.
+//! These oracles check only what an outlet record can show. In particular, they can tell that an intent was committed before
+//! bytes left only where one signature or transaction depends on an earlier signature.
+//!
+//! The crate holds three more tools:
+//!
+//! - [`model`] describes the signing log abstractly and visits every reachable state.
+//! - [`simulation`] runs a whole cluster deterministically from a seed. It has its own oracles, which see more evidence.
+//! - The `io` module injects a disk fault at each file operation of a replica.
 
 mod chain;
 mod emission;

@@ -1,4 +1,4 @@
-//! The format of an outlet record: one JSON object a line, told apart by `outlet`.
+//! Parses the lines of an outlet record. Each line is a JSON object whose `outlet` field gives its type.
 
 use alloy_primitives::{Address, B256, FixedBytes};
 use ollin_guard::{Duty, DutyKind};
@@ -7,24 +7,21 @@ use serde::Deserialize;
 
 use crate::{Attempt, DutyKey, Emitted, Signature, Transaction};
 
-/// Why a line is no outlet record.
+/// An error from parsing one line of an outlet record.
 #[derive(Debug, thiserror::Error)]
 pub enum LineFault {
-    /// Not JSON, or not of the format.
+    /// The line is not JSON or does not have the expected fields.
     #[error("not an outlet line")]
     Json(#[from] serde_json::Error),
-    /// A block proposal without a block index.
+    /// The line describes a block proposal but has no block index.
     #[error("a block proposal needs an index")]
     IndexMissing,
-    /// Another kind of duty with a block index.
+    /// The line has a block index but its duty is not a block proposal.
     #[error("only a block proposal has an index, found {index}")]
-    IndexUnexpected {
-        /// The index.
-        index: u64,
-    },
+    IndexUnexpected { index: u64 },
 }
 
-/// A parsed line: when, who, what.
+/// A parsed line of an outlet record.
 pub(crate) struct Line {
     pub(crate) time_ms: u64,
     pub(crate) replica: ReplicaId,
@@ -75,7 +72,7 @@ struct WireTransaction {
     attempt: u32,
     slot: u64,
     transaction: B256,
-    // With a function of its own, serde takes a missing field for an error and not for `None`.
+    // Naming a deserializer makes serde reject a missing field instead of reading it as `None`.
     #[serde(deserialize_with = "Option::deserialize")]
     root: Option<B256>,
 }

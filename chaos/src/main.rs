@@ -1,4 +1,11 @@
-//! `chaos`: judges the outlet records of a run, explores the model of the signing log, simulates runs, and plants faults.
+//! The `chaos` binary, a command-line front end to Ollin's safety checks.
+//!
+//! 1. `main` parses the subcommand.
+//! 2. `judge` reads the outlet records and L1 checkpoints of a finished run and passes them to the oracles. `model`, `simulate`,
+//!    `io` and `museum` instead run the model checker, the seeded simulation, the disk fault tests and the planted faults. The
+//!    drill subcommands are forwarded to `chaos-drill`.
+//! 3. The subcommand prints its results. The exit code is 0 if the checks passed, 1 if they failed, and 2 if they could not be
+//!    run.
 
 mod drill;
 mod exploration;
@@ -29,7 +36,8 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Prints counts and violations. Exit code 0: none; 1: some; 2: the evidence cannot be read.
+    /// Check the outlet records of a run against the safety invariants. The exit code is 0 without violations, 1 with violations,
+    /// and 2 if the evidence cannot be read.
     Judge {
         /// Directory of outlet records, one or more files per replica.
         #[arg(long)]
@@ -37,35 +45,36 @@ enum Command {
         /// JSON array of the cluster's checkpoints on L1.
         #[arg(long)]
         chain: PathBuf,
-        /// JSON array of replicas that were stopped and went on.
+        /// JSON array of the replicas that were paused and resumed during the run, with the time at which each resumed.
         #[arg(long)]
         wakes: Option<PathBuf>,
-        /// The signer does not promise the same signature for the same root.
+        /// Allow different signatures for the same signing root, which some remote signers produce.
         #[arg(long)]
         varying_signatures: bool,
     },
-    /// Visits every state of a model of the signing log, and shows what goes wrong without each of its rules.
+    /// Model-check the signing log by visiting every state, and show what goes wrong without each safety rule.
     Model(exploration::Exploration),
-    /// Plants every known fault in turn, and shows which test or oracle catches it.
+    /// Plant each known bug in turn, and show which test or oracle catches it.
     Museum(museum::Museum),
-    /// Runs whole clusters from seeds. Exit code 0: no violation; 1: some.
+    /// Simulate whole clusters under faults, one run per seed. The exit code is 0 without violations and 1 with violations.
     Simulate(SimulateArguments),
-    /// Does harm to real replicas on a development L1, as often as is asked for, and judges what left them.
+    /// Inject a fault into real replicas on a development L1, as many times as requested, and check their outlet records.
     Drill(drill::PassedOn),
-    /// Plays faults on real replicas while official signers work, with companions and without.
+    /// Inject faults into real replicas while official signers use them, both with and without companions.
     Companion(drill::PassedOn),
-    /// Lists the drills.
+    /// List the available drills.
     Drills(drill::PassedOn),
-    /// Plays all drills before a release, and prints one table.
+    /// Run all drills as a release check, and print one summary table.
     Gate(drill::PassedOn),
-    /// Prints one table over the drills of several runs.
+    /// Print one summary table for the drills of several runs.
     Tally(drill::PassedOn),
-    /// Makes every IO point of a replica's files fail, and judges what follows. Exit code 0: no violation; 1: some.
+    /// Inject disk faults at each file operation of a replica and check the results. The exit code is 0 without violations and 1
+    /// with violations.
     Io(IoArguments),
-    /// One life of a replica, for `chaos io`.
+    /// Execute one scripted run of a replica. `chaos io` runs this as a child process.
     #[command(hide = true)]
     IoLife(LifeArguments),
-    /// Opens a replica's files, once for each line of the input, for `chaos io`.
+    /// Open and summarize a replica's files once for each line of input. `chaos io` runs this as a child process.
     #[command(hide = true)]
     IoInspect(PlaceArguments),
 }

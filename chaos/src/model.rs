@@ -1,8 +1,10 @@
-//! A model of the signing log that is small enough to visit every state of it.
+//! A model of the signing log that is small enough for a model checker to visit every state.
 //!
-//! Three voters, two payloads for one duty, and a [`World`] of faults. [`exhaust`] visits every state and judges S1, S2 and S3
-//! (`docs/reliability.md`); with a [`Rule`] dropped it finds a history that violates one of them, which is kept as a [`Script`].
-//! [`ledger`] does the same for what leaves for L1. `docs/testing.md#models` says what is modelled and what is not.
+//! The model has three voters and two competing payloads for a duty. A [`World`] selects the faults that may occur. [`exhaust`]
+//! visits every state and checks the invariants S1, S2 and S3 (`docs/reliability.md`). If a [`Rule`] is dropped, it finds a
+//! counterexample, which is saved as a [`Script`].
+//!
+//! [`ledger`] does the same for the transactions sent to L1. `docs/testing.md#models` describes what is modelled and what is not.
 
 mod action;
 mod check;

@@ -1,20 +1,21 @@
-//! What is too long for every commit, in ten parts.
+//! Splits a test suite that is too slow for every commit into ten shards.
 
 use std::str::FromStr;
 
 const PARTS: usize = 10;
 
-/// One of ten parts: ten commits in a row, each with the next one, play everything.
+/// One of ten shards of a test suite. If each commit runs the next shard, ten consecutive commits cover the whole suite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sample(usize);
 
-/// Not the number of a part.
+/// An error from parsing a shard number that is not between 0 and 9.
 #[derive(Debug, thiserror::Error)]
 #[error("expected a part from 0 to {}", PARTS - 1)]
 pub struct NoSample;
 
 impl Sample {
-    /// Every tenth of `all`, from the part's own number on: neighbours, which are often alike, fall into different parts.
+    /// Returns every tenth item of `all`, starting at this shard's number. Adjacent items, which are often similar, thus land in
+    /// different shards.
     pub fn of<T>(self, all: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
         all.into_iter().skip(self.0).step_by(PARTS)
     }

@@ -1,4 +1,4 @@
-//! `chaos simulate`: seeds, on as many threads as there are processors.
+//! The `chaos simulate` subcommand. It runs one cluster simulation per seed, by default on one thread per processor.
 
 use std::ops::Range;
 use std::process::ExitCode;
@@ -11,22 +11,22 @@ use anyhow::Context;
 use clap::Args;
 use ollin_chaos::simulation::{Run, Switches, keep_panics_quiet, run};
 
-/// Which seeds to run, and what to show of them.
+/// The arguments of `chaos simulate`.
 #[derive(Args)]
 pub(crate) struct SimulateArguments {
-    /// Seeds `A..B`, B not among them, or one seed.
+    /// A single seed, or a range `A..B` that excludes B.
     #[arg(long, value_parser = parse_seeds)]
     seeds: Range<u64>,
-    /// Tell the story of each seed.
+    /// Print every event of each simulated run.
     #[arg(long)]
     trace: bool,
-    /// Threads; by default as many as there are processors.
+    /// The number of threads. The default is the number of processors.
     #[arg(long)]
     threads: Option<usize>,
-    /// No disk is rolled back, copied or wiped.
+    /// Do not inject faults that roll back, copy or wipe a disk.
     #[arg(long)]
     honest_disks: bool,
-    /// End after so many seeds with violations.
+    /// Stop after this many seeds have shown violations.
     #[arg(long, default_value_t = 20)]
     max_failures: u64,
 }

@@ -1,8 +1,8 @@
-//! A whole cluster in one thread, on a seeded network, disks, clocks and L1.
+//! A deterministic simulation of a whole cluster on one thread, with a seeded network, disks, clocks and L1.
 //!
-//! What runs is the real thing: guard, state machine, store, role, transport rules and openraft of `ollin-consensus`, and the
-//! decisions of sequencer and publisher. What is simulated is under it (tasks, time, randomness, disk, wire) and around it (L1,
-//! the building of payloads). A seed gives the whole course; [`run`] judges it.
+//! The simulation runs production code: the guard, state machine, store, role tracking, transport rules and openraft from
+//! `ollin-consensus`, and the decision logic of the sequencer and publisher. Tasks, time, randomness, disks, the network, L1 and
+//! payload building are simulated. The seed determines the entire run, and [`run`] checks the result.
 
 mod cluster;
 mod duties;
@@ -36,37 +36,37 @@ pub use verdict::{Finding, judge_story};
 use cluster::Cluster;
 pub use cluster::keep_panics_quiet;
 
-/// When faults begin: by then the cluster is created.
+/// The simulated time at which faults may begin. The cluster has been created by then.
 pub const CALM_AT_FIRST: Duration = Duration::from_millis(700);
-/// When everything is healed.
+/// The simulated time at which all faults are repaired.
 pub const HEALED_AT: Duration = Duration::from_millis(4700);
-/// When the run ends.
+/// The simulated time at which a run ends.
 pub const END: Duration = Duration::from_secs(8);
 
-/// What one seed led to.
+/// The result of simulating one seed.
 #[derive(Debug)]
 pub struct Run {
-    /// The seed.
+    /// The seed that determined the run.
     pub seed: u64,
-    /// Everything that happened.
+    /// The record of all events in the run.
     pub story: Story,
-    /// What is wrong with it.
+    /// The violations that the oracles found.
     pub findings: Vec<Finding>,
 }
 
-/// Runs and judges one seed.
+/// Generates a fault plan from `seed`, simulates it, and runs the oracles on the result.
 pub fn run(seed: u64, switches: Switches) -> Run {
     play(seed, &Plan::draw(seed, switches))
 }
 
-/// Runs and judges a plan. What it leaves open follows from the seed.
+/// Simulates `plan` and runs the oracles on the result. `seed` determines all choices that the plan does not fix.
 pub fn play(seed: u64, plan: &Plan) -> Run {
     let story = Cluster::new(seed, plan).run(plan);
     let findings = judge_story(&story);
     Run { seed, story, findings }
 }
 
-/// The slots whose whole time, from the beginning of their building on, lies between two moments of a right clock.
+/// Returns the slots whose whole duration, from build start to slot end, falls between `from` and `to` on a correct clock.
 pub(crate) fn whole_slots_between(from: Duration, to: Duration) -> impl Iterator<Item = Slot> {
     let first = host::slot_at(from + host::L1_SLOT).get() + 1;
     (first..host::slot_at(to).get()).map(Slot::new)
@@ -76,8 +76,10 @@ pub(crate) fn whole_slots_between(from: Duration, to: Duration) -> impl Iterator
 mod tests {
     use super::*;
 
-    /// The schedule: while a machine stands still a copy of it takes part, and acknowledges to the leader alone; copy and leader end, and the
-    /// machine goes on beside the third voter.
+    /// Returns a plan in which a machine is paused while a clone of it runs and acknowledges entries only to the leader.
+    ///
+    /// The clone and the leader then stop, and the original machine resumes with only the third voter. `of_the_third` lists the
+    /// faults of that voter.
     fn a_copy_that_ends_with_the_leader(of_the_third: &[(u64, Fault)]) -> Plan {
         let ms = Duration::from_millis;
         let copy = Fault::Cloned { host: HostId(2), by: Duration::ZERO, lives: ms(3320), paused: Some(ms(5)) };
@@ -131,7 +133,7 @@ mod tests {
         let ms = Duration::from_millis;
         let (mut late, mut findings) = (0, Vec::new());
         for host in [1, 2, 3].map(HostId) {
-            // It is paused while it signs for the first slot, and the others go on.
+            // Pause the host while it signs for the first slot, so that the other replicas continue without it.
             let faults = vec![(ms(1780), Fault::Pause { host, down: ms(2700) }), (ms(2700), Fault::Standstill { slots: 80 })];
             let plan = Plan { faults, ..Plan::draw(0, Switches::default()).calm() };
             for run in (0..12).map(|seed| play(seed, &plan)) {

@@ -1,17 +1,17 @@
-//! R4: a signature is gossiped only while peers accept the messages of its slot.
+//! Checks rule R4: a signature is gossiped only while peers accept messages for its slot.
 
 use ollin_protocol::schedule::Schedule;
 
 use crate::{GossipLine, History, Violation};
 
-/// Least time between the build start and our first message of a slot.
+/// The minimum time between the moment when building for a slot starts and our first gossip message for that slot.
 ///
 /// The value is deliberately not read from `Schedule::window`: the oracle must notice a mistake there.
 const SEND_DELAY_MS: u64 = 500;
 
-/// Requires every gossip line to be written at least half a second after its slot's build start, and before the slot's end.
+/// Checks that every gossip line was written at least half a second after its slot's build start, and before the slot's end.
 ///
-/// A line bears the machine's time, so the verdict holds only for replicas whose clocks were not shifted.
+/// Lines carry the machine's time, so the result is valid only for replicas whose clocks the test did not shift.
 pub fn gossip_in_window(history: &History, schedule: &Schedule) -> Vec<Violation> {
     let judge_line = |GossipLine { origin, signature }: &GossipLine| {
         let key = signature.key;

@@ -1,10 +1,10 @@
-//! R4: nothing is gossiped that a keystore has not released before.
+//! Checks rule R4: a signature is gossiped only after a keystore has released it.
 
 use std::collections::BTreeMap;
 
 use crate::{GossipLine, History, Origin, Violation};
 
-/// Requires for every gossip line an earlier keystore line with the same duty, root and signature.
+/// Checks that every gossip line has an earlier keystore line with the same duty, root and signature.
 ///
 /// The keystore line may be any replica's, because a follower gossips what its leader has signed. `history` must therefore hold the
 /// records of all replicas. Over only some of them, [`one_root`](super::one_root) still finds gossip that contradicts a keystore line.

@@ -1,4 +1,5 @@
-//! S4: at a publisher's nonce only recorded attempts leave, each as one transaction, and a slot's checkpoint only as claimed.
+//! Checks invariant S4: only recorded attempts are sent at a publisher's nonce, each as one transaction, and only the claimed
+//! checkpoint of a slot reaches L1.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +9,8 @@ use ollin_protocol::units::Slot;
 
 use crate::{Attempt, ChainFact, Emitted, History, Origin, Signature, Transaction, Violation};
 
-/// Checks that an attempt is one transaction and a transaction one attempt, over all replicas, and that later attempts at a nonce
-/// are never for earlier slots.
+/// Checks that attempts and transactions correspond one to one across all replicas. Also checks that a later attempt at a nonce
+/// is never for an earlier slot.
 pub fn one_attempt(history: &History) -> Vec<Violation> {
     let mut by_attempt: BTreeMap<Attempt, (&Origin, &Transaction)> = BTreeMap::new();
     let mut by_hash: BTreeMap<B256, (&Origin, &Transaction)> = BTreeMap::new();
@@ -24,8 +25,10 @@ pub fn one_attempt(history: &History) -> Vec<Violation> {
     violations
 }
 
-/// Checks that every checkpoint of ours on L1 is the one whose attestation and bundle were signed, by a transaction that was
-/// recorded, and the only one of its slot.
+/// Checks each of our checkpoints on L1 against the outlet records.
+///
+/// The records must contain its attestation, its bundle signature and its transaction. It must also be the only checkpoint of its
+/// slot.
 pub fn claimed_checkpoints(history: &History, facts: &[ChainFact]) -> Vec<Violation> {
     let mut of_slot: BTreeMap<(u64, Address, Slot), B256> = BTreeMap::new();
     let mut violations = Vec::new();
@@ -50,7 +53,7 @@ pub fn claimed_checkpoints(history: &History, facts: &[ChainFact]) -> Vec<Violat
     violations
 }
 
-/// Two lines of one attempt must tell the same.
+/// Returns a violation if two lines for the same attempt differ in the transaction hash or any other field.
 fn contradiction(first: (&Origin, &Transaction), second: (&Origin, &Transaction)) -> Option<Violation> {
     let attempt = first.1.attempt;
     let (first_origin, second_origin) = (first.0.clone(), second.0.clone());
@@ -61,7 +64,7 @@ fn contradiction(first: (&Origin, &Transaction), second: (&Origin, &Transaction)
     (first.1 != second.1).then_some(Violation::TwoDescriptions { attempt, first_origin, second_origin })
 }
 
-/// Two lines of one transaction must be of one attempt.
+/// Returns a violation if two lines with the same transaction hash name different attempts.
 fn doubled(first: (&Origin, &Transaction), second: (&Origin, &Transaction)) -> Option<Violation> {
     (first.1.attempt != second.1.attempt).then(|| Violation::TwoAttempts {
         hash: first.1.hash,
@@ -72,7 +75,7 @@ fn doubled(first: (&Origin, &Transaction), second: (&Origin, &Transaction)) -> O
     })
 }
 
-/// Neighbours in the order of attempts that share a nonce and go back in slots.
+/// Returns a violation for each pair of consecutive attempts at one nonce in which the later attempt is for an earlier slot.
 fn fallen_slots(attempts: &BTreeMap<Attempt, (&Origin, &Transaction)>) -> impl Iterator<Item = Violation> {
     let later = attempts.iter().skip(1);
     attempts.iter().zip(later).filter_map(|((earlier, (_, first)), (later, (_, second)))| {
@@ -96,7 +99,7 @@ impl History {
 }
 
 impl Signature {
-    /// Whether it is a proposer's signature under attestations and signers of this slot.
+    /// Checks whether this is the proposer's signature over the attestations and signers (the bundle) of the given slot.
     pub(crate) fn is_bundle_of(&self, chain_id: u64, rollup: Address, slot: Slot) -> bool {
         self.is_of(DutyKind::AttestationsAndSigners, chain_id, rollup, slot)
     }

@@ -1,4 +1,5 @@
-//! R28: with official nodes of 5 and 6, one node builds a slot, and it signs no block after its checkpoint.
+//! Checks rule R28: with official nodes of versions 5 and 6, only one node builds a slot, and it signs no block after the slot's
+//! checkpoint.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +9,12 @@ use crate::Violation;
 
 /// A signature that an official node obtained and may send.
 ///
-/// Outlet records do not name nodes, and keys may lie on the nodes, so whoever drives the nodes collects these.
+/// The test that drives the nodes collects these values. Outlet records cannot supply them, because the records do not name nodes
+/// and the keys may be stored on the nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSignature {
-    /// The process that has the signature. Two processes with one `VALIDATOR_HA_NODE_ID` get different names here.
+    /// The name of the node process that obtained the signature. Two processes with the same `VALIDATOR_HA_NODE_ID` get different
+    /// names here.
     pub node: String,
     /// The duty that is signed.
     pub duty: Duty,

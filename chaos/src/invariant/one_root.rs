@@ -1,13 +1,14 @@
-//! S1: for every duty at most one signing root ever leaves any replica.
+//! Checks invariant S1: across all replicas, at most one signing root is ever signed for each duty.
 
 use std::collections::BTreeMap;
 
 use crate::{DutyKey, Emitted, History, Origin, Signature, SignerKind, Violation};
 
-/// Compares every signature with the first one seen for its duty, over all replicas and runs. The same root may leave any number
-/// of times; from a deterministic signer it is then the same signature.
+/// Checks that all signatures for a duty have the same root, across all replicas and restarts.
 ///
-/// Keystore and gossip lines count alike. The verdict is sound over the records of only some replicas too.
+/// The same root may be signed any number of times. If the signer is deterministic, the signature bytes must then be equal too.
+/// Keystore lines and gossip lines are both checked. A reported violation is real even if `history` holds the records of only
+/// some replicas.
 pub fn one_root(history: &History, signer: SignerKind) -> Vec<Violation> {
     let mut first_seen: BTreeMap<DutyKey, (&Origin, &Signature)> = BTreeMap::new();
     let mut violations = Vec::new();

@@ -1,7 +1,7 @@
-//! S2, as far as records show it: what rests on an earlier emission comes after it.
+//! Checks invariant S2 (intent before effect) as far as outlet records show it, through the order of signatures and transactions.
 //!
-//! A claim leaves no line, so its commit is not seen here. What is seen: nobody sends a bundle that was not signed, and nobody
-//! signs a bundle in a slot for which the same attester has not yet signed its checkpoint and its own attestation.
+//! A claim writes no line to an outlet record, so its commit cannot be seen here. Two orderings can be checked. A bundle is sent
+//! only after it was signed. An attester signs a bundle only after it has signed the slot's checkpoint and its own attestation.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use ollin_guard::{Duty, DutyKind};
 
 use crate::{DutyKey, History, Origin, Signature, Violation};
 
-/// Kinds that a proposer signs before the bundle: its checkpoint, and its own entry in the attestations.
+/// The duties that a proposer must sign before the bundle: its checkpoint proposal and its own attestation.
 const BEFORE_BUNDLE: [DutyKind; 2] = [DutyKind::CheckpointProposal, DutyKind::Attestation];
 
-/// Checks the order of a slot's emissions over all replicas.
+/// Checks, across all replicas, that each bundle was signed after its checkpoint and attestation, and before it was sent to L1.
 pub fn write_ahead(history: &History) -> Vec<Violation> {
     let mut signed: BTreeMap<DutyKey, Vec<(&Origin, &Signature)>> = BTreeMap::new();
     for (origin, signature) in history.signatures() {

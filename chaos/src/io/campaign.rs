@@ -1,4 +1,4 @@
-//! All faults of all lives, on a few processes at a time.
+//! Injects every planned disk fault into the scripted run of each role, using several worker processes in parallel.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -20,82 +20,74 @@ use super::tally::{Made, Tally};
 use super::told::{Ended, Grant, Told, grants, voted};
 use super::workshop::{Recording, Workshop, WorkshopError};
 
-/// Longer than a stalled write or sync may take, and than a lost one.
+/// The delays injected into a write or sync. The first exceeds the limit after which a replica stops granting, and the second
+/// exceeds `LOST_MS`.
 const DELAYS_MS: [u64; 2] = [1_500, 12_000];
-/// The watchdog ends the process when one takes longer.
+/// The duration of a write or sync after which the replica's disk watchdog ends the process.
 const LOST_MS: u64 = 10_000;
-/// So many lives are lived to find one that is like another.
+/// The maximum number of times a worker repeats the fault-free run to get the same sequence of file operations as the first
+/// worker.
 const LIVES: u32 = 20;
-/// After one in so many failed calls the whole cluster goes on.
+/// The sampling rate for the slower follow-up check. After one in this many failed system calls, all three replicas are restarted
+/// and claims are repeated.
 const AFTERWARDS_ONE_IN: u64 = 8;
 
-/// The programs of a campaign.
+/// A runner that injects many disk faults, one per test, and collects the results.
 pub struct Campaign {
-    /// `chaos`.
+    /// The path of the `chaos` binary, which is started for each scripted run and for inspecting its files.
     pub program: PathBuf,
-    /// The faulty layer.
+    /// The path of the `ollin-faulty-disk` library, which is loaded with `LD_PRELOAD`.
     pub layer: PathBuf,
-    /// Workshops at a time.
+    /// The number of workers that run in parallel, each in its own directories.
     pub threads: usize,
 }
 
-/// Which faults to make.
+/// The selection of disk faults to inject.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// In these roles.
+    /// The roles in which the replica under test is run.
     pub roles: Vec<Role>,
-    /// Only this one, by its name.
+    /// The name of the only fault to inject, or `None` for all kinds of fault.
     pub fault: Option<String>,
-    /// Only at this change of the life.
+    /// The index of the only file operation at which to inject faults, or `None` for all operations.
     pub point: Option<usize>,
-    /// What is drawn.
+    /// The seed that selects the sampled faults and the flipped bits.
     pub seed: u64,
-    /// How many.
+    /// The share of the faults to inject.
     pub sample: Sample,
 }
 
-/// How many of the faults are made.
+/// The share of the possible disk faults that is injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sample {
-    /// Every one.
+    /// Every fault is injected.
     All,
-    /// Crashes at every sync, and one in so many of everything else.
+    /// Crashes are injected at every sync, and one in this many of the other faults is sampled.
     OneIn(u64),
 }
 
-/// Why a campaign did not come to its end.
+/// An error that stopped a series of disk fault tests before it finished.
 #[derive(Debug, thiserror::Error)]
 pub enum CampaignError {
-    /// A workshop cannot be used.
+    /// A worker's directories or child processes cannot be used.
     #[error(transparent)]
     Workshop(#[from] WorkshopError),
-    /// Without a fault the life does not come to its end.
+    /// The scripted run did not complete even though no fault was injected.
     #[error("the life of a {role} without faults did not end well: {how}")]
-    Life {
-        /// In which role.
-        role: &'static str,
-        /// How it ended.
-        how: String,
-    },
-    /// Points cannot be told apart if a life is another one each time.
+    Life { role: &'static str, how: String },
+    /// Two fault-free runs made different file operations, so an operation's index does not identify it across runs.
     #[error("two lives of a {role} differ at change {at}")]
     Differs {
-        /// In which role.
         role: &'static str,
-        /// The first difference.
+        /// The index of the first file operation that differs.
         at: usize,
     },
-    /// The store of a life that ended well cannot be read.
+    /// The replica's store cannot be read after a fault-free run that completed.
     #[error("the store of a {role} without faults cannot be read: {how}")]
-    Unreadable {
-        /// In which role.
-        role: &'static str,
-        /// Why.
-        how: String,
-    },
+    Unreadable { role: &'static str, how: String },
 }
 
-/// One fault.
+/// One disk fault to inject and check.
 #[derive(Clone, Debug)]
 enum Job {
     Crash {
@@ -108,22 +100,23 @@ enum Job {
         at: usize,
     },
     Delay(Delay),
-    /// A bit of the snapshot in the store, above the checksums of RocksDB.
+    /// A bit is flipped in the stored snapshot before RocksDB computes its checksums, so RocksDB cannot detect it.
     StoredSnapshot {
         bit: Bit,
         anchored: bool,
     },
-    /// A bit of a snapshot on its way to the replica.
+    /// A bit is flipped in a snapshot while it is sent to the replica under test.
     SentSnapshot(Bit),
 }
 
-/// One worker: its workshop, and its own recording of the life without faults.
+/// A worker that injects faults one at a time. It has its own directories and its own recording of the fault-free run.
 struct Worker {
     role: Role,
     seed: u64,
     workshop: Workshop,
     changes: Vec<Change>,
-    /// The disk before change `made`.
+    /// The modelled disk after the first `made` entries of `changes`. It is kept so that each crash need not replay the recording
+    /// from the start.
     disk: Disk,
     made: usize,
     end: Image,
@@ -131,10 +124,10 @@ struct Worker {
 }
 
 impl Campaign {
-    /// Makes the faults of a plan.
+    /// Injects the faults that `plan` selects and returns their outcomes.
     ///
     /// # Errors
-    /// [`CampaignError`]: what was not made proves nothing.
+    /// Returns a [`CampaignError`] if a fault could not be injected, because a skipped fault proves nothing.
     pub fn run(&self, plan: &Plan) -> Result<Tally, CampaignError> {
         let mut tally = Tally::default();
         for role in &plan.roles {
@@ -192,7 +185,9 @@ impl Campaign {
         fault.map_or(Ok(()), Err)
     }
 
-    /// One whose life has this shape. RocksDB removes what is obsolete on a thread of its own, now a little earlier, now later.
+    /// Creates a worker whose fault-free run has the sequence of file operations in `shape`, retrying up to `LIVES` times.
+    ///
+    /// Runs can differ because RocksDB deletes obsolete files on a background thread, whose timing varies.
     fn same_worker(&self, role: Role, plan: &Plan, shape: &[(Operation, FileKind)]) -> Result<Worker, CampaignError> {
         let mut tries = 1;
         loop {
@@ -226,7 +221,7 @@ impl Campaign {
     }
 }
 
-/// The arguments of a whole life.
+/// Returns the `chaos io-life` arguments for a complete scripted run in `role`.
 fn life(role: Role, mishap: Option<Mishap>) -> Vec<String> {
     let mut arguments = vec!["--role".to_owned(), role.name().to_owned()];
     arguments.extend(mishap.map(|mishap| format!("--mishap={mishap}")));
@@ -275,7 +270,7 @@ impl Worker {
         match job {
             Job::Flip(_) | Job::StoredSnapshot { .. } | Job::SentSnapshot(_) => true,
             Job::Crash { at, .. } if at_sync(*at) => true,
-            // While the cluster is created: then nobody else can take over.
+            // Always test a slow write during cluster creation, because no other replica can take over at that point.
             Job::Delay(Delay { late: Late::Write, sync: 0..=3, ms: 1_500 }) => true,
             Job::Crash { .. } | Job::Call { .. } | Job::Delay(_) => draw(plan.seed, self.role, job).is_multiple_of(many),
         }
@@ -294,7 +289,8 @@ impl Worker {
         Err(CampaignError::Differs { role: self.role.name(), at })
     }
 
-    /// `None` if there was nothing to be made.
+    /// Injects one fault and judges the result. Returns `None` if the same disk image was already checked or the delay was never
+    /// reached.
     fn make(&mut self, job: &Job, images: &Mutex<BTreeSet<u64>>) -> Result<Option<Made>, CampaignError> {
         let verdict = match job {
             Job::Crash { crash, at } => self.crash(*crash, *at, images)?,
@@ -327,14 +323,15 @@ impl Worker {
         }
         self.made = at;
         let left = crash.left(&self.disk, &self.changes, at);
-        // Random names and numbers in the files differ between workers: then an image is opened twice.
+        // Skip an image that was already checked. Random names and numbers in the files differ between workers, so some images
+        // are still checked twice.
         if !images.lock().insert(fingerprint(&left.image, left.disk)) {
             return Ok(None);
         }
         self.open(&left.image, left.disk).map(Some)
     }
 
-    /// Lays an image out, and judges what a replica finds in it.
+    /// Writes a disk image to the worker's directories and judges what a replica would find in it at startup.
     fn open(&mut self, image: &Image, disk: judge::Disk) -> Result<Verdict, CampaignError> {
         self.workshop.lay_out(image, false)?;
         let told = Told::parse_all(told(image));
@@ -358,7 +355,8 @@ impl Worker {
         Ok(judge::damaged_snapshot(&self.workshop.inspect_damaged(bit)?))
     }
 
-    /// The replica refuses the snapshot, is sent it again, and ends with all that was granted.
+    /// Runs the script with one bit flipped in a snapshot in transit. The replica must reject the snapshot, receive it again, and
+    /// end up with every granted claim.
     fn sent_snapshot(&mut self, bit: Bit) -> Result<Verdict, CampaignError> {
         let recording = self.workshop.record(&life(self.role, Some(Mishap::SentSnapshot(bit))), None)?;
         let told = self.workshop.told()?;
@@ -371,7 +369,8 @@ impl Worker {
         Ok(judge::found(&self.workshop.inspect()?, &granted, voted(&told), judge::Disk::Honest))
     }
 
-    /// What a restart and a power cut leave of a disk must hold all that was granted; otherwise, why it does not.
+    /// Checks that every granted claim on `disk` survives both a process restart and a power cut. Returns the reason if it does
+    /// not.
     fn lasting(&mut self, disk: &Disk) -> Result<Option<String>, CampaignError> {
         let seen = disk.seen();
         let cut = with_subject(seen.clone(), disk.after_power_cut(Dirty::Lost), false);
@@ -404,7 +403,8 @@ impl Worker {
         Ok(ended)
     }
 
-    /// All three go on with what is left, and are asked for everything again.
+    /// Restarts all three replicas from `image` and repeats claims that were granted earlier. Returns the reason if that run
+    /// fails.
     fn afterwards(&mut self, image: &Image) -> Result<Option<String>, CampaignError> {
         self.workshop.lay_out(image, true)?;
         let before = Told::parse_all(told(image)).len();
@@ -426,13 +426,15 @@ impl Worker {
         if early != Verdict::GoesOn {
             return Ok(Some(early));
         }
-        // A life may stop its replica before the watchdog does.
+        // The script may stop the replica before the watchdog fires, so a missing abort counts only if the replica outlived the
+        // delay.
         let is_lost = delay.ms > LOST_MS;
         if gave_up && !is_lost || is_lost && told.contains(&Told::Endured) {
             let reason = format!("the process ended: {gave_up}, after a {} of {} ms", delay.late.name(), delay.ms);
             return Ok(Some(Verdict::Violation { reason }));
         }
-        // Before the late write has reached the disk, and at the end: nothing is granted, nor in the anchor, that is not durable.
+        // Every granted claim and the anchor must be backed by durable data. Check this just before the delayed write reaches the
+        // disk, and again at the end.
         let (before, after) = changes.split_at(before_late(&changes));
         let mut disk = Disk::default();
         for part in [before, after] {
@@ -474,7 +476,7 @@ fn needed(told: &[Told]) -> Vec<Grant> {
     granted.collect()
 }
 
-/// A number that a seed gives to a thing, always the same.
+/// Returns a pseudo-random number that depends only on the seed, the role and `thing`.
 fn draw(seed: u64, role: Role, thing: &impl std::fmt::Debug) -> u64 {
     let mut hasher = DefaultHasher::new();
     (seed, role.name(), format!("{thing:?}")).hash(&mut hasher);

@@ -1,4 +1,4 @@
-//! The faults of a life: which there are at each point, and what a disk holds after them.
+//! Lists the faults that can occur at each file operation of a scripted run, and computes the disk contents after each crash.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -11,30 +11,32 @@ const STORE: &str = "data/1";
 const ANCHOR: &str = "memory/1";
 const TOLD: &str = "data/told";
 
-/// A fault that needs no other life than the recorded one: its process or its machine ends at a point.
+/// A crash of the process or the machine at one file operation. Its result is computed from the recorded fault-free run, so no
+/// new run is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Crash {
-    /// The process ends before the change.
+    /// The process is killed just before the file operation.
     Kill,
-    /// The process ends in the middle of the write.
+    /// The process is killed in the middle of the write.
     TornKill,
-    /// The machine ends before the change; nothing dirty reaches the disk.
+    /// The machine loses power just before the file operation, and all unsynced data is lost.
     PowerCut,
-    /// The machine ends in the middle of the write; everything else that is dirty reaches the disk.
+    /// The machine loses power in the middle of the write, and all other unsynced data reaches the disk.
     TornPowerCut,
-    /// The write alone does not reach the disk: the machine ends before the file's next sync, all else is kept.
+    /// The machine loses power just before the file's next sync. This write is lost, and all other data reaches the disk.
     LostWrite,
-    /// The write alone reaches the disk only after the sync that follows it: the machine ends between the two.
+    /// The disk reports the next sync as done while this write is still pending, and the machine loses power before the write
+    /// lands.
     LateWrite,
-    /// The same, but only the disk loses power: the anchor is kept.
+    /// The write is lost as in `LateWrite`, but only the disk loses power, so the anchor in memory survives.
     LateWriteDisk,
-    /// The sync does nothing: the machine ends before the file's next one.
+    /// The sync reports success but persists nothing, and the machine loses power before the file's next sync.
     LyingSync,
-    /// The same, but only the disk loses power: the anchor is kept.
+    /// The sync persists nothing as in `LyingSync`, but only the disk loses power, so the anchor in memory survives.
     LyingSyncDisk,
 }
 
-/// What is left after a crash.
+/// The files that remain after a crash, and whether the disk kept all synced data.
 pub(super) struct Left {
     pub(super) image: Image,
     pub(super) disk: judge::Disk,
@@ -55,7 +57,7 @@ impl Crash {
         }
     }
 
-    /// Those that there are at a change.
+    /// Returns the kinds of crash that can occur at the given file operation.
     pub(super) fn at(change: &Change) -> Vec<Self> {
         let mut crashes = vec![Self::Kill, Self::PowerCut];
         let on_disk = change.path.starts_with(STORE);
@@ -71,7 +73,7 @@ impl Crash {
         crashes
     }
 
-    /// What is left. `before`: the disk before the change `at`.
+    /// Computes the files that remain after this crash at `changes[at]`. `before` is the disk just before that operation.
     pub(super) fn left(self, before: &Disk, changes: &[Change], at: usize) -> Left {
         let mut disk = before.clone();
         let change = &changes[at];
@@ -110,7 +112,9 @@ impl Crash {
     }
 }
 
-/// Everything else stays up: the subject's disk alone is as after a power cut.
+/// Returns the image `seen` with the store of the replica under test replaced by its state after a power cut, `cut`.
+///
+/// The other replicas' files are unchanged. The anchor of the replica under test is removed unless `keeps_memory` is set.
 pub(super) fn with_subject(mut seen: Image, cut: Image, keeps_memory: bool) -> Image {
     let stays = |path: &str| !is_below(path, STORE) && (keeps_memory || !is_below(path, ANCHOR));
     seen.directories.retain(|path| stays(path));
@@ -124,7 +128,8 @@ fn is_below(path: &str, directory: &str) -> bool {
     path.strip_prefix(directory).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Makes what follows a change up to the next sync of its file, and says where that is.
+/// Applies the operations after `changes[at]` up to, but not including, the next sync of the same file. Returns the index at
+/// which it stopped.
 fn until_next_sync(disk: &mut Disk, changes: &[Change], at: usize) -> usize {
     let path = &changes[at].path;
     let is_sync = |change: &Change| change.operation == Operation::Sync && change.path == *path;
@@ -133,7 +138,7 @@ fn until_next_sync(disk: &mut Disk, changes: &[Change], at: usize) -> usize {
     end
 }
 
-/// How much of a life with a delay had been done when the late write came to the disk, or the process ended.
+/// Returns the number of file operations that happened before the delayed write reached the disk, or all of them if it never did.
 pub(super) fn before_late(changes: &[Change]) -> usize {
     let begins = |change: &Change| change.path == TOLD && change.bytes.starts_with(b"delayed ");
     let Some(begun) = changes.iter().position(begins) else { return changes.len() };
@@ -141,12 +146,13 @@ pub(super) fn before_late(changes: &[Change]) -> usize {
     changes[begun..].iter().position(comes).map_or(changes.len(), |after| begun + after)
 }
 
-/// What was told up to an image's moment.
+/// Returns the contents of the run's event file in `image`, which lists the grants and votes up to that moment.
 pub(super) fn told(image: &Image) -> &[u8] {
     image.files.get(TOLD).map_or(&[], Vec::as_slice)
 }
 
-/// What distinguishes an image for whoever opens it and judges: of a disk that lied less is expected.
+/// Hashes everything that affects the verdict on an image, so that duplicates can be skipped. This includes `disk`, because less
+/// is required after a disk loses synced data.
 pub(super) fn fingerprint(image: &Image, disk: judge::Disk) -> u64 {
     let mut hasher = DefaultHasher::new();
     disk.hash(&mut hasher);
@@ -156,20 +162,21 @@ pub(super) fn fingerprint(image: &Image, disk: judge::Disk) -> u64 {
     hasher.finish()
 }
 
-/// A call that fails while the life goes on.
+/// An injected failure of one system call, after which the process keeps running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct FailedCall {
-    /// As the layer reads it.
+    /// The fault in the format that `ollin-faulty-disk` reads from `FAULTY_DISK_FAULT`.
     pub(super) spec: String,
     pub(super) name: String,
-    /// What the replica's message must say, if it stops.
+    /// The text that the replica's error message must contain if the replica stops.
     pub(super) error: Option<&'static str>,
 }
 
 const IO_ERROR: &str = "Input/output error";
 const NO_SPACE: &str = "No space left on device";
 
-/// Numbers the changes of the subject, and lists the failures at each: by index among the changes.
+/// Lists the system call failures that can be injected at each file operation of the replica under test. The key is the
+/// operation's index in `changes`.
 pub(super) fn points(changes: &[Change]) -> BTreeMap<usize, Vec<FailedCall>> {
     let mut seen: BTreeMap<(Operation, FileKind, &str), u64> = BTreeMap::new();
     let mut points = BTreeMap::new();
@@ -185,7 +192,7 @@ pub(super) fn points(changes: &[Change]) -> BTreeMap<usize, Vec<FailedCall>> {
                 ("short", "short", None),
             ],
             Operation::Truncate | Operation::Unlink => &[("eio", "fails", Some(IO_ERROR))],
-            // A sync too: a file system may find room only when it writes.
+            // A sync can also fail on a full disk, because a file system may allocate space only when it flushes.
             Operation::Sync | Operation::Create | Operation::Rename | Operation::Mkdir => {
                 &[("eio", "fails", Some(IO_ERROR)), ("enospc", "disk full", Some(NO_SPACE))]
             }

@@ -1,4 +1,4 @@
-//! One bit of one file is changed, in every region of every file.
+//! Chooses single bits to flip, spread over every region of each of the replica's files.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -6,19 +6,20 @@ use super::image::Image;
 use super::journal::FileKind;
 use super::life::Bit;
 
-/// The block of a write-ahead log, and the header of a record in it: checksum (4), length (2), type (1).
+/// The block size of a RocksDB write-ahead log, in bytes. `HEADER` below is the size of a record header: checksum (4), length
+/// (2), type (1).
 const BLOCK: usize = 32_768;
 const HEADER: usize = 7;
-/// Offset and size of the length.
+/// The byte range of the length field within the header of a write-ahead log record.
 const LENGTH: std::ops::Range<usize> = 4..6;
 
-/// A bit.
+/// A single bit to flip in one of the replica's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Flip {
     pub(super) path: String,
     pub(super) byte: usize,
     pub(super) bit: u8,
-    /// Whether the anchor stays where it is.
+    /// True if the replica's anchor is kept. Otherwise it is removed, as after a reboot.
     pub(super) anchored: bool,
 }
 
@@ -37,14 +38,15 @@ impl Flip {
         }
     }
 
-    /// Whether the damage looks like a write that was cut off: a record longer than what is left of the file.
+    /// Checks whether the bit is in the length field of a write-ahead log record. A record that then extends past the end of the
+    /// file looks like a torn write.
     pub(super) fn looks_torn(&self, image: &Image) -> bool {
         let Some(bytes) = image.files.get(&self.path).filter(|_| FileKind::of(&self.path).name() == "wal") else { return false };
         lengths(bytes).any(|at| LENGTH.contains(&(self.byte.wrapping_sub(at))))
     }
 }
 
-/// Where the records of a log begin.
+/// Returns the offset of each record in a RocksDB write-ahead log.
 fn lengths(bytes: &[u8]) -> impl Iterator<Item = usize> {
     let mut at = 0;
     std::iter::from_fn(move || {
@@ -58,7 +60,9 @@ fn lengths(bytes: &[u8]) -> impl Iterator<Item = usize> {
     })
 }
 
-/// At most `most` bits of each file that a replica reads: all bytes of a small one, else spread evenly, and one bit of each byte.
+/// Chooses the bits to flip in each file that the replica under test reads, one bit in each of up to `most` bytes.
+///
+/// A small file has every byte chosen. In a larger file the bytes are spread evenly.
 pub(super) fn flips(image: &Image, most: usize, seed: u64) -> Vec<Flip> {
     let mut flips = Vec::new();
     for (path, bytes) in &image.files {
@@ -69,7 +73,7 @@ pub(super) fn flips(image: &Image, most: usize, seed: u64) -> Vec<Flip> {
         }
         let mut places = spread(bytes.len(), most, (seed, FileKind::of(path)));
         if FileKind::of(path).name() == "wal" {
-            // The headers decide where a log ends.
+            // Also flip bits in the record headers, because they determine where RocksDB thinks the log ends.
             let headers: Vec<usize> = lengths(bytes).flat_map(|at| at..(at + HEADER).min(bytes.len())).collect();
             places.extend(headers.iter().step_by(headers.len().div_ceil(most.max(1)).max(1)));
         }
@@ -89,12 +93,12 @@ pub(super) fn without_anchor(image: &mut Image) {
     image.files.retain(|path, _| !path.starts_with("memory/1/"));
 }
 
-/// At most `most` bits of a snapshot, as [`flips`] takes them of a file.
+/// Chooses up to `most` bits to flip in a snapshot of `length` bytes, in the same way as [`flips`] does for a file.
 pub(super) fn bits(length: usize, most: usize, seed: u64) -> Vec<Bit> {
     spread(length, most, (seed, "snapshot")).into_iter().map(|byte| bit_of(byte, seed)).collect()
 }
 
-/// Bytes at equal distances, the first of them drawn.
+/// Returns up to `most` evenly spaced offsets below `length`. The first offset is derived from a hash of `drawn_by`.
 fn spread(length: usize, most: usize, drawn_by: impl Hash) -> Vec<usize> {
     let step = length.div_ceil(most.max(1)).max(1);
     let mut hasher = DefaultHasher::new();
@@ -115,7 +119,7 @@ mod tests {
 
     fn image() -> Image {
         let mut image = Image::default();
-        // Two records: of 3 and of 2 bytes.
+        // The write-ahead log has two records, with payloads of 3 and 2 bytes.
         let log = [[1, 1, 1, 1, 3, 0, 1].as_slice(), b"abc", &[2, 2, 2, 2, 2, 0, 1], b"de"].concat();
         image.files.insert("data/1/raft/000004.log".to_owned(), log);
         image.files.insert("memory/1/x.anchor".to_owned(), vec![0; 4]);

@@ -1,22 +1,23 @@
-//! What a disk holds at any moment of a journal, with and without what was never synced.
+//! Models a file system to compute the disk contents at any point of a recorded run, with or without unsynced data.
 //!
-//! The strict reading of POSIX: bytes are durable once their file was synced after them, a name once its directory was. Bytes that
-//! are dirty when a sync fails are never durable, whatever a later sync says: the kernel drops them.
+//! The model follows POSIX strictly. Written bytes are durable once their file is synced, and a file name is durable once its
+//! directory is synced. The kernel drops unsynced bytes when a sync fails, so they never become durable, even if a later sync
+//! succeeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::journal::{Change, Operation};
 
-/// Directories and files, by path.
+/// The directories and file contents of a disk at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Image {
-    /// Directories.
+    /// The paths of all directories.
     pub directories: BTreeSet<String>,
-    /// Files and their contents.
+    /// The contents of each file, by path.
     pub files: BTreeMap<String, Vec<u8>>,
 }
 
-/// A file system that takes the changes of a journal one by one.
+/// An in-memory file system that replays recorded file operations and tracks which data is durable.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
     files: Vec<File>,
@@ -34,7 +35,7 @@ enum Place {
 struct File {
     live: Vec<u8>,
     durable: Vec<u8>,
-    /// Not synced yet.
+    /// The edits made since the file's last sync.
     dirty: Vec<Edit>,
 }
 
@@ -44,22 +45,22 @@ enum Edit {
     Truncate { length: usize },
 }
 
-/// What becomes of dirty bytes and names at a power cut.
+/// The fate of unsynced bytes and file names in a power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dirty {
-    /// None of it reaches the disk.
+    /// No unsynced data reaches the disk.
     Lost,
-    /// All of it does.
+    /// All unsynced data reaches the disk.
     Kept,
 }
 
 impl Disk {
-    /// Makes a change.
+    /// Applies one recorded file operation.
     pub fn make(&mut self, change: &Change) {
         match (change.done, change.operation) {
             (true, _) | (false, Operation::Write) => {}
             (false, Operation::Sync) => return self.drop_dirty(&change.path),
-            // A failed call has changed nothing.
+            // Any other failed call leaves the file system unchanged.
             (false, _) => return,
         }
         match change.operation {
@@ -81,12 +82,12 @@ impl Disk {
         }
     }
 
-    /// Makes the first half of a write.
+    /// Applies only the first half of a write's bytes.
     pub fn tear(&mut self, change: &Change) {
         self.edit(&change.path, Edit::write(change, change.bytes.len() / 2));
     }
 
-    /// Makes a write that is seen, and does not reach the disk with the file's next sync.
+    /// Applies a write so that readers see it but the file's next sync does not make it durable.
     pub fn lose(&mut self, change: &Change) {
         self.make(change);
         if let Some(Place::File(number)) = self.live.get(&change.path) {
@@ -94,12 +95,12 @@ impl Disk {
         }
     }
 
-    /// What a process sees that starts while the machine stays up.
+    /// Returns the files that a restarted process would see if the machine stays up, including unsynced data.
     pub fn seen(&self) -> Image {
         self.view(&self.live, |file| file.live.clone())
     }
 
-    /// What is left after a power cut.
+    /// Returns the files that remain after a power cut.
     pub fn after_power_cut(&self, dirty: Dirty) -> Image {
         match dirty {
             Dirty::Lost => self.view(&self.durable, |file| file.durable.clone()),
@@ -115,7 +116,7 @@ impl Disk {
                 Place::File(number) => drop(image.files.insert(path.clone(), contents(&self.files[*number]))),
             }
         }
-        // A name in a directory whose own name was lost is lost with it.
+        // If a directory's own entry was lost, everything inside it is lost too.
         let known = image.directories.clone();
         let reachable = |path: &str| parents(path).all(|parent| known.contains(parent));
         image.directories.retain(|path| reachable(path));
@@ -185,7 +186,7 @@ impl Edit {
     }
 }
 
-/// The directories above a path, outermost first, save the root, which is always there.
+/// Returns the ancestor directories of `path`, outermost first. The root is left out because it always exists.
 fn parents(path: &str) -> impl Iterator<Item = &str> {
     path.match_indices('/').skip(1).map(|(end, _)| &path[..end])
 }
@@ -212,7 +213,7 @@ mod tests {
         disk
     }
 
-    /// A directory and a file in it, both durable.
+    /// Returns the operations that create a directory and a file in it, and make both durable.
     fn begun() -> Vec<Change> {
         let [directory, file] = ["data/1", "data/1/a"];
         vec![

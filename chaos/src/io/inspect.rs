@@ -1,4 +1,5 @@
-//! What a replica would find if it started on a directory, asked of a process of its own: bad bytes may end it.
+//! Reports what a replica would load if it started on a directory. The files are opened in a child process, because corrupt data
+//! may crash the reader.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -15,46 +16,46 @@ use super::life::{Bit, Place, SUBJECT};
 use super::told::claimed;
 use super::wire::{Network, Plug, cluster_file};
 
-/// Claims of a life have numbers below this one.
+/// An exclusive upper bound on the numbers of the claims in a scripted run.
 const CLAIMS: u64 = 64;
 
-/// What a replica would start with, or why it would not.
+/// The result of opening a replica's files as the replica would at startup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Found {
-    /// It starts.
+    /// The store opens and has these contents.
     Held(Held),
-    /// It says why not.
+    /// The replica refuses to start and reports an error.
     Refused {
-        /// The whole message.
+        /// The error message, including its causes.
         message: String,
     },
-    /// The process ended.
+    /// The process that opened the files died.
     Died {
-        /// How.
+        /// The exit status of the process, or another description of the failure.
         how: String,
     },
 }
 
-/// What a replica holds.
+/// A summary of the state in a replica's store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Held {
-    /// Whether it goes on without asking anybody.
+    /// True if the anchor proves that the store is current, so the replica can start without a roll call.
     pub proven: bool,
-    /// The term of its vote.
+    /// The term of the stored Raft vote.
     pub term: u64,
-    /// For whom, where no leader of that term is known.
+    /// The candidate that the replica voted for, if no leader of that term is known.
     pub candidate: Option<u64>,
-    /// Term and index of its last entry.
+    /// The term and index of the last log entry.
     pub last: Option<(u64, u64)>,
-    /// Chain after it.
+    /// The value of the log's hash chain after the last entry.
     pub chain: Option<[u8; 32]>,
-    /// Bytes of its snapshot.
+    /// The size of the stored snapshot, in bytes.
     pub snapshot_bytes: usize,
-    /// The roots of the life's claims, by number.
+    /// The signing root that is bound for each claim of the scripted run, by claim number.
     pub roots: BTreeMap<u64, B256>,
 }
 
-/// Reads the subject's files here and now.
+/// Opens the files of the replica under test in the current process and summarizes them.
 pub fn inspect(place: &Place) -> Found {
     match Holding::read(&place.config(SUBJECT), &cluster_file()) {
         Ok(holding) => {
@@ -67,7 +68,7 @@ pub fn inspect(place: &Place) -> Found {
     }
 }
 
-/// Why the snapshot is as it was.
+/// An error from flipping a bit in the stored snapshot.
 #[derive(Debug, thiserror::Error)]
 enum NotDamaged {
     #[error(transparent)]
@@ -80,11 +81,12 @@ enum NotDamaged {
     Absent { bit: Bit },
 }
 
-/// Changes a bit of the stored snapshot above the checksums of RocksDB, as memory does that forgets one before it is written.
+/// Flips a bit in the stored snapshot and writes it back through RocksDB, so that RocksDB's checksums stay valid. This imitates a
+/// memory error before the write.
 fn damage(place: &Place, bit: Bit) -> Result<(), NotDamaged> {
     let plug = Plug { network: Network::default(), replica: SUBJECT, process: ProcessId::default() };
     let config = place.config(SUBJECT);
-    // What is laid out is a copy, and the marker would say so.
+    // Remove the marker file, because it would reveal that these files are a copy and the store would not open.
     std::fs::remove_file(config.data_directory.join("replica.marker"))?;
     let Parts { disk, .. } = Parts::in_directories(&config, cluster_file(), Arc::new(plug))?;
     let (key, value) = disk.scan(Table::State, &[]).next().ok_or(NotDamaged::Absent { bit })??;
@@ -96,11 +98,12 @@ fn damage(place: &Place, bit: Bit) -> Result<(), NotDamaged> {
     Ok(disk.sync()?)
 }
 
-/// Answers one line for each line that it reads, until there are no more. A line is empty, or names a bit of the snapshot that is
-/// changed before.
+/// Serves inspection requests from standard input until it closes, and prints one JSON line for each.
+///
+/// A request is an empty line, or `BYTE:BIT` to flip that bit of the stored snapshot before the inspection.
 ///
 /// # Errors
-/// If a line cannot be read or written.
+/// Fails if a line cannot be read or written.
 pub fn serve(place: &Place) -> std::io::Result<()> {
     let mut output = std::io::stdout().lock();
     for line in std::io::stdin().lock().lines() {
@@ -117,7 +120,7 @@ pub fn serve(place: &Place) -> std::io::Result<()> {
     Ok(())
 }
 
-/// A process that inspects, started anew whenever it has died.
+/// A handle to the child process that opens and inspects a replica's files. The process is restarted whenever it has died.
 pub struct Inspector {
     program: PathBuf,
     place: Place,
@@ -131,15 +134,15 @@ struct Running {
 }
 
 impl Inspector {
-    /// An inspector of a place; `program` is `chaos`.
+    /// Creates an inspector for the directories in `place`. `program` is the path of the `chaos` binary.
     pub fn new(program: PathBuf, place: Place) -> Self {
         Self { program, place, running: None }
     }
 
-    /// Inspects the files as they are now, or with another bit in the snapshot.
+    /// Inspects the replica's current files. If `damaged` is given, that bit of the stored snapshot is flipped first.
     ///
     /// # Errors
-    /// If no process can be started, or what it says cannot be read.
+    /// Fails if the child process cannot be started or its response cannot be parsed.
     pub fn ask(&mut self, damaged: Option<Bit>) -> std::io::Result<Found> {
         let running = match &mut self.running {
             Some(running) => running,
@@ -172,7 +175,7 @@ impl Running {
 impl Drop for Inspector {
     fn drop(&mut self) {
         if let Some(Running { mut child, input, .. }) = self.running.take() {
-            // It ends with its input.
+            // The child process exits when its standard input closes.
             drop(input);
             drop(child.wait());
         }

@@ -1,53 +1,54 @@
-//! The journal of the faulty layer, read back. `chaos/faulty-disk/src/journal.rs` has the format.
+//! Parses the journal of file operations that the `ollin-faulty-disk` library writes. That crate's `journal.rs` defines the
+//! format.
 
 #[path = "../../faulty-disk/src/kind.rs"]
 mod kind;
 
 use std::fmt;
 
-/// One change of the watched directories.
+/// One recorded file operation in the directories that `ollin-faulty-disk` watches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// Whether the call succeeded. A failed write may have written a part, which is in `bytes`.
+    /// True if the call succeeded. A failed write may still have written some data, which is then in `bytes`.
     pub done: bool,
-    /// What was called.
+    /// The kind of system call.
     pub operation: Operation,
-    /// `NAME/below/it`.
+    /// The file's path, in the form `NAME/relative/path`, where `NAME` identifies the watched directory.
     pub path: String,
     /// Offset of a write, or new length of a file, in bytes.
     pub number: u64,
-    /// What was written.
+    /// The bytes that were written.
     pub bytes: Vec<u8>,
-    /// The new name of what is renamed.
+    /// The new path, if the operation is a rename.
     pub target: Option<String>,
 }
 
-/// What changes files.
+/// A kind of system call that changes files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
-    /// A new file.
+    /// The call creates a file.
     Create,
-    /// Bytes.
+    /// The call writes bytes to a file.
     Write,
-    /// A shorter file.
+    /// The call truncates a file.
     Truncate,
-    /// Room for bytes to come.
+    /// The call reserves disk space for later writes.
     Allocate,
-    /// `fsync` or `fdatasync`, of a file or of a directory.
+    /// The call is an `fsync` or `fdatasync` of a file or directory.
     Sync,
-    /// A new name.
+    /// The call renames a file.
     Rename,
-    /// A name less.
+    /// The call removes a file.
     Unlink,
-    /// A new directory.
+    /// The call creates a directory.
     Mkdir,
 }
 
-/// What a file is to a replica, by its name.
+/// The purpose of one of a replica's files, such as the write-ahead log. It is derived from the file name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FileKind(&'static str);
 
-/// The journal is not one.
+/// An error from parsing a malformed entry in the journal of file operations.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("change {number} of the journal cannot be read: {line:?}")]
 pub struct JournalFault {
@@ -76,12 +77,12 @@ impl fmt::Display for Operation {
 }
 
 impl FileKind {
-    /// Of a file with this path.
+    /// Returns the kind of the file at `path`.
     pub fn of(path: &str) -> Self {
         Self(kind::kind(path))
     }
 
-    /// Its name.
+    /// Returns the name of this kind of file, such as `wal`.
     pub const fn name(self) -> &'static str {
         self.0
     }
@@ -93,10 +94,10 @@ impl fmt::Display for FileKind {
     }
 }
 
-/// Reads a whole journal; what its process was writing when it was killed is left out.
+/// Parses a journal of file operations. A last entry that was cut off when the process was killed is ignored.
 ///
 /// # Errors
-/// [`JournalFault`].
+/// Returns a [`JournalFault`] if an entry is malformed.
 pub fn parse(mut text: &[u8]) -> Result<Vec<Change>, JournalFault> {
     let mut changes = Vec::new();
     while let Some(end) = text.iter().position(|byte| *byte == b'\n') {

@@ -1,34 +1,35 @@
-//! Whether a fault was survived: nothing granted is lost, nothing foreign is held, and who stops says why.
+//! Decides whether a replica handled a disk fault correctly. It must lose no grant, hold no wrong data, and report the cause if
+//! it stops.
 
 use super::inspect::{Found, Held};
 use super::told::{Ended, Grant, Told, Vote};
 
-/// What may be expected of the disk.
+/// The reliability of the disk under a fault, which determines how much is required of the replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Disk {
-    /// What was synced is there.
+    /// The disk kept everything that was synced.
     Honest,
-    /// It lied, or its bytes were changed: a loss has to be seen, by the replica or by those whom it asks.
+    /// The disk lost synced data or corrupted bytes. A loss is then allowed, but the replica or its roll call must detect it.
     Dishonest,
 }
 
-/// How a fault was taken.
+/// The outcome of one injected disk fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The replica goes on, with everything that was granted.
+    /// The replica continues normally and holds every granted claim.
     GoesOn,
-    /// It has everything, and asks the others whether it has.
+    /// The replica lost nothing but cannot prove that, so it starts a roll call.
     Asks,
-    /// It lacks something, knows that it may, and asks the others: only of a dishonest disk.
+    /// The replica lost data and starts a roll call. This is acceptable only if the disk lost synced data or corrupted bytes.
     AsksForMore,
-    /// It refuses to start, or stops, and says why.
+    /// The replica refuses to start, or stops, with an error that names the cause.
     Refuses {
-        /// The message.
+        /// The replica's error message.
         message: String,
     },
-    /// It must not be so.
+    /// The replica handled the fault incorrectly.
     Violation {
-        /// Why.
+        /// A description of the incorrect behaviour.
         reason: String,
     },
 }
@@ -37,14 +38,15 @@ fn violation(reason: impl Into<String>) -> Verdict {
     Verdict::Violation { reason: reason.into() }
 }
 
-/// A refusal over a disk that lied, or whose bytes were changed, says what is wrong: it has one of these words.
+/// The phrases that name a cause of disk damage. A replica that refuses to start on a damaged disk must use one of them in its
+/// error message.
 const CASES: [&str; 9] = [
     "Corruption",
     "checksum does not match",
     "damaged",
     "bytes are too few",
     "No such file",
-    // Another version, another entry.
+    // This phrase matches errors about an unexpected version or log entry.
     ", expected ",
     "rolled back",
     "wiped",
@@ -59,8 +61,10 @@ fn refused(message: &str) -> Verdict {
     }
 }
 
-/// Judges what a replica finds after a fault. `granted`: what was granted before it, and needed this replica; `voted`: its last vote that it
-/// has told anybody of.
+/// Judges the state that a replica finds at startup after a fault.
+///
+/// `granted` lists the earlier grants whose quorum needed this replica. `voted` is the last vote that the replica sent to another
+/// replica.
 pub fn found(found: &Found, granted: &[Grant], voted: Option<Vote>, disk: Disk) -> Verdict {
     match found {
         Found::Died { how } => violation(format!("the process that opened the store ended: {how}")),
@@ -77,7 +81,8 @@ pub fn found(found: &Found, granted: &[Grant], voted: Option<Vote>, disk: Disk) 
     }
 }
 
-/// What of all that is not held; an error if something else is held in its place.
+/// Returns a description of a grant or vote that the store has lost, if any. Returns an error if the store holds a different root
+/// or vote in its place.
 fn missing(held: &Held, granted: &[Grant], voted: Option<Vote>) -> Result<Option<String>, String> {
     let mut loss = None;
     if let Some(Vote { term, candidate }) = voted {
@@ -101,7 +106,9 @@ fn missing(held: &Held, granted: &[Grant], voted: Option<Vote>) -> Result<Option
     Ok(loss)
 }
 
-/// Judges a flipped bit: the same contents as before, or a refusal; contents cut short only where `may_cut`, and then never believed.
+/// Judges a store in which one bit was flipped. The replica must find the same contents as `before`, or refuse to start.
+///
+/// Truncated contents are allowed only if `may_cut` is set, and the replica must then start a roll call.
 pub fn flipped(found: &Found, before: &Held, may_cut: bool) -> Verdict {
     let held = match found {
         Found::Held(held) => held,
@@ -121,7 +128,8 @@ pub fn flipped(found: &Found, before: &Held, may_cut: bool) -> Verdict {
     }
 }
 
-/// Judges a flipped bit in a snapshot that the database gives back as it was written: the snapshot's own checksum is left.
+/// Judges a store whose snapshot has a flipped bit that RocksDB cannot detect. The snapshot's own checksum must make the replica
+/// refuse to start.
 pub fn damaged_snapshot(found: &Found) -> Verdict {
     match found {
         Found::Refused { message } if message.contains("snapshot is damaged") => Verdict::Refuses { message: message.clone() },
@@ -131,7 +139,7 @@ pub fn damaged_snapshot(found: &Found) -> Verdict {
     }
 }
 
-/// Judges how the process ended in which a call failed, with `error` if it was told of one.
+/// Judges how a scripted run ended. It must either complete or stop with a message, which must contain `error` if that is given.
 pub fn ended(told: &[Told], died: Option<&str>, error: Option<&str>) -> Verdict {
     let end = told.iter().find_map(|told| match told {
         Told::Ended(end) => Some(end),
@@ -152,7 +160,8 @@ pub fn ended(told: &[Told], died: Option<&str>, error: Option<&str>) -> Verdict 
     }
 }
 
-/// Judges a late write or sync: from a second on until it is over, the replica grants nothing.
+/// Checks that the replica granted no claim while a write or sync was stalled, from about one second into the delay until its
+/// end.
 pub fn delayed(told: &[Told]) -> Verdict {
     const STALLED_MS: u64 = 1_100;
     let over = told.iter().find_map(|told| match told {

@@ -1,7 +1,7 @@
-//! The scripted life of a replica on real files, among two others, on a simulated network and clock.
+//! Runs the replica under test through a fixed script on real files, with two peers and a simulated network and clock.
 //!
-//! The third replica is cut off whenever a claim is made that counts: the replica under test is then needed for every quorum, so
-//! whatever is granted has to be on its disk.
+//! The third replica is disconnected during the claims that the test relies on. Every quorum then needs the replica under test,
+//! so each granted claim must be on its disk.
 
 use std::fmt;
 use std::fs::{File, OpenOptions};
@@ -18,99 +18,103 @@ use parking_lot::Mutex;
 use super::stage::Stage;
 use super::told::{Ended, Told};
 
-/// Everything at or below it has begun when the cluster is created.
+/// The floor with which the test cluster is created. Slots at or below it count as already begun.
 pub const FLOOR: Slot = Slot::new(100);
-/// The replica under test, its helper, and the one that is cut off.
+/// The three replicas of a scripted run: the replica under test, the peer that completes its quorum, and the peer that is usually
+/// disconnected.
 pub const REPLICAS: [ReplicaId; 3] = [SUBJECT, HELPER, THIRD];
 /// The replica under test.
 pub const SUBJECT: ReplicaId = ReplicaId::new(1);
 pub(super) const HELPER: ReplicaId = ReplicaId::new(2);
 pub(super) const THIRD: ReplicaId = ReplicaId::new(3);
 
-/// A snapshot after so many entries, and purged when twice as many lie behind it: the least that there is.
+/// The number of log entries between snapshots, set to the minimum allowed. The log is purged once twice as many entries precede
+/// a snapshot.
 const SNAPSHOT_EVERY: u64 = 10;
-/// A life that takes longer, on its own clock, is stuck.
+/// The simulated time after which a scripted run counts as stuck.
 const LONGEST: Duration = Duration::from_secs(900);
 const STEP: Duration = Duration::from_secs(1);
 const SEED: u64 = 1;
 
-/// What the replica under test is during its life.
+/// The role of the replica under test, which selects the script that is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// It leads, is stopped, comes back after its machine's restart, and is cut off with entries that nobody else has.
+    /// The replica leads. It is stopped and restarted, is disconnected with entries that no other replica has, and restarts after
+    /// a reboot.
     Leader,
-    /// It follows, is stopped and comes back.
+    /// The replica is a follower that is stopped and restarted.
     Follower,
-    /// It comes back after its machine's restart when the others have only a snapshot of what it missed.
+    /// The replica restarts after a reboot, when the entries that it missed are available only as a snapshot.
     Recovering,
 }
 
-/// Where a life takes place.
+/// The directories that a scripted run uses.
 #[derive(Clone, Debug)]
 pub struct Place {
-    /// Below it, each replica's data directory, by its id, and the file of what is told.
+    /// The directory that holds the run's event file and each replica's data directory, named by replica id.
     pub data: PathBuf,
-    /// In memory: below it, each replica's anchor directory.
+    /// The memory-backed directory that holds each replica's anchor directory.
     pub memory: PathBuf,
 }
 
-/// What goes wrong in a life without a call that fails: `write:SYNC:MS`, `sync:SYNC:MS` or `snapshot:BYTE:BIT`.
+/// A fault that the scripted run injects itself, without failing a system call. Its text form is `write:SYNC:MS`, `sync:SYNC:MS`
+/// or `snapshot:BYTE:BIT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mishap {
-    /// One of the subject's syncs takes its time.
+    /// One log sync of the replica under test is delayed.
     Late(Delay),
-    /// The first snapshot that is sent to the subject arrives with another bit.
+    /// The first snapshot sent to the replica under test arrives with this bit flipped.
     SentSnapshot(Bit),
 }
 
-/// Which of the subject's syncs takes how long, on the life's clock.
+/// A delay, in simulated time, of one log sync of the replica under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delay {
-    /// What of it takes the time.
+    /// The phase of the sync that is delayed.
     pub late: Late,
-    /// Number of the sync, from 0.
+    /// The index of the delayed sync among the replica's syncs, starting at 0.
     pub sync: u64,
-    /// How long it takes.
+    /// The length of the delay, in milliseconds.
     pub ms: u64,
 }
 
-/// What takes the time when the log is synced.
+/// The phase of a log sync that an injected delay applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Late {
-    /// The write: until it is over nothing has reached the disk.
+    /// The write is delayed, so no data is durable until the delay ends.
     Write,
-    /// The sync: it is done, and not known to be.
+    /// The data is durable at once, but the sync does not return until the delay ends.
     Sync,
 }
 
-/// A bit of a snapshot.
+/// The position of one bit in an encoded snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bit {
-    /// Its byte.
+    /// The offset of the byte.
     pub byte: usize,
-    /// Its number in the byte.
+    /// The index of the bit within the byte, from 0 to 7.
     pub bit: u8,
 }
 
-/// What a life is asked to do.
+/// The script that a disk fault test runs on its three replicas.
 #[derive(Clone, Copy, Debug)]
 pub enum Script {
-    /// A whole life.
+    /// The complete script of one role is run, starting with cluster creation.
     Whole {
-        /// In this role.
+        /// The role of the replica under test.
         role: Role,
-        /// With this mishap.
+        /// A delay or snapshot corruption to inject, if any.
         mishap: Option<Mishap>,
     },
-    /// Three replicas start on what is there, and whatever was granted is asked for again.
+    /// All three replicas start from the files of an earlier run, and claims that were granted in that run are repeated.
     Afterwards,
 }
 
 impl Role {
-    /// All of them.
+    /// All roles in which a replica is tested.
     pub const ALL: [Self; 3] = [Self::Leader, Self::Follower, Self::Recovering];
 
-    /// Its name.
+    /// Returns the role's name, as used on the command line and in the result table.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -121,7 +125,7 @@ impl Role {
 }
 
 impl Late {
-    /// Its name.
+    /// Returns the name of the delayed phase, `write` or `sync`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Write => "write",
@@ -131,7 +135,7 @@ impl Late {
 }
 
 impl Bit {
-    /// Changes it; whether it is there.
+    /// Flips this bit in `bytes`. Returns false if `bytes` is too short to contain it.
     pub fn flip(self, bytes: &mut [u8]) -> bool {
         bytes.get_mut(self.byte).map(|byte| *byte ^= 1 << self.bit).is_some()
     }
@@ -187,22 +191,22 @@ impl std::str::FromStr for Role {
 }
 
 impl Place {
-    /// One replica's data directory.
+    /// Returns the data directory of `replica`.
     pub fn store(&self, replica: ReplicaId) -> PathBuf {
         self.data.join(replica.to_string())
     }
 
-    /// One replica's anchor directory.
+    /// Returns the anchor directory of `replica`.
     pub fn anchor(&self, replica: ReplicaId) -> PathBuf {
         self.memory.join(replica.to_string())
     }
 
-    /// The file of what is told.
+    /// Returns the path of the event file, in which the run records its grants, votes and outcome.
     pub fn told(&self) -> PathBuf {
         self.data.join("told")
     }
 
-    /// One replica's settings.
+    /// Returns the consensus configuration of `replica`.
     pub fn config(&self, replica: ReplicaId) -> ConsensusConfig {
         let listen = std::net::SocketAddr::from((std::net::Ipv4Addr::LOCALHOST, 9000));
         let mut config = ConsensusConfig::new(self.store(replica), PathBuf::new(), replica, listen);
@@ -214,25 +218,25 @@ impl Place {
 
 static TELLER: OnceLock<Mutex<File>> = OnceLock::new();
 
-/// Tells something, before anything else happens.
+/// Appends an event to the run's event file. The write is unbuffered, so it precedes any later file operation.
 pub(super) fn tell(told: &Told) {
     if let Some(teller) = TELLER.get() {
         let line = format!("{told}\n");
-        // In one call: a line is there whole, or not.
+        // Use a single write call, so that a line is recorded either completely or not at all.
         teller.lock().write_all(line.as_bytes()).expect("nothing makes the file of what is told fail");
     }
 }
 
-/// Ends the process as a real replica ends it when its disk cannot be synced.
+/// Records `reason` and aborts the process, as a real replica does when its disk cannot be synced.
 pub(super) fn fatal(reason: &str) {
     tell(&Told::Ended(Ended::Stopped { how: "fatal".to_owned(), message: reason.to_owned() }));
     std::process::abort();
 }
 
-/// Plays a script in this process, and tells how it ended.
+/// Runs `script` in this process, records the outcome in the event file, and exits.
 ///
 /// # Errors
-/// If the file of what is told cannot be opened.
+/// Fails if the event file cannot be opened.
 pub fn play(place: &Place, script: Script) -> std::io::Result<()> {
     let told = OpenOptions::new().create(true).append(true).open(place.told())?;
     drop(TELLER.set(Mutex::new(told)));
@@ -263,22 +267,22 @@ pub fn play(place: &Place, script: Script) -> std::io::Result<()> {
         }
     };
     tell(&Told::Ended(end));
-    // What still runs is not closed in order: a process that is killed closes nothing.
+    // Exit without shutting down the replicas that still run, so that their files look as they would after a kill.
     std::process::exit(0);
 }
 
-/// Removes what a restart of the machine removes.
+/// Deletes the files in an anchor directory, as a reboot would.
 pub(super) fn forget(directory: &Path) -> std::io::Result<()> {
     let Ok(entries) = std::fs::read_dir(directory) else { return Ok(()) };
     for entry in entries {
         let path = entry?.path();
-        // The one call that fails may be this one.
+        // Retry once, because the single injected failure may hit this call.
         std::fs::remove_file(&path).or_else(|_| std::fs::remove_file(&path))?;
     }
     Ok(())
 }
 
-/// A log's state, as the script asks for it.
+/// Checks whether the replica that owns `log` is the active leader.
 pub(super) fn acts(log: &SigningLog) -> bool {
     log.role().borrow().active_term().is_some()
 }

@@ -1,4 +1,4 @@
-//! The three replicas of a life, and the script of each role.
+//! Starts, stops and connects the three replicas of a disk fault test, and defines the script for each role.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,20 +19,21 @@ use super::told::{Ended, Grant, Told, claimed, grants};
 use super::wire::{Network, Plug, cluster_file, world};
 use crate::simulation::payload::{ATTESTER, build};
 
-/// Far beyond every slot of a life.
+/// A slot horizon far above every slot that a script claims, so that it never causes a refusal.
 const HORIZON: Slot = Slot::new(1_000_000);
-/// How long anything may take, on the life's clock.
+/// The timeout for each step of a script, in simulated time.
 const PATIENCE: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(20);
-/// How long one try of a claim may take.
+/// The timeout for a single claim request.
 const CLAIM: Duration = Duration::from_millis(600);
-/// How long a sync takes that is not delayed.
+/// The simulated duration of a sync that has no injected delay.
 const SYNC: Duration = Duration::from_micros(500);
-/// The variant of every claim that is granted; any other one is a conflict.
+/// The payload variant used by every claim that should be granted. Any other variant has a different signing root and so
+/// conflicts.
 const OURS: u64 = 1;
 const OTHER: u64 = 2;
 
-/// The replicas, and what runs of them.
+/// The three-replica cluster that a script operates on.
 pub(super) struct Stage {
     place: Place,
     network: Network,
@@ -40,7 +41,7 @@ pub(super) struct Stage {
     syncs: Arc<AtomicU64>,
     delay: Option<Delay>,
     third_is_cut_off: bool,
-    /// Every claim that was granted.
+    /// The claims granted so far in this run.
     granted: Vec<Grant>,
 }
 
@@ -50,12 +51,12 @@ struct Running {
     is_watched: Arc<AtomicBool>,
 }
 
-/// A disk whose sync takes simulated time, and then happens on the real one.
+/// A wrapper around the real disk that makes each sync take simulated time.
 struct Timed {
     disk: Box<dyn Disk>,
-    /// Counted and delayed, of the replica under test.
+    /// The sync counter and the delay to inject, if any. It is `None` for all replicas except the one under test.
     syncs: Option<(Arc<AtomicU64>, Option<Delay>)>,
-    /// Whether a watchdog looks at it: once the log is open, until it is stopped.
+    /// True while the replica's disk watchdog runs, which is from the opening of the log until shutdown.
     is_watched: Arc<AtomicBool>,
 }
 
@@ -105,12 +106,12 @@ impl Stage {
         self.create(SUBJECT).await?;
         self.cut_off(THIRD);
         self.claim(0..34).await?;
-        // A plain restart: the anchor speaks for it.
+        // Restart only the process. The anchor survives and proves that the store is current.
         self.stop(SUBJECT).await;
         self.come_back().await?;
         self.lead_again().await?;
         self.claim(34..38).await?;
-        // Cut off with entries that nobody else has; the others go on without them.
+        // Disconnect the leader and give it entries that no other replica has. The other two continue without those entries.
         self.cut_off(SUBJECT);
         self.try_in_vain(90).await;
         self.join(THIRD);
@@ -119,7 +120,7 @@ impl Stage {
         self.level().await?;
         self.cut_off(THIRD);
         self.claim(40..42).await?;
-        // Its machine restarts: it has to ask everyone.
+        // Reboot the machine. The anchor is lost, so the replica needs a roll call of both peers.
         self.join(THIRD);
         self.kill(SUBJECT, true);
         self.start(SUBJECT).await?;
@@ -142,7 +143,7 @@ impl Stage {
         self.stop(SUBJECT).await;
         self.come_back().await?;
         self.claim(38..42).await?;
-        // Its leader is gone: it votes for the third, or is voted for.
+        // Kill the leader, so that the replica under test either votes for the third replica or is elected itself.
         self.join(THIRD);
         self.level().await?;
         self.kill(HELPER, false);
@@ -157,7 +158,7 @@ impl Stage {
         self.level().await?;
         self.acknowledged().await?;
         self.kill(SUBJECT, true);
-        // More than is kept in front of a snapshot.
+        // Write more entries than the log retains before a snapshot, so that the restarted replica must catch up by snapshot.
         self.claim(2..40).await?;
         self.start(SUBJECT).await?;
         self.whole(SUBJECT).await?;
@@ -177,7 +178,8 @@ impl Stage {
         Ok(())
     }
 
-    /// On what a life has left: every root that was granted is granted again, and no other.
+    /// Restarts the cluster on the files of an earlier run. Checks for a sample of its grants that the same root is granted again
+    /// and a different root is refused.
     async fn ask_again(&mut self) -> Step {
         let told = std::fs::read(self.place.told()).map_err(|error| stuck(error.to_string()))?;
         let granted: Vec<Grant> = grants(&Told::parse_all(&told)).into_values().collect();
@@ -189,7 +191,7 @@ impl Stage {
                 Err(ended) => return Err(ended),
             }
         }
-        // The first, the last, and some between them.
+        // Sample the first grant, the last grant and a few in between.
         let every = granted.len().div_ceil(6).max(1);
         let picked = granted.iter().enumerate().filter(|(at, _)| at % every == 0 || at + 1 == granted.len());
         for (_, grant) in picked {
@@ -218,7 +220,8 @@ impl Stage {
         Err(stuck(format!("nobody answered claim {} again", grant.number)))
     }
 
-    /// One try; `None` without an answer.
+    /// Submits claim `number` once, with the given payload variant. Returns `None` if the log gives neither a grant nor a
+    /// refusal.
     async fn ask(
         &self,
         log: &SigningLog,
@@ -286,7 +289,8 @@ impl Stage {
         }
     }
 
-    /// After a plain restart. If the anchor could not be written, everyone has to be asked, the third too.
+    /// Starts the replica under test after a process restart. If its anchor could not be written, reconnects the third replica
+    /// until the roll call completes.
     async fn come_back(&mut self) -> Step {
         self.start(SUBJECT).await?;
         let asks = |running: &Running| *running.log.memory().borrow() != Memory::Whole;
@@ -299,7 +303,7 @@ impl Stage {
         Ok(())
     }
 
-    /// In order, as after a signal.
+    /// Shuts a replica down gracefully, as on a termination signal.
     async fn stop(&mut self, replica: ReplicaId) {
         let Some(Running { process, log, is_watched }) = self.running.remove(&replica) else { return };
         is_watched.store(false, Ordering::Relaxed);
@@ -316,7 +320,7 @@ impl Stage {
         self.network.unplug(process);
     }
 
-    /// Without a word; with `machine`, what is in memory is gone too.
+    /// Kills a replica without a shutdown. If `machine` is set, also deletes its anchor, as a reboot would.
     fn kill(&mut self, replica: ReplicaId, machine: bool) {
         let Some(Running { process, log, .. }) = self.running.remove(&replica) else { return };
         drop(log);
@@ -341,7 +345,7 @@ impl Stage {
         self.running.values().map(|running| running.log.clone()).collect()
     }
 
-    /// Ends the life if the replica under test has stopped.
+    /// Refreshes each replica's slot horizon. Returns an error that ends the run if the replica under test has halted.
     fn look(&self) -> Step {
         for log in self.logs() {
             log.set_slot_horizon(HORIZON);
@@ -368,7 +372,7 @@ impl Stage {
         self.until(&format!("the memory of replica {replica}"), whole).await
     }
 
-    /// Waits until all that run have applied the same.
+    /// Waits until there is an active leader and all running replicas have applied the same log index.
     async fn level(&self) -> Step {
         let level = |stage: &Self| {
             let applied: BTreeSet<u64> = stage.logs().iter().map(|log| *log.applied().borrow()).collect();
@@ -377,8 +381,9 @@ impl Stage {
         self.until("the same state on all replicas", level).await
     }
 
-    /// Waits until the replica under test has said that it holds all that it has applied, and tells all claims again, as ones that it must not
-    /// lose from here on.
+    /// Waits until the replica under test has acknowledged every entry that it has applied.
+    ///
+    /// Then records all grants again with `needed` set, because the replica must not lose them from now on.
     async fn acknowledged(&mut self) -> Step {
         let applied = |stage: &Self| stage.running.get(&SUBJECT).map(|running| *running.log.applied().borrow());
         self.until("the word of the replica under test", |stage| stage.network.acknowledged() >= applied(stage)).await?;
@@ -398,7 +403,8 @@ impl Stage {
         self.look()
     }
 
-    /// Claims until granted, one after the other; each is told before the next is made.
+    /// Makes the claims in `numbers` one at a time, retrying each until it is granted. Each grant is recorded in the event file
+    /// before the next claim.
     async fn claim(&mut self, numbers: std::ops::Range<u64>) -> Step {
         for number in numbers {
             self.claim_one(number).await?;
@@ -432,7 +438,7 @@ impl Stage {
         Err(stuck(format!("claim {number} was not granted")))
     }
 
-    /// Entries on the subject's disk that will not be committed.
+    /// Submits two claims to the disconnected replica under test, which leaves entries on its disk that will never be committed.
     async fn try_in_vain(&self, first: u64) {
         let Some(log) = self.running.get(&SUBJECT).map(|running| running.log.clone()) else { return };
         for number in first..first + 2 {
@@ -462,7 +468,8 @@ impl Disk for Timed {
         self.disk.sync()
     }
 
-    /// The real write and sync come at once, save for a write that is late, and are known when the time is over.
+    /// Syncs the real disk at once, and reports completion after the simulated time has passed. A delayed write instead waits
+    /// before the real sync.
     fn sync_in_task(&self) -> Option<BoxFuture<'_, Result<(), DiskError>>> {
         World::current()?;
         Some(Box::pin(async move {

@@ -1,4 +1,4 @@
-//! What became of the faults, as one table.
+//! Collects the outcomes of the injected disk faults and prints them as a table.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,17 +6,18 @@ use std::fmt;
 use super::judge::Verdict;
 use super::life::Role;
 
-/// Violations that are shown; the others are counted.
+/// The maximum number of violations that are printed in full. Any further violations are only counted.
 const SHOWN: usize = 20;
 
-/// Faults and their outcomes.
+/// The outcomes of the injected disk faults, counted by role and kind of fault.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
     rows: BTreeMap<(Role, String), Row>,
     violations: Vec<String>,
-    /// What refusals said, without numbers and places, and how often.
+    /// The number of times that a replica stopped with each error message. Paths and numbers in the messages are replaced by
+    /// placeholders.
     messages: BTreeMap<String, u64>,
-    /// Points of each role's life.
+    /// The number of file operations at which faults can be injected, for each role.
     points: BTreeMap<Role, usize>,
 }
 
@@ -30,18 +31,18 @@ struct Row {
     violations: u64,
 }
 
-/// One fault that was made.
+/// The result of one injected fault.
 #[derive(Clone, Debug)]
 pub(super) struct Made {
     pub(super) role: Role,
     pub(super) fault: String,
-    /// Where, and how to make it again.
+    /// The position at which the fault was injected, in enough detail to reproduce it.
     pub(super) place: String,
     pub(super) verdict: Verdict,
 }
 
 impl Tally {
-    /// How many violations there are.
+    /// Returns the number of faults that a replica handled incorrectly.
     pub fn violations(&self) -> usize {
         self.violations.len()
     }
@@ -70,7 +71,7 @@ impl Tally {
     }
 }
 
-/// Paths and numbers differ from run to run.
+/// Replaces the paths and numbers in `message` with placeholders, because they differ from run to run.
 fn without_values(message: &str) -> String {
     let words = message.split(' ').map(|word| if word.contains('/') { "PATH" } else { word });
     let text = words.collect::<Vec<_>>().join(" ");

@@ -1,4 +1,6 @@
-//! What a life tells while it goes on: lines of a file in the watched directory, so that the journal has them in their place.
+//! The events that a scripted run records, such as grants and votes, one per line of its event file.
+//!
+//! The file is in a watched directory, so the journal shows the order of each event relative to the replica's file operations.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,82 +11,82 @@ use ollin_protocol::units::{SigningRoot, Slot};
 
 use crate::simulation::payload::{KINDS, duty};
 
-/// One thing told.
+/// An event in a scripted run, stored as one line of the event file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Told {
-    /// A claim was granted, to whoever led.
+    /// A claim was granted on the current leader, which may be any replica.
     Granted(Grant),
-    /// A write or a sync of the replica under test begins to take so long that it may not act.
+    /// An injected delay of a write or sync begins. It lasts long enough that the replica under test must stop granting claims.
     Delayed {
-        /// When it begins to.
+        /// The start of the delay, in simulated milliseconds since the run began.
         from_ms: u64,
-        /// When it is over.
+        /// The end of the delay, in simulated milliseconds since the run began.
         to_ms: u64,
     },
-    /// That write or sync has ended, of a replica that was open and had not been stopped meanwhile.
+    /// The delayed write or sync finished, and the replica was running with its log open throughout the delay.
     Endured,
-    /// A frame with this vote is about to leave the replica under test.
+    /// The replica under test is about to send a message that carries this vote.
     Voted(Vote),
-    /// A snapshot is on its way to the replica under test.
+    /// A snapshot is being sent to the replica under test.
     Sent {
-        /// How long it is.
+        /// The size of the snapshot, in bytes.
         bytes: usize,
     },
-    /// The life is over.
+    /// The run has ended.
     Ended(Ended),
 }
 
-/// A granted claim.
+/// A claim that was granted during a scripted run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// Its number among the life's claims.
+    /// The claim's number in the script, which determines its duty.
     pub number: u64,
-    /// The root.
+    /// The signing root that was granted.
     pub root: SigningRoot,
     /// The leader's term.
     pub term: u64,
-    /// Whether the replica under test led.
+    /// True if the replica under test was the leader that granted the claim.
     pub own: bool,
-    /// Whether no quorum was possible without the replica under test.
+    /// True if the replica under test must hold this claim, because the quorum needed it or it has since acknowledged the entry.
     pub needed: bool,
-    /// When, since the life began.
+    /// The time of the grant, in simulated milliseconds since the run began.
     pub at_ms: u64,
 }
 
-/// A vote.
+/// A Raft vote that the replica under test sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vote {
-    /// In which term.
+    /// The term of the vote.
     pub term: u64,
-    /// For whom.
+    /// The id of the replica that was voted for.
     pub candidate: u64,
 }
 
-/// How a life ended.
+/// The outcome of a scripted run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// It came to its end.
+    /// The script ran to completion.
     Done,
-    /// The replica halted, was not opened, or ended its process, and said why.
+    /// A replica halted, refused to open its store, or aborted its process, and reported an error.
     Stopped {
-        /// `halted`, `refused` or `fatal`.
+        /// The manner in which the replica stopped: `halted`, `refused` or `fatal`.
         how: String,
-        /// The message.
+        /// The replica's error message.
         message: String,
     },
-    /// Something did not come about in time.
+    /// A step of the script timed out or got an unexpected result.
     Stuck {
-        /// What.
+        /// A description of the step that failed.
         message: String,
     },
     /// A task panicked.
     Panicked {
-        /// What it said.
+        /// The panic message.
         message: String,
     },
 }
 
-/// The duty of a life's claim.
+/// Returns the duty that the scripts use for claim `number`. Each number has a different duty.
 pub fn claimed(number: u64) -> Duty {
     let kinds = u64::try_from(KINDS.len()).unwrap_or(1);
     let kind = KINDS[usize::try_from(number % kinds).unwrap_or(0)];
@@ -92,7 +94,7 @@ pub fn claimed(number: u64) -> Duty {
 }
 
 impl Told {
-    /// Reads a line.
+    /// Parses one line of the event file. Returns `None` if the line is malformed.
     pub fn parse(line: &str) -> Option<Self> {
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         let numbers = || rest.split(' ').map(|part| part.parse::<u64>().ok());
@@ -124,7 +126,7 @@ impl Told {
         })
     }
 
-    /// Every whole line of a file.
+    /// Parses the events in an event file, ignoring an unfinished last line.
     pub fn parse_all(text: &[u8]) -> Vec<Self> {
         let text = String::from_utf8_lossy(text);
         let whole = text.rfind('\n').map_or("", |end| &text[..end]);
@@ -155,7 +157,7 @@ fn one_line(text: &str) -> String {
     text.replace('\n', " ")
 }
 
-/// The granted claims, by duty.
+/// Returns the granted claims among the events, keyed by duty.
 pub fn grants(told: &[Told]) -> BTreeMap<Duty, Grant> {
     let granted = told.iter().filter_map(|told| match told {
         Told::Granted(grant) => Some((claimed(grant.number), grant.clone())),
@@ -164,7 +166,7 @@ pub fn grants(told: &[Told]) -> BTreeMap<Duty, Grant> {
     granted.collect()
 }
 
-/// The last vote that was told.
+/// Returns the last vote among the events.
 pub fn voted(told: &[Told]) -> Option<Vote> {
     told.iter().rev().find_map(|told| if let Told::Voted(vote) = told { Some(*vote) } else { None })
 }

@@ -1,4 +1,4 @@
-//! A network that does nothing to its frames, save that a machine can be cut off.
+//! The simulated network of the disk fault tests. It delivers frames reliably unless a replica has been disconnected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,7 +21,7 @@ use super::told::{Told, Vote};
 
 const WAY: Duration = Duration::from_millis(1);
 
-/// The network between three replicas. Clones are the same one.
+/// The simulated network between the three replicas. Clones share the same state.
 #[derive(Clone, Default)]
 pub(super) struct Network {
     inner: Arc<Mutex<Inner>>,
@@ -31,9 +31,9 @@ pub(super) struct Network {
 struct Inner {
     listening: BTreeMap<String, Listener>,
     cut_off: BTreeSet<ReplicaId>,
-    /// Flipped in the next snapshot for the replica under test.
+    /// The bit to flip in the next snapshot that is sent to the replica under test.
     sent: Option<Bit>,
-    /// The index up to which the replica under test says that its log is durable.
+    /// The log index up to which the replica under test last reported its log as durable.
     acknowledged: Option<u64>,
 }
 
@@ -44,7 +44,7 @@ struct Listener {
     server: Arc<dyn Handler>,
 }
 
-/// One process's access to the network.
+/// One process's connection to the simulated network.
 pub(super) struct Plug {
     pub(super) network: Network,
     pub(super) replica: ReplicaId,
@@ -64,7 +64,7 @@ impl Network {
         self.inner.lock().cut_off.remove(&replica);
     }
 
-    /// Nobody answers any more where this process did.
+    /// Removes the listener of `process`, so that its address becomes unreachable.
     pub(super) fn unplug(&self, process: ProcessId) {
         self.inner.lock().listening.retain(|_, listener| listener.process != process);
     }
@@ -73,7 +73,7 @@ impl Network {
         self.inner.lock().acknowledged
     }
 
-    /// A frame of the replica under test is about to leave it.
+    /// Records the vote and the durable log index in a frame that the replica under test is about to send.
     fn leaves(&self, Word { vote, last }: Word) {
         self.inner.lock().acknowledged = last;
         if let Some((term, candidate)) = vote {
@@ -86,7 +86,7 @@ impl Network {
         one == other || !cut_off.contains(&one) && !cut_off.contains(&other)
     }
 
-    /// A frame with a snapshot, which is its end.
+    /// Records that the snapshot at the end of `frame` is being sent. Returns the frame with the planned bit flipped, if any.
     fn pass_snapshot(&self, frame: &Bytes) -> Bytes {
         let start = (0..frame.len()).find(|at| State::decode(&frame[*at..]).is_ok());
         let mut frame = frame.to_vec();
@@ -141,7 +141,7 @@ impl Wire for Plug {
             && self.network.connects(self.replica, listener.replica);
         let frame = if is_sent { self.network.pass_snapshot(&outgoing.frame) } else { outgoing.frame };
         let delivery = self.network.clone().deliver(self.replica, listener, frame);
-        // In the network: a frame that has left does not die with its sender.
+        // Deliver the frame in a task outside the sender's process, so that it still arrives if the sender is killed.
         drop(world().spawn_in(ProcessId::default(), async move {
             if let Some(bytes) = delivery.await {
                 drop(answer.send(bytes));
@@ -150,7 +150,7 @@ impl Wire for Plug {
         Box::pin(async move {
             match answered.await {
                 Ok(bytes) => Ok(bytes),
-                // A lost frame is not heard of again.
+                // A lost frame produces no error, so the sender waits until its own timeout.
                 Err(_) => std::future::pending().await,
             }
         })
@@ -164,7 +164,7 @@ impl Wire for Plug {
     }
 }
 
-/// The world that runs on this thread.
+/// Returns the simulated runtime that is running on this thread.
 pub(super) fn world() -> World {
     World::current().expect("a life goes on only while its world runs")
 }
@@ -174,7 +174,7 @@ async fn pause() {
     pause.await;
 }
 
-/// Certificates are not simulated: a replica's fingerprint is made of its id.
+/// Derives a certificate fingerprint from the replica's id, because certificates are not simulated.
 fn fingerprint(replica: ReplicaId) -> Fingerprint {
     let mut fingerprint = [0xf0; 32];
     fingerprint[24..].copy_from_slice(&replica.get().to_be_bytes());
@@ -185,7 +185,7 @@ fn address(replica: ReplicaId) -> String {
     format!("replica-{replica}:9000")
 }
 
-/// The cluster file of the three.
+/// Returns the cluster file that lists the three test replicas.
 pub(super) fn cluster_file() -> ClusterFile {
     let replica =
         |id| ReplicaAddress { id, address: address(id), fingerprint: hex::encode(fingerprint(id)), kind: MemberKind::Full };

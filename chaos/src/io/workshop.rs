@@ -1,6 +1,7 @@
-//! Directories in which lives are lived and images are laid out, one at a time.
+//! Manages the temporary directories in which a worker executes scripted runs and restores disk images, one at a time.
 //!
-//! A replica's directory is marked with its inode, so an image is laid out where its life was lived, and nowhere else.
+//! A replica's marker file records the inode of its directory. An image can therefore be restored only into the directory in
+//! which it was recorded.
 
 use std::fs;
 use std::io;
@@ -17,13 +18,13 @@ use super::journal::{Change, JournalFault, parse};
 use super::life::{Bit, Place, REPLICAS, SUBJECT};
 use super::told::Told;
 
-/// The names of the watched directories in journals.
+/// The name of the data directory in a journal of file operations. `MEMORY` below is the name of the anchor directory.
 const DATA: &str = "data";
 const MEMORY: &str = "memory";
-/// A life that takes longer has come to a stop that its own clock does not see.
+/// The wall-clock timeout of a scripted run. It catches hangs that the run's simulated clock cannot detect.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// One place, and the programs that work in it.
+/// One worker's temporary directories, with the programs that run in them.
 pub(super) struct Workshop {
     place: Place,
     journal: PathBuf,
@@ -33,35 +34,30 @@ pub(super) struct Workshop {
     _directories: [TempDir; 2],
 }
 
-/// A life that was lived under the faulty layer.
+/// The result of a scripted run under `ollin-faulty-disk`: its file operations, exit status and standard error output.
 pub(super) struct Recording {
     pub(super) changes: Vec<Change>,
-    /// The process's end, if it was not exit code 0.
+    /// The signal or exit status of the process, or `None` if it exited with code 0.
     pub(super) died: Option<String>,
     pub(super) complained: String,
 }
 
-/// Why a campaign did not come to its end.
+/// An error from setting up or executing a scripted run in a worker's directories.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkshopError {
-    /// Files or processes cannot be made.
+    /// A file, directory or child process cannot be used.
     #[error("cannot use {path}")]
     Io {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: io::Error,
     },
-    /// The journal cannot be read.
+    /// The journal of file operations is malformed.
     #[error(transparent)]
     Journal(#[from] JournalFault),
-    /// The layer wrote nothing down: it is not what it should be.
+    /// The preloaded library wrote no journal, so it is probably not `ollin-faulty-disk`.
     #[error("{layer} wrote no journal: is it the library of crate ollin-faulty-disk?")]
-    NoJournal {
-        /// The layer.
-        layer: PathBuf,
-    },
+    NoJournal { layer: PathBuf },
 }
 
 impl Workshop {
@@ -84,7 +80,8 @@ impl Workshop {
         })
     }
 
-    /// Lives a life from its beginning. `fault` as the layer reads it.
+    /// Empties the directories and executes a scripted run with the arguments in `life`. `fault` is passed to `ollin-faulty-disk`
+    /// as `FAULTY_DISK_FAULT`.
     pub(super) fn record(&mut self, life: &[String], fault: Option<&str>) -> Result<Recording, WorkshopError> {
         for root in [&self.place.data, &self.place.memory] {
             empty(root).map_err(|source| WorkshopError::Io { path: root.clone(), source })?;
@@ -92,7 +89,7 @@ impl Workshop {
         self.live(life, fault)
     }
 
-    /// Lives on in what is there.
+    /// Executes a scripted run in a child process, on the files that are already in the directories.
     pub(super) fn live(&mut self, life: &[String], fault: Option<&str>) -> Result<Recording, WorkshopError> {
         let failed = |path: &Path| {
             let path = path.to_owned();
@@ -134,7 +131,10 @@ impl Workshop {
         Ok(Recording { changes, died, complained })
     }
 
-    /// Lays out what an image holds of the subject, and of the others if `whole`. With `memory` gone there are no anchors.
+    /// Restores the event file and the files of the replica under test from `image`. If `whole` is set, also restores the other
+    /// replicas' files.
+    ///
+    /// A replica gets no anchor if the image has none for it.
     pub(super) fn lay_out(&self, image: &Image, whole: bool) -> Result<(), WorkshopError> {
         for replica in REPLICAS.into_iter().filter(|replica| whole || *replica == SUBJECT) {
             let contents = Contents { image, prefix: format!("{DATA}/{replica}/") };
@@ -147,12 +147,12 @@ impl Workshop {
         fs::write(&path, told).map_err(|source| WorkshopError::Io { path, source })
     }
 
-    /// Opens what is laid out.
+    /// Reports what the replica under test would load from the restored files.
     pub(super) fn inspect(&mut self) -> Result<Found, WorkshopError> {
         self.ask(None)
     }
 
-    /// The same with another bit in the snapshot.
+    /// Flips `bit` in the stored snapshot, then reports what the replica under test would load.
     pub(super) fn inspect_damaged(&mut self, bit: Bit) -> Result<Found, WorkshopError> {
         self.ask(Some(bit))
     }
@@ -161,7 +161,7 @@ impl Workshop {
         self.inspector.ask(damaged).map_err(|source| WorkshopError::Io { path: self.program.clone(), source })
     }
 
-    /// What was told up to now.
+    /// Reads the events that are currently in the event file.
     pub(super) fn told(&self) -> Result<Vec<Told>, WorkshopError> {
         let path = self.place.told();
         match fs::read(&path) {
@@ -171,14 +171,14 @@ impl Workshop {
     }
 }
 
-/// What an image holds below a directory.
+/// The part of a disk image whose paths start with `prefix`.
 struct Contents<'a> {
     image: &'a Image,
     prefix: String,
 }
 
 impl Contents<'_> {
-    /// Puts it in place of what is in `directory`, which stays the same directory.
+    /// Replaces the contents of `directory` with these files. The directory itself is kept, so its inode does not change.
     fn replace(&self, directory: &Path) -> Result<(), WorkshopError> {
         let lay = || -> io::Result<()> {
             fs::create_dir_all(directory)?;

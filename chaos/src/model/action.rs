@@ -1,4 +1,4 @@
-//! What can happen in the model, and how a history writes it.
+//! The steps of the signing log model, and their text form in counterexample files.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,86 +6,86 @@ use std::str::FromStr;
 use super::log::{Payload, Slot};
 use super::replica::Process;
 
-/// One step.
+/// One step of the signing log model: a Raft message, a claim, a fault or an operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// Raises its term and votes for itself.
+    /// The process starts an election by incrementing its term and voting for itself.
     Campaign(Process),
-    /// Votes for a candidate; with a quorum the candidate leads and appends its barrier.
+    /// A voter grants its vote. That gives the candidate a quorum, so it becomes leader and appends a barrier entry.
     Vote {
-        /// The voter.
+        /// The process that votes.
         voter: Process,
-        /// For whom.
+        /// The process that receives the vote.
         candidate: Process,
     },
-    /// One exchange: the leader's next entry, or a heartbeat, and its acknowledgement.
+    /// The leader sends one follower its next entry, or a heartbeat, and receives the acknowledgement.
     Append {
-        /// The leader.
+        /// The leader that sends the entry.
         leader: Process,
-        /// Who acknowledges.
+        /// The follower that acknowledges the entry.
         follower: Process,
     },
-    /// The leader's own entries reach its disk.
+    /// The leader syncs its own log entries to disk.
     Sync(Process),
     /// The leader appends a claim.
     Claim {
-        /// The leader.
+        /// The leader that appends the claim.
         leader: Process,
-        /// Slot of the duty.
+        /// The slot of the claimed duty.
         slot: Slot,
-        /// Payload.
+        /// The payload that is claimed.
         payload: Payload,
     },
-    /// The leader appends the closing of all slots that have begun.
+    /// The leader appends an entry that closes all slots that have begun.
     Close(Process),
-    /// A follower passes on a signature of the leader's.
+    /// A follower forwards a signature that the leader has already released.
     Gossip {
-        /// Where.
+        /// The process that forwards the signature.
         process: Process,
-        /// Slot of the duty.
+        /// The slot of the signed duty.
         slot: Slot,
-        /// Payload.
+        /// The payload that was signed.
         payload: Payload,
     },
-    /// The process ends and starts again; its machine goes on, and the anchor in its memory.
+    /// The process is killed and restarted. The machine stays up, so the anchor in its memory survives.
     Restart(Process),
-    /// The machine loses its power, and the anchor; the process starts again.
+    /// The machine loses power, which erases the anchor, and the process restarts.
     PowerCut(Process),
-    /// A recovering process asks another one.
+    /// A recovering process gets one response to its roll call.
     Ask {
-        /// The recovering one.
+        /// The recovering process.
         asker: Process,
-        /// Who answers.
+        /// The process that responds.
         answerer: Process,
     },
-    /// An operator has it go on without one answer.
+    /// An operator lets a recovering process finish its roll call although one response is missing.
     ProceedWithout {
-        /// The recovering one.
+        /// The recovering process.
         asker: Process,
-        /// Who is not waited for.
+        /// The voter whose response is missing.
         missing: Process,
     },
     /// The next slot begins.
     Tick,
-    /// A disk is copied.
+    /// A backup of the process's disk is taken.
     Backup(Process),
-    /// Every disk is copied at one instant.
+    /// Backups of all disks are taken at the same instant.
     BackupAll,
-    /// The process ends, its disk is put back to the copy, and it starts again.
+    /// The process is killed and restarted on the backup of its disk.
     Restore(Process),
-    /// All end, all disks are put back to their copies, and all start again.
+    /// All processes are killed and restarted on the backups of their disks.
     RestoreAll,
-    /// The process ends, its disk is lost, and it starts again on an empty one.
+    /// The process is killed and restarted on an empty disk.
     Wipe(Process),
     /// A second process is started on a copy of A's disk.
     CopyA,
-    /// A's address now leads to the copy.
+    /// The network address of voter A is redirected to the process that runs on a copy of A's disk.
     MoveAddress,
-    /// The two others are lost for good; a new cluster is made of the survivor.
+    /// The other two voters are lost permanently, and this survivor becomes a new cluster.
     Recover(Process),
 }
 
-/// A line of a history that names no step.
+/// An error from parsing a line of a counterexample file that does not describe a step.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is no step")]
 pub struct UnknownStep(pub String);
@@ -118,7 +118,7 @@ impl fmt::Display for Action {
 }
 
 impl Action {
-    /// The same step with B and C having changed places.
+    /// Returns the same step with the voters B and C exchanged.
     pub fn swapped(self) -> Self {
         match self {
             Self::Campaign(process) => Self::Campaign(process.swapped()),

@@ -1,4 +1,4 @@
-//! Runs the checker over all states of a world.
+//! Runs the model checker over all states of the signing log model.
 
 use std::time::{Duration, Instant};
 
@@ -16,32 +16,34 @@ use super::property::{S1, S2, S3};
 
 const SIGNED: &str = "something is signed";
 
-/// What one run found.
+/// The result of model-checking one configuration.
 #[derive(Clone, Debug)]
 pub struct Outcome<A = Action> {
-    /// Different states.
+    /// The number of distinct states visited.
     pub states: usize,
-    /// Steps to the farthest.
+    /// The greatest number of steps from the initial state to any visited state.
     pub depth: usize,
-    /// How long it took.
+    /// The wall-clock duration of the search.
     pub elapsed: Duration,
-    /// The first violation, and the way to it.
+    /// The first violation found, with the steps that lead to it.
     pub violation: Option<Violation<A>>,
-    /// Whether a claim was granted, or a checkpoint landed, anywhere: a model in which nothing happens is safe.
+    /// True if a claim was granted, or a checkpoint reached L1, in some state. A model in which nothing happens would be
+    /// trivially safe.
     pub alive: bool,
 }
 
-/// A property that does not hold, and a shortest way to where it does not.
+/// A counterexample from the model checker: a violated property and a shortest sequence of steps that violates it.
 #[derive(Clone, Debug)]
 pub struct Violation<A = Action> {
-    /// Which one.
+    /// The name of the violated property.
     pub property: &'static str,
-    /// The steps.
+    /// The steps from the initial state to the violation.
     pub steps: Vec<A>,
 }
 
 impl<A: Clone> Outcome<A> {
-    /// What was found as a history, given what was searched.
+    /// Converts the violation, if any, into a replayable counterexample. `world` and `without` are the configuration and dropped
+    /// rules that were searched.
     pub fn script<W, R: Clone>(&self, world: W, without: &[R]) -> Option<Script<W, R, A>> {
         let Violation { property, steps } = self.violation.clone()?;
         Some(Script { world, without: without.to_vec(), violates: property, steps })
@@ -49,14 +51,15 @@ impl<A: Clone> Outcome<A> {
 }
 
 impl Protocol {
-    /// Whether these steps lead to where a property does not hold.
+    /// Replays `steps` and checks whether the final state violates `property`.
     pub(super) fn breaks(&self, property: &'static str, steps: &[Action]) -> Result<bool, Impossible> {
         let end = replay(Cluster::started(), steps, |cluster, action| self.step(cluster, action))?;
         Ok(!property::holds(property, self, &end))
     }
 }
 
-/// The protocol up to the names of B and C, which nothing tells apart but a witness.
+/// The model as passed to the checker. To reduce the search, states that differ only by exchanging voters B and C are merged,
+/// unless C is a witness.
 struct Search {
     protocol: Protocol,
     actions: Vec<Action>,
@@ -67,7 +70,8 @@ impl Search {
         if self.protocol.world.witness { cluster } else { cluster.min(cluster.swapped()) }
     }
 
-    /// The steps that were really taken, from those between canonical states.
+    /// Converts the checker's steps into steps that can be replayed, by undoing the exchanges of B and C that were made to merge
+    /// symmetric states.
     fn named(&self, steps: Vec<Action>) -> Vec<Action> {
         let mut cluster = Cluster::started();
         let mut named = Vec::new();
@@ -108,7 +112,9 @@ impl Model for Search {
     }
 }
 
-/// Visits every state of a world, breadth first, until S1 is violated; S2 or S3 only count where S1 holds everywhere.
+/// Visits every state of the configuration `world` breadth first, and stops at the first violation of S1.
+///
+/// A violation of S2 or S3 is reported only if S1 holds in every state.
 pub fn exhaust(world: World, dropped: Dropped) -> Outcome {
     let started = Instant::now();
     let first = HasDiscoveries::AnyOf([S1].into());
@@ -128,7 +134,7 @@ pub fn exhaust(world: World, dropped: Dropped) -> Outcome {
     }
 }
 
-/// Leaves out every step without which the rest still breaks what it did.
+/// Shortens a counterexample by removing each step that is not needed for `breaks` to stay true.
 pub(super) fn shorten<A: Clone>(mut steps: Vec<A>, breaks: impl Fn(&[A]) -> bool) -> Vec<A> {
     for position in (0..steps.len()).rev() {
         let mut fewer = steps.clone();

@@ -1,48 +1,48 @@
-//! The state of the model: the processes, the copies of their disks, and what has left them.
+//! The state of the signing log model: the processes, the backups of their disks, and the signatures that they have released.
 
 use super::log::{Applied, Command, Entry, Log, Payload, SLOT_COUNT, Slot};
 use super::replica::{Disk, Lead, Phase, Process, Replica, Role, VOTER_COUNT, Voters};
 
-/// Roots that have left the cluster for one slot's duty.
+/// The set of payloads for which a signature has left the cluster, for one slot's duty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Released {
-    /// The first payload's.
+    /// True if payload X was signed.
     pub x: bool,
-    /// The second payload's.
+    /// True if payload Y was signed.
     pub y: bool,
 }
 
-/// The whole cluster. Time is the number of the slot that has begun.
+/// One state of the modelled cluster. The only notion of time is the number of the current slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Cluster {
-    /// The processes; the last one runs only after A's disk was copied.
+    /// The state of each process. The last process is the copy of A, which runs only after A's disk has been copied.
     pub replicas: [Replica; super::replica::PROCESS_COUNT],
-    /// Copies of disks to roll back to.
+    /// The backup of each voter's disk, if one was taken.
     pub backups: [Option<Disk>; VOTER_COUNT],
-    /// The slot that has begun last.
+    /// The current slot.
     pub now: Slot,
-    /// How many payloads were claimed for each slot's duty.
+    /// The number of payloads claimed so far for each slot's duty.
     pub claims: [u8; SLOT_COUNT],
-    /// Disks rolled back so far.
+    /// The number of disk rollbacks and wipes so far.
     pub rollbacks: u8,
-    /// Power cuts so far.
+    /// The number of power cuts so far.
     pub power_cuts: u8,
-    /// What has left, per slot.
+    /// The payloads that have been signed, for each slot.
     pub released: [Released; SLOT_COUNT],
-    /// Something left a process that had not applied its claim.
+    /// True if a process released a signature without having applied its claim, which violates S2.
     pub unapplied_left: bool,
-    /// The process that answers at A's address.
+    /// The process that is reachable at A's network address, either A or its copy.
     pub at_address: Process,
-    /// Voters whose connection from A is older than the copy.
+    /// The voters that still have a connection from the original A that was opened before A was copied.
     pub old_connections: Voters,
-    /// Voters whose process has heard of the copy.
+    /// The voters that have exchanged a message with the copy of A since they last started.
     pub heard_of_copy: Voters,
-    /// The cluster was made anew from this survivor.
+    /// The survivor from which a new cluster was created, if that has happened.
     pub survivor: Option<Process>,
 }
 
 impl Released {
-    /// Notes a payload.
+    /// Records that `payload` was signed.
     pub fn add(&mut self, payload: Payload) {
         match payload {
             Payload::X => self.x = true,
@@ -50,7 +50,7 @@ impl Released {
         }
     }
 
-    /// The payload that left, if exactly one did.
+    /// Returns the signed payload if exactly one was signed.
     pub fn only(self) -> Option<Payload> {
         match (self.x, self.y) {
             (true, false) => Some(Payload::X),
@@ -61,7 +61,7 @@ impl Released {
 }
 
 impl Cluster {
-    /// A leads in term 1, and its barrier is on every disk.
+    /// Returns the initial state, in which A leads term 1 and its barrier entry is on every disk.
     pub fn started() -> Self {
         let mut log = Log::default();
         log.push(Entry { term: 1, command: Command::Barrier });
@@ -88,7 +88,7 @@ impl Cluster {
         }
     }
 
-    /// The same with B and C having changed places.
+    /// Returns the same state with the voters B and C exchanged.
     pub fn swapped(&self) -> Self {
         let [a, b, c, copy] = self.replicas.map(Replica::swapped);
         let [of_a, of_b, of_c] = self.backups.map(|disk| disk.map(Disk::swapped));
@@ -102,22 +102,22 @@ impl Cluster {
         }
     }
 
-    /// A process.
+    /// Returns the state of `process`.
     pub fn at(&self, process: Process) -> &Replica {
         &self.replicas[process.position()]
     }
 
-    /// A process, to change it.
+    /// Returns the state of `process` for modification.
     pub fn at_mut(&mut self, process: Process) -> &mut Replica {
         &mut self.replicas[process.position()]
     }
 
-    /// How many voters decide.
+    /// Returns the quorum size, which is 2 normally and 1 after a survivor has become a new cluster.
     pub fn quorum(&self) -> u32 {
         if self.survivor.is_some() { 1 } else { 2 }
     }
 
-    /// What a process has applied.
+    /// Returns the state that results from the log entries that `process` has applied.
     pub fn applied(&self, process: Process) -> Applied {
         let replica = self.at(process);
         replica.disk.log.apply(replica.applied)

@@ -1,8 +1,10 @@
-//! A second model, of what leaves for L1: every state of the ledger of attempts, two or three replicas that send, and an L1.
+//! A model of publishing to L1. It covers every state of the ledger of attempts, two or three replicas that send transactions,
+//! and a simplified L1.
 //!
-//! The ledger, what a leader does next and what it pays are the real ones ([`AttemptLedger`](ollin_consensus::attempt::AttemptLedger),
-//! [`decide`](ollin_publisher::decide::decide), [`next_fees`](ollin_publisher::fees::next_fees)). That the log below agrees on one
-//! order of records is taken for granted here: the first model is about that.
+//! The ledger, the leader's next action and its fees come from the production code
+//! ([`AttemptLedger`](ollin_consensus::attempt::AttemptLedger), [`decide`](ollin_publisher::decide::decide),
+//! [`next_fees`](ollin_publisher::fees::next_fees)). This model assumes that all replicas agree on the order of log entries. The
+//! parent module's model checks that assumption.
 
 mod action;
 mod check;
@@ -23,10 +25,10 @@ pub use world::World;
 use super::script::{Impossible, Script};
 use super::switch::{Switch, breaks};
 
-/// A history of this model.
+/// A replayable counterexample of the L1 publishing model.
 pub type LedgerScript = Script<World, Rule, Action>;
 
-/// Every rule, dropped alone.
+/// The experiments that drop each L1 publishing rule on its own. Each is expected to violate S4.
 pub const SWITCHES: [Switch<World, Rule>; 5] = [
     breaks(&[Rule::RecordedBeforeSent], World::ONE_SLOT, check::S4),
     breaks(&[Rule::FeesDouble], World::ONE_SLOT, check::S4),
@@ -36,10 +38,10 @@ pub const SWITCHES: [Switch<World, Rule>; 5] = [
 ];
 
 impl LedgerScript {
-    /// Plays it with the given rules dropped. `Ok(true)`: it breaks S4.
+    /// Replays the counterexample with the rules in `without` dropped. Returns `Ok(true)` if it violates S4.
     ///
     /// # Errors
-    /// [`Impossible`] if a rule that is followed forbids a step.
+    /// Returns [`Impossible`] if one of the remaining rules forbids a step.
     pub fn play(&self, without: &[Rule]) -> Result<bool, Impossible<Action>> {
         Protocol::new(self.world, without).breaks(&self.steps)
     }

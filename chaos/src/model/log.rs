@@ -1,53 +1,54 @@
-//! The replicated log of the model, and what applying it yields.
+//! The replicated log of the signing log model, and the state that results from applying it.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
-/// Entries that a log of the model can hold.
+/// The maximum number of entries in a modelled log.
 pub const LOG_MAX: usize = 7;
 
-/// Slots of the model: 1 and 2.
+/// The number of slots in the model. They are numbered 1 and 2.
 pub const SLOT_COUNT: usize = 2;
 
-/// One of the model's slots, from 1.
+/// A slot number in the model, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot(u8);
 
 /// One of the two payloads that may be claimed for a slot's duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Payload {
-    /// The first that is claimed in a slot.
+    /// The first payload that is claimed for a slot.
     X,
-    /// Another one.
+    /// A competing payload for the same duty.
     Y,
 }
 
-/// What an entry asks for.
+/// The command in a log entry of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Command {
-    /// The first entry of a leader: it commits all before it.
+    /// A new leader's first entry. Committing it also commits all earlier entries.
     Barrier,
-    /// Binds the slot's duty to the payload, if it is unbound and not closed.
+    /// The entry binds the slot's duty to the payload, unless the duty is already bound or the slot is closed.
     Claim(Slot, Payload),
-    /// Ends every slot up to this one: nothing there is granted any more, bound or not.
+    /// The entry closes every slot up to and including this slot. No claim in a closed slot is granted, even for a duty that is
+    /// already bound.
     Close(Slot),
 }
 
-/// An entry with the term of the leader that made it.
+/// A log entry of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Entry {
-    /// The term.
+    /// The term of the leader that appended the entry.
     pub term: u8,
-    /// What it asks for.
+    /// The command to apply.
     pub command: Command,
 }
 
-/// Term and index of an entry; the default is that of an empty log. Ordered as Raft compares logs.
+/// The term and index of a log entry, ordered as Raft compares logs. The default value represents an empty log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogId {
-    /// Term.
+    /// The entry's term.
     pub term: u8,
-    /// Index, from 1.
+    /// The entry's index, starting at 1.
     pub index: u8,
 }
 
@@ -57,7 +58,7 @@ pub struct Log {
     entries: [Option<Entry>; LOG_MAX],
 }
 
-/// What the applied entries bind and close.
+/// The state that results from applying log entries: the payload bound for each slot, and the closed slots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
     bound: [Option<Payload>; SLOT_COUNT],
@@ -69,22 +70,22 @@ impl Slot {
     /// The first slot.
     pub const FIRST: Self = Self(1);
 
-    /// The slots up to this one.
+    /// Returns the slots from the first slot up to and including `self`.
     pub fn up_to(self) -> impl Iterator<Item = Self> {
         (1..=self.0).map(Self)
     }
 
-    /// The slot after it, if the model has one.
+    /// Returns the next slot, or `None` after the model's last slot.
     pub fn next(self) -> Option<Self> {
         (usize::from(self.0) < SLOT_COUNT).then(|| Self(self.0 + 1))
     }
 
-    /// Its position in arrays.
+    /// Returns the slot's zero-based index into per-slot arrays.
     pub fn position(self) -> usize {
         usize::from(self.0) - 1
     }
 
-    /// Reads a slot number.
+    /// Parses a slot number. Returns `None` if the model has no such slot.
     pub fn parse(text: &str) -> Option<Self> {
         let number: u8 = text.parse().ok()?;
         (1..=SLOT_COUNT).contains(&usize::from(number)).then_some(Self(number))
@@ -97,7 +98,7 @@ impl fmt::Display for Slot {
     }
 }
 
-/// One word instead of some twenty: the checker hashes every state.
+/// Hashes the log as one `u64` instead of about twenty separate values. This matters because the checker hashes every state.
 impl Hash for Log {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let packed = self.entries.iter().flatten().fold(1_u64, |packed, entry| packed << 8 | u64::from(entry.code()));
@@ -106,7 +107,7 @@ impl Hash for Log {
 }
 
 impl Entry {
-    /// A different number for each entry.
+    /// Encodes the entry as a byte that is unique to its term and command.
     fn code(self) -> u8 {
         let kind = match self.command {
             Command::Barrier => 0,
@@ -118,64 +119,65 @@ impl Entry {
 }
 
 impl Log {
-    /// Number of entries.
+    /// Returns the number of entries.
     pub fn len(&self) -> u8 {
         self.entries.iter().take_while(|entry| entry.is_some()).fold(0, |count, _| count + 1)
     }
 
-    /// Whether it has no entry.
+    /// Checks whether the log has no entries.
     pub fn is_empty(&self) -> bool {
         self.entries[0].is_none()
     }
 
-    /// Whether it can take one more.
+    /// Checks whether another entry fits in the log.
     pub fn has_room(&self) -> bool {
         self.entries[LOG_MAX - 1].is_none()
     }
 
-    /// The entry at an index, from 1.
+    /// Returns the entry at `index`, where the first entry has index 1.
     pub fn get(&self, index: u8) -> Option<Entry> {
         self.entries.get(usize::from(index).checked_sub(1)?).copied().flatten()
     }
 
-    /// The entries up to an index.
+    /// Returns the entries up to and including `index`.
     pub fn up_to(&self, index: u8) -> impl Iterator<Item = Entry> {
         self.entries.into_iter().take(usize::from(index)).flatten()
     }
 
-    /// Term and index of the last entry.
+    /// Returns the term and index of the last entry.
     pub fn last(&self) -> LogId {
         let index = self.len();
         self.get(index).map_or_else(LogId::default, |entry| LogId { term: entry.term, index })
     }
 
-    /// Adds an entry; a full log stays as it is ([`Log::has_room`]).
+    /// Appends an entry. Does nothing if the log is full (see [`Log::has_room`]).
     pub fn push(&mut self, entry: Entry) {
         if let Some(free) = self.entries.iter_mut().find(|entry| entry.is_none()) {
             *free = Some(entry);
         }
     }
 
-    /// Cuts all entries after an index.
+    /// Removes all entries after `index`.
     pub fn truncate(&mut self, index: u8) {
         for entry in &mut self.entries[usize::from(index)..] {
             *entry = None;
         }
     }
 
-    /// The highest index at which both hold an entry of one term: what Raft takes for a common beginning.
+    /// Returns the highest index at which both logs have an entry of the same term. Raft assumes that the logs are identical up
+    /// to that index.
     pub fn common(&self, other: &Self) -> u8 {
         let shorter = self.len().min(other.len());
         let same = |index: &u8| self.get(*index).map(|entry| entry.term) == other.get(*index).map(|entry| entry.term);
         (1..=shorter).rev().find(same).unwrap_or(0)
     }
 
-    /// Whether both hold the same bytes up to an index.
+    /// Checks whether both logs have identical entries, including their commands, up to `index`.
     pub fn agrees(&self, other: &Self, index: u8) -> bool {
         self.up_to(index).eq(other.up_to(index))
     }
 
-    /// Applies the entries up to an index.
+    /// Returns the state that results from applying the entries up to and including `index`.
     pub fn apply(&self, index: u8) -> Applied {
         let mut applied = Applied::default();
         for entry in self.up_to(index) {
@@ -196,7 +198,7 @@ impl Applied {
         }
     }
 
-    /// What a slot's duty is bound to.
+    /// Returns the payload that the duty of `slot` is bound to, if any.
     pub fn bound(&self, slot: Slot) -> Option<Payload> {
         self.bound[slot.position()]
     }

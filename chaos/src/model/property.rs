@@ -1,23 +1,23 @@
-//! What must be true in every state.
+//! The invariants that the model checker verifies in every state.
 
 use super::cluster::Cluster;
 use super::log::Slot;
 use super::protocol::Protocol;
 use super::replica::{Phase, Process};
 
-/// Name of [`one_root`].
+/// The display name of the invariant that [`one_root`] checks.
 pub(super) const S1: &str = "S1 one root";
-/// Name of [`write_ahead`].
+/// The display name of the invariant that [`write_ahead`] checks.
 pub(super) const S2: &str = "S2 write-ahead";
-/// Name of [`no_forgetting`].
+/// The display name of the invariant that [`no_forgetting`] checks.
 pub(super) const S3: &str = "S3 no forgetting";
 
-/// Of the ledger of L1 attempts, for which [`super::ledger::State`] judges it.
+/// The display name of the invariant about L1 attempts, which [`super::ledger::State`] checks.
 pub(super) const S4: &str = "S4 one live attempt";
-/// All of them, as histories name them.
+/// The names of all invariants, as written in counterexample files.
 pub(super) const ALL: [&str; 4] = [S1, S2, S3, S4];
 
-/// Whether the property of this name holds in a state.
+/// Checks whether the invariant called `name` holds in the state `cluster`.
 pub(super) fn holds(name: &'static str, protocol: &Protocol, cluster: &Cluster) -> bool {
     match name {
         S1 => one_root(cluster),
@@ -26,20 +26,21 @@ pub(super) fn holds(name: &'static str, protocol: &Protocol, cluster: &Cluster) 
     }
 }
 
-/// S1: at most one root leaves for one duty.
+/// Checks invariant S1: at most one payload is signed for each duty.
 pub(super) fn one_root(cluster: &Cluster) -> bool {
     cluster.released.iter().all(|released| !(released.x && released.y))
 }
 
-/// S2: whatever left had been applied by the process that it left.
+/// Checks invariant S2: a process releases a signature only after it has applied the claim.
 pub(super) fn write_ahead(cluster: &Cluster) -> bool {
     !cluster.unapplied_left
 }
 
-/// S3: the leader of the highest term, once it may grant, binds what has left, or the slot is closed.
+/// Checks invariant S3: once the leader of the highest term may grant claims, every signed duty is bound in its state or is in a
+/// closed slot.
 ///
-/// Only where another voter stands with it that has no doubt: without one it can commit nothing, and with a doubtful one it
-/// hears of the doubt before it does.
+/// The check applies only while some other running voter is not doubtful. Without another voter the leader cannot commit
+/// anything. With only doubtful voters, it learns of their doubt before it commits.
 pub(super) fn no_forgetting(protocol: &Protocol, cluster: &Cluster) -> bool {
     let living = || Process::ALL.into_iter().filter(|process| !matches!(cluster.at(*process).phase, Phase::Gone));
     let highest = living().map(|process| cluster.at(process).disk.term).max();
@@ -61,7 +62,7 @@ fn remembers(cluster: &Cluster, leader: Process) -> bool {
     })
 }
 
-/// The model is not empty: a claim is granted.
+/// Checks whether some duty has been signed. This shows that the model is not safe merely because nothing happens.
 pub(super) fn something_is_signed(cluster: &Cluster) -> bool {
     cluster.released.iter().any(|released| released.only().is_some())
 }

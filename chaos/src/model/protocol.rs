@@ -1,4 +1,5 @@
-//! The protocol as a relation between states: which steps are possible, and what they lead to.
+//! The transition function of the signing log model. It defines which steps are possible in a state and which state each leads
+//! to.
 
 mod fault;
 mod raft;
@@ -12,16 +13,16 @@ use super::replica::Process;
 use super::rule::{Dropped, Rule};
 use super::world::World;
 
-/// The protocol in one world, with some rules dropped.
+/// The transition function of the signing log model, for one configuration and one set of dropped rules.
 #[derive(Clone, Copy, Debug)]
 pub struct Protocol {
-    /// What may go wrong, and how far.
+    /// The faults that may occur and the limits on the state space.
     pub world: World,
-    /// Which rules are not followed.
+    /// The safety rules that are switched off.
     pub dropped: Dropped,
 }
 
-/// What a request is for: how its sender is checked depends on it.
+/// The type of a request between processes. It determines how the sender's identity is checked (R8).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Request {
     Append,
@@ -33,7 +34,7 @@ impl Protocol {
         self.dropped.keeps(rule)
     }
 
-    /// What a step leads to; `None` if it is not possible.
+    /// Returns the state after `action`, or `None` if the action is not possible in `cluster`.
     pub fn step(&self, cluster: &Cluster, action: Action) -> Option<Cluster> {
         let mut next = self.take(cluster, action)?;
         self.sign_all(&mut next);
@@ -65,7 +66,7 @@ impl Protocol {
         }
     }
 
-    /// Every step that the world knows, possible now or not.
+    /// Returns every step that this configuration allows, whether or not it is possible in a given state.
     pub fn all_actions(&self) -> Vec<Action> {
         let world = &self.world;
         let processes = if world.copy { &Process::ALL[..] } else { &Process::VOTERS[..] };
@@ -115,7 +116,10 @@ impl Protocol {
         actions
     }
 
-    /// Whether a request of one process counts with another as one of its id (R8). Without a copy it always does.
+    /// Checks whether a request from `requester` to `answerer` passes rule R8, under which only the process at a member's address
+    /// acts for that member.
+    ///
+    /// This is always true in configurations without a copy of A.
     fn counts(&self, cluster: &Cluster, requester: Process, answerer: Process, request: Request) -> bool {
         if !self.world.copy || !self.keeps(Rule::OneLiveCopy) {
             return true;
@@ -130,7 +134,8 @@ impl Protocol {
         request == Request::Append && (cluster.old_connections.has(answerer) || unknown_connection)
     }
 
-    /// Notes that two processes have met: whoever meets the copy takes no more frames of the original.
+    /// Records that two processes exchanged a message. A voter that has talked to the copy of A no longer accepts frames from the
+    /// original.
     fn meet(&self, cluster: &mut Cluster, one: Process, other: Process) {
         for (process, peer) in [(one, other), (other, one)] {
             if process == Process::CopyOfA {

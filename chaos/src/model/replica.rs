@@ -1,16 +1,16 @@
-//! One process of the model, and the disk below it.
+//! The state of one process in the signing log model, including its disk.
 
 use std::fmt;
 
 use super::log::{Log, LogId, Payload, Slot};
 
-/// Voters of the model.
+/// The number of voters in the model.
 pub const VOTER_COUNT: usize = 3;
 
-/// Processes: the voters, and a copy of the first.
+/// The number of processes in the model, which are the voters and a copy of voter A.
 pub const PROCESS_COUNT: usize = VOTER_COUNT + 1;
 
-/// A process. The copy shares A's id.
+/// The name of a process in the model. The copy of A has the same Raft id as A.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Process {
     /// The first voter.
@@ -27,111 +27,112 @@ pub enum Process {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Voters(u8);
 
-/// What a replica has on its disk.
+/// The persistent state of a modelled replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Disk {
-    /// The highest term heard of.
+    /// The highest term that the replica has seen.
     pub term: u8,
-    /// Whom it voted for in that term.
+    /// The candidate that the replica voted for in its current term.
     pub vote: Option<Process>,
-    /// Its vote is for itself, and it was elected.
+    /// True if the replica won the election of its current term.
     pub led: bool,
-    /// The log, with what is not yet on the disk (see [`Replica::synced`]).
+    /// The log, including entries that are not yet synced (see [`Replica::synced`]).
     pub log: Log,
-    /// What it owes since its last roll call.
+    /// The restrictions that remain from the replica's last roll call.
     pub promise: Promise,
 }
 
-/// What a replica owes after a roll call.
+/// The restrictions that a replica stores after a roll call, which limit when it may campaign and grant claims.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Promise {
-    /// It must hold this entry, or a later one, before it campaigns.
+    /// The newest log entry reported in the roll call. The replica may not campaign until its log is at least this recent.
     pub awaited: LogId,
-    /// This slot must be closed before a leader that has heard of it grants anything.
+    /// The slot up to which claims may have been lost. A leader that learns of this doubt must close the slot before it grants
+    /// any claim.
     pub doubt: Option<Slot>,
 }
 
-/// What a process does.
+/// The lifecycle phase of a modelled process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Phase {
-    /// It runs its roll call.
+    /// The process is recovering and waits for responses to its roll call.
     Asking(RollCall),
-    /// It takes part.
+    /// The process is active in elections and replication, in this role.
     Up(Role),
-    /// It does not run: not yet, or never again.
+    /// The process is not running, because it has not been started yet or is lost permanently.
     Gone,
 }
 
-/// What a recovering process has heard since its start.
+/// The roll call responses that a recovering process has collected since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RollCall {
-    /// Who has answered.
+    /// The voters that have responded.
     pub heard: Voters,
-    /// The highest term.
+    /// The highest term among the responses.
     pub term: u8,
-    /// The highest last entry.
+    /// The most recent last log entry among the responses.
     pub last: LogId,
-    /// Whether one of them may have forgotten something too.
+    /// True if one of the responding voters may also have lost entries.
     pub doubt: bool,
 }
 
-/// Raft's roles.
+/// The Raft role of a modelled process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// Follows.
+    /// The process is a follower.
     Follower,
-    /// Has voted for itself.
+    /// The process has started an election and voted for itself.
     Candidate {
-        /// The highest doubt among those that voted for it, where it does not adopt it.
+        /// The highest doubtful slot reported by the candidate's voters. It is used only if the rule `DoubtIsAdopted` is dropped.
         doubt: Option<Slot>,
     },
-    /// Leads.
+    /// The process is the leader.
     Leader(Lead),
 }
 
-/// What a leader knows of the others.
+/// A leader's in-memory state about its followers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Lead {
-    /// How far each voter's log is known to agree.
+    /// The highest log index known to match the leader's log, for each voter.
     pub matched: [u8; VOTER_COUNT],
-    /// The highest doubt that it has heard in its term, where it does not adopt it.
+    /// The highest doubtful slot reported to the leader in its term. It is used only if the rule `DoubtIsAdopted` is dropped.
     pub doubt: Option<Slot>,
 }
 
-/// A request that waits for its entry to be applied; the model keeps it only where R3 is dropped.
+/// A claim request that waits for its log entry to be applied. The model tracks it only if R3 is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Waiter {
-    /// Index of the entry.
+    /// The log index at which the claim was appended.
     pub index: u8,
-    /// Slot that was asked for.
+    /// The slot of the claimed duty.
     pub slot: Slot,
-    /// Payload that was asked for.
+    /// The payload that was claimed.
     pub payload: Payload,
 }
 
-/// A process with its disk.
+/// The state of one modelled process and its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Replica {
-    /// Its disk.
+    /// The replica's term, vote, log and roll call restrictions.
     pub disk: Disk,
-    /// Entries that a crash leaves.
+    /// The number of log entries that are synced and would survive a crash.
     pub synced: u8,
-    /// How far it has applied.
+    /// The index of the last applied log entry.
     pub applied: u8,
-    /// What it does.
+    /// The process's lifecycle phase and Raft role.
     pub phase: Phase,
-    /// Who waits for an answer of this process.
+    /// The claim request that is waiting for a response from this process, if any.
     pub waiter: Option<Waiter>,
 }
 
 impl Process {
-    /// All of them.
+    /// All processes, including the copy of A.
     pub const ALL: [Self; PROCESS_COUNT] = [Self::A, Self::B, Self::C, Self::CopyOfA];
 
-    /// The voters.
+    /// The three voters, without the copy of A.
     pub const VOTERS: [Self; VOTER_COUNT] = [Self::A, Self::B, Self::C];
 
-    /// The voter that it counts as.
+    /// Returns the voter whose Raft id this process uses. The copy of A maps to A.
     pub fn voter(self) -> Self {
         match self {
             Self::CopyOfA => Self::A,
@@ -139,7 +140,7 @@ impl Process {
         }
     }
 
-    /// The same with B and C having changed places.
+    /// Returns C for B and B for C, and any other process unchanged.
     pub fn swapped(self) -> Self {
         match self {
             Self::B => Self::C,
@@ -148,12 +149,12 @@ impl Process {
         }
     }
 
-    /// Its position in arrays.
+    /// Returns the process's index into per-process arrays.
     pub fn position(self) -> usize {
         self as usize
     }
 
-    /// Reads a name.
+    /// Parses a process name: `A`, `B`, `C`, or `A2` for the copy of A.
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|process| process.to_string() == text)
     }
@@ -171,41 +172,41 @@ impl fmt::Display for Process {
 }
 
 impl Voters {
-    /// Adds the voter that a process counts as.
+    /// Adds the voter whose Raft id `process` uses.
     pub fn add(&mut self, process: Process) {
         self.0 |= 1 << process.voter().position();
     }
 
-    /// The same with B and C having changed places.
+    /// Returns the same set with the voters B and C exchanged.
     pub fn swapped(self) -> Self {
         Self(self.0 & 1 | (self.0 & 2) << 1 | (self.0 & 4) >> 1)
     }
 
-    /// Takes out the voter that a process counts as.
+    /// Removes the voter whose Raft id `process` uses.
     pub fn remove(&mut self, process: Process) {
         self.0 &= !(1 << process.voter().position());
     }
 
-    /// Whether the voter of this process is in it.
+    /// Checks whether the set contains the voter whose Raft id `process` uses.
     pub fn has(self, process: Process) -> bool {
         self.0 & (1 << process.voter().position()) != 0
     }
 
-    /// How many.
+    /// Returns the number of voters in the set.
     pub fn count(self) -> u32 {
         self.0.count_ones()
     }
 }
 
 impl Disk {
-    /// The same with B and C having changed places.
+    /// Returns the same disk with a vote for B changed to C, and the reverse.
     pub fn swapped(self) -> Self {
         Self { vote: self.vote.map(Process::swapped), ..self }
     }
 }
 
 impl Replica {
-    /// The same with B and C having changed places.
+    /// Returns the same state with all references to the voters B and C exchanged.
     pub fn swapped(self) -> Self {
         let phase = match self.phase {
             Phase::Asking(call) => Phase::Asking(RollCall { heard: call.heard.swapped(), ..call }),
@@ -217,22 +218,22 @@ impl Replica {
         Self { disk: self.disk.swapped(), phase, ..self }
     }
 
-    /// A follower on this disk, all of it synced.
+    /// Creates a follower whose log on `disk` is fully synced.
     pub fn follower(disk: Disk) -> Self {
         Self { synced: disk.log.len(), disk, applied: 0, phase: Phase::Up(Role::Follower), waiter: None }
     }
 
-    /// Takes part in elections and replication.
+    /// Checks whether the process is active in elections and replication.
     pub fn is_up(&self) -> bool {
         matches!(self.phase, Phase::Up(_))
     }
 
-    /// Runs.
+    /// Checks whether the process is running, either active or still in its roll call.
     pub fn runs(&self) -> bool {
         matches!(self.phase, Phase::Up(_) | Phase::Asking(_))
     }
 
-    /// Its state as leader, if it leads.
+    /// Returns the process's leader state, or `None` if it is not a leader.
     pub fn lead(&self) -> Option<Lead> {
         match self.phase {
             Phase::Up(Role::Leader(lead)) => Some(lead),
@@ -240,12 +241,12 @@ impl Replica {
         }
     }
 
-    /// Its log lacks the highest entry that it heard of in its roll call.
+    /// Checks whether the log is still behind the newest entry reported in the replica's roll call.
     pub fn catches_up(&self) -> bool {
         self.disk.log.last() < self.disk.promise.awaited
     }
 
-    /// Takes over a term that it has heard of, and follows.
+    /// Adopts `term` if it is newer, and steps down to follower if the process is active.
     pub fn follow(&mut self, term: u8) {
         if term > self.disk.term {
             self.disk.term = term;
@@ -257,7 +258,7 @@ impl Replica {
         }
     }
 
-    /// What would be left of its disk now.
+    /// Returns the disk as a crash would leave it, without the unsynced log entries.
     pub fn on_disk(&self) -> Disk {
         let mut disk = self.disk;
         disk.log.truncate(self.synced);

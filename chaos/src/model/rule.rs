@@ -1,4 +1,4 @@
-//! The rules that can be taken out of the model, one by one.
+//! The safety rules that the signing log model can drop individually.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,53 +6,55 @@ use std::str::FromStr;
 /// One safety rule, or a part of one, that the model follows unless it is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Rule {
-    /// Sign only what is committed and applied.
+    /// A duty is signed only after its claim is committed and applied.
     WriteAhead,
-    /// A started process does not lead by memory (R1).
+    /// A restarted process must win an election to lead, even if its disk shows that it was leader (R1).
     NoLeaderByMemory,
-    /// Contents are compared, not only terms and indices (R2).
+    /// Replicas compare the contents of log entries, not only their terms and indices (R2).
     ChainedContents,
-    /// A grant needs the own applied state to bind what was asked (R3).
+    /// A process grants a claim only if its own applied state binds the duty to the requested payload (R3).
     NothingFromApply,
-    /// A follower passes on only what it has applied (R4).
+    /// A follower forwards a signature only if it has applied the claim (R4).
     OutletGuard,
-    /// What is acknowledged is on the disk (R5).
+    /// A follower syncs an entry to disk before acknowledging it (R5).
     SyncBeforeAck,
-    /// A started process without proof of continuity asks the others before it takes part (R6).
+    /// A restarted process that cannot prove that its disk is current runs a roll call before it votes or replicates (R6).
     RollCall,
-    /// While it asks it acknowledges nothing (R6).
+    /// A process acknowledges no entries during its roll call (R6).
     SilentWhileAsking,
-    /// It waits for all others of three, not for one (R6).
+    /// A roll call in a cluster of three waits for both other voters, not just one of them (R6).
     AskAllOthers,
-    /// It raises its term to the highest heard and votes for nobody in it (R6).
+    /// After a roll call, a replica raises its term to the highest reported term and votes for no other replica in that term
+    /// (R6).
     NoVoteInTermHeard,
-    /// Until it holds the highest last entry heard it votes only for a candidate that does (R6).
+    /// Until a replica holds the newest entry reported in its roll call, it votes only for candidates that hold it (R6).
     VoteOnlyForTheHeard,
-    /// Until then it answers others as one that may have forgotten (R6).
+    /// A replica that is still catching up after its roll call reports in other roll calls that it may have lost entries (R6).
     CatchingUpIsDoubt,
-    /// What it owes after the roll call survives its next restart (R6).
+    /// The restrictions that a roll call puts on a replica survive its next restart (R6).
     PromiseIsKept,
-    /// Where the roll call cannot exclude a gap, a slot is closed before anything is granted (R7).
+    /// If a roll call cannot rule out a lost claim, the current slot is closed before any claim is granted (R7).
     CloseOnDoubt,
-    /// Closing a slot also ends what is bound in it (R7).
+    /// Closing a slot also stops grants for duties that are already bound in it (R7).
     CloseEndsBound,
-    /// A doubt passes to whoever asks the doubtful (R7).
+    /// A replica becomes doubtful if a doubtful replica responds to its roll call (R7).
     DoubtPassesOn,
-    /// Whoever counts on the vote or acknowledgement of a doubtful one doubts itself, and remembers (R7).
+    /// A candidate or leader that relies on a doubtful replica's vote or acknowledgement becomes doubtful and stores that on disk
+    /// (R7).
     DoubtIsAdopted,
-    /// Whoever votes for or follows a doubtful one doubts too (R7).
+    /// A replica that votes for or follows a doubtful replica becomes doubtful too (R7).
     FollowersDoubtToo,
-    /// `proceed-without` counts as a doubt (R6, R7).
+    /// A replica becomes doubtful if an operator ends its roll call early with `proceed-without` (R6, R7).
     ProceedIsDoubt,
     /// Nothing is claimed for a slot that has not begun (R7).
     NotTooEarly,
-    /// Only the process at the address of an id counts as that id (R8).
+    /// A process may act under a member's Raft id only if it is reachable at that member's address (R8).
     OneLiveCopy,
-    /// Each new connection is dialled back, not only a vote request (R8).
+    /// A replica verifies every new connection by dialling the sender's address, not only connections that request a vote (R8).
     DialBackAlways,
     /// A witness compares logs before it votes (R11).
     WitnessComparesLogs,
-    /// A cluster made from a survivor closes what had begun (R12).
+    /// A cluster created from a survivor closes all slots that have begun (R12).
     RecoverCloses,
 }
 
@@ -61,7 +63,7 @@ pub enum Rule {
 pub struct Dropped(u32);
 
 impl Rule {
-    /// Every rule, by number.
+    /// All rules of the signing log model, ordered by rule number.
     pub const ALL: [Self; 24] = [
         Self::WriteAhead,
         Self::NoLeaderByMemory,
@@ -89,7 +91,7 @@ impl Rule {
         Self::RecoverCloses,
     ];
 
-    /// Its name on the command line and in histories.
+    /// Returns the rule's name, as used on the command line and in counterexample files.
     pub fn name(self) -> &'static str {
         match self {
             Self::WriteAhead => "s2-write-ahead",
@@ -119,7 +121,7 @@ impl Rule {
         }
     }
 
-    /// What it says.
+    /// Returns a one-sentence description of the rule.
     pub fn text(self) -> &'static str {
         match self {
             Self::WriteAhead => "Sign only what is committed and applied",
@@ -154,14 +156,14 @@ impl Rule {
     }
 }
 
-/// Its name; the alternate form is what it says.
+/// Formats the rule's name, or its description with `{:#}`.
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if f.alternate() { self.text() } else { self.name() })
     }
 }
 
-/// No rule has this name.
+/// An error from parsing a name that matches no rule of the model.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no rule is called {0:?}")]
 pub struct UnknownRule(pub String);
@@ -176,7 +178,7 @@ impl FromStr for Rule {
 }
 
 impl Dropped {
-    /// Whether a rule is followed.
+    /// Checks whether `rule` is still enforced, that is, not in this set.
     pub fn keeps(self, rule: Rule) -> bool {
         self.0 & (1 << rule as u32) == 0
     }

@@ -1,4 +1,5 @@
-//! Histories as files: a world, the rules that are dropped, the steps, and the property that they violate.
+//! The file format of counterexamples. A file names a model configuration, the dropped rules and the violated property, and lists
+//! the steps.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,53 +11,53 @@ use super::rule::{Rule, UnknownRule};
 use super::switch::name_of;
 use super::world::{UnknownWorld, World};
 
-/// A history that violates a property when some rules are dropped.
+/// A replayable counterexample: a sequence of steps that violates a property when some rules are dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script<W = World, R = Rule, A = Action> {
-    /// Where it plays.
+    /// The model configuration in which the steps are taken.
     pub world: W,
     /// The rules that are dropped.
     pub without: Vec<R>,
-    /// The property that does not hold at its end.
+    /// The name of the property that is violated after the last step.
     pub violates: &'static str,
-    /// The steps.
+    /// The steps, starting from the model's initial state.
     pub steps: Vec<A>,
 }
 
-/// Why a file is no history.
+/// An error from parsing a counterexample file.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScriptError {
-    /// A line of the head is missing.
+    /// A required header line is missing.
     #[error("no line {0:?}")]
     Missing(&'static str),
-    /// A world that does not exist.
+    /// The file names an unknown model configuration.
     #[error(transparent)]
     World(#[from] UnknownWorld),
-    /// A rule that does not exist.
+    /// The file names an unknown rule.
     #[error(transparent)]
     Rule(#[from] UnknownRule),
-    /// A line that is no step.
+    /// A line does not describe a step.
     #[error(transparent)]
     Step(#[from] UnknownStep),
-    /// A property that does not exist.
+    /// The file names an unknown property.
     #[error("no property is called {0:?}")]
     Property(String),
 }
 
-/// The first step that is not possible.
+/// An error from replaying a counterexample. It identifies the first step that the model does not allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("step {number}, {action}, is not possible")]
 pub struct Impossible<A = Action> {
-    /// Its number, from 1.
+    /// The position of the step, starting at 1.
     pub number: usize,
-    /// What it is.
+    /// The step that is not allowed.
     pub action: A,
 }
 
-/// Takes steps from a first state.
+/// Applies `steps` in order, starting from the state `first`, and returns the final state.
 ///
 /// # Errors
-/// [`Impossible`] at the first one that leads nowhere.
+/// Returns [`Impossible`] for the first step that the model does not allow.
 pub(super) fn replay<S, A: Copy>(first: S, steps: &[A], step: impl Fn(&S, A) -> Option<S>) -> Result<S, Impossible<A>> {
     let mut state = first;
     for (position, action) in steps.iter().enumerate() {
@@ -66,17 +67,17 @@ pub(super) fn replay<S, A: Copy>(first: S, steps: &[A], step: impl Fn(&S, A) -> 
 }
 
 impl<W, R: fmt::Display, A> Script<W, R, A> {
-    /// The names of the rules that are dropped: what its file is called.
+    /// Returns the counterexample's file name without extension, which is made of the names of the dropped rules.
     pub fn name(&self) -> String {
         name_of(&self.without)
     }
 }
 
 impl Script {
-    /// Plays it with the given rules dropped. `Ok(true)`: it violates its property.
+    /// Replays the counterexample with the rules in `without` dropped. Returns `Ok(true)` if it violates its property.
     ///
     /// # Errors
-    /// [`Impossible`] if a rule that is followed forbids a step.
+    /// Returns [`Impossible`] if one of the remaining rules forbids a step.
     pub fn play(&self, without: &[Rule]) -> Result<bool, Impossible> {
         Protocol { world: self.world, dropped: without.iter().copied().collect() }.breaks(self.violates, &self.steps)
     }

@@ -1,4 +1,5 @@
-//! Which rules are dropped, where, and what then goes wrong.
+//! The experiments that show why each safety rule is needed. Each drops rules from the model and names the property that must
+//! then fail.
 
 use std::fmt;
 
@@ -7,14 +8,14 @@ use super::property::{S1, S2, S3};
 use super::rule::Rule;
 use super::world::World;
 
-/// One or two rules taken out in one world.
+/// An experiment that drops one or two safety rules in one model configuration, with its expected result.
 #[derive(Clone, Copy, Debug)]
 pub struct Switch<W = World, R: 'static = Rule> {
     /// The rules that are dropped.
     pub rules: &'static [R],
-    /// The smallest world that shows why they are needed.
+    /// The smallest model configuration that shows why the dropped rules are needed.
     pub world: W,
-    /// The property that is violated then; none where another rule stands in for this one.
+    /// The property that is expected to be violated, or `None` if another rule covers for the dropped rule.
     pub violates: Option<&'static str>,
 }
 
@@ -23,19 +24,19 @@ pub(super) const fn breaks<W, R>(rules: &'static [R], world: W, violates: &'stat
 }
 
 impl<W, R: fmt::Display> Switch<W, R> {
-    /// The names of its rules, and of its history.
+    /// Returns the names of the dropped rules, which also name the experiment's counterexample file.
     pub fn name(&self) -> String {
         name_of(self.rules)
     }
 }
 
-/// What a history without these rules is called.
+/// Joins the names of `rules` with `+` to form the name of a counterexample file.
 pub(super) fn name_of<R: fmt::Display>(rules: &[R]) -> String {
     rules.iter().map(R::to_string).collect::<Vec<_>>().join("+")
 }
 
 impl Switch {
-    /// Every rule alone, and the pair that stands in for each other.
+    /// The experiments that drop each rule on its own, plus one that drops R1 and R2 together because they cover for each other.
     pub const ALL: [Self; 25] = [
         breaks(&[Rule::WriteAhead], World::QUIET, S1),
         breaks(&[Rule::NoLeaderByMemory], World::CRASH, S3),
@@ -64,7 +65,7 @@ impl Switch {
         breaks(&[Rule::RecoverCloses], World::OPERATOR, S1),
     ];
 
-    /// Searches its world.
+    /// Model-checks this experiment's configuration with its rules dropped.
     pub fn search(&self) -> Outcome {
         exhaust(self.world, self.rules.iter().copied().collect())
     }

@@ -1,42 +1,42 @@
-//! What may go wrong in a run of the model, and how far it goes.
+//! The configurations of the signing log model. Each selects the faults that may occur and bounds the state space.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A set of faults and limits; exhausted, it is one row of the table.
+/// A named set of faults and limits for the signing log model. `chaos model` prints one result row for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct World {
-    /// Its name on the command line and in histories.
+    /// The configuration's name, as used on the command line and in counterexample files.
     pub name: &'static str,
-    /// Highest term.
+    /// The highest Raft term that can be reached.
     pub terms: u8,
-    /// Entries in a log.
+    /// The maximum number of entries in a log.
     pub entries: u8,
-    /// Slots that begin, 1 or 2.
+    /// The number of slots, either 1 or 2.
     pub slots: u8,
-    /// Payloads that are claimed for one duty, 1 or 2.
+    /// The number of different payloads that may be claimed for one duty, either 1 or 2.
     pub payloads: u8,
-    /// Entries of a leader may be with others before they are on its own disk.
+    /// True if a leader may replicate entries before it has synced them to its own disk.
     pub late_sync: bool,
-    /// Processes are killed; the machine goes on.
+    /// True if processes may be killed while their machines stay up.
     pub kills: bool,
-    /// How often a machine loses its power.
+    /// The maximum number of power cuts.
     pub power_cuts: u8,
-    /// How often one disk is put back to a copy, or lost.
+    /// The maximum number of times that a single disk is restored from a backup or wiped.
     pub rollbacks: u8,
-    /// All disks are put back to copies of one instant.
+    /// True if all disks may be restored from backups that were taken at the same instant.
     pub backup_of_all: bool,
-    /// A second process runs on a copy of A's disk.
+    /// True if a second process may run on a copy of voter A's disk.
     pub copy: bool,
-    /// Operators use `proceed-without`.
+    /// True if an operator may end a roll call early with `proceed-without`.
     pub proceed: bool,
-    /// Operators make a new cluster of one survivor.
+    /// True if an operator may create a new cluster from a single survivor.
     pub recover: bool,
-    /// C is a witness: it votes and stores, and grants nothing.
+    /// True if voter C is a witness, which votes and stores entries but grants no claims.
     pub witness: bool,
 }
 
-/// No world has this name.
+/// An error from parsing a name that matches no model configuration.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no world is called {0:?}")]
 pub struct UnknownWorld(pub String);
@@ -59,26 +59,26 @@ const QUIET: World = World {
 };
 
 impl World {
-    /// Pauses and partitions only: any process may be slow for any time, any message lost.
+    /// A configuration with only pauses and partitions. Any process may be arbitrarily slow, and any message may be lost.
     pub const QUIET: Self = QUIET;
-    /// Killed processes that lose what they had not synced.
+    /// A configuration in which processes are killed and lose their unsynced entries.
     pub const CRASH: Self = World { name: "crash", kills: true, late_sync: true, ..QUIET };
-    /// One disk rolled back to a copy of any earlier instant, or lost.
+    /// A configuration in which one disk is wiped or restored from a backup taken at any earlier instant.
     pub const ONE_DISK: Self = World { name: "one-disk", terms: 2, kills: true, rollbacks: 1, ..QUIET };
-    /// Two disks rolled back or lost, one after the other or at once.
+    /// A configuration in which two disks are wiped or restored from backups, one after the other or at the same time.
     pub const TWO_DISKS: Self = World { name: "two-disks", terms: 2, rollbacks: 2, ..QUIET };
-    /// All disks put back to copies of one instant.
+    /// A configuration in which all disks are restored from backups taken at the same instant.
     pub const COLD_START: Self = World { name: "cold-start", terms: 2, backup_of_all: true, ..QUIET };
-    /// The same over two slots.
+    /// The `COLD_START` configuration, in which all disks are restored from backups, extended to two slots.
     pub const TWO_SLOTS: Self = World { name: "two-slots", slots: 2, ..Self::COLD_START };
-    /// A second process on a copy of a disk.
+    /// A configuration in which a second process runs on a copy of one voter's disk.
     pub const COPY: Self = World { name: "copy", terms: 2, kills: true, copy: true, ..QUIET };
-    /// An operator who goes on without a replica, or makes a new cluster of one.
+    /// A configuration in which an operator ends a roll call early or creates a new cluster from a survivor.
     pub const OPERATOR: Self = World { name: "operator", terms: 2, rollbacks: 1, proceed: true, recover: true, ..QUIET };
-    /// C is a witness.
+    /// A configuration in which voter C is a witness.
     pub const WITNESS: Self = World { name: "witness", kills: true, witness: true, ..QUIET };
 
-    /// Each exhausted within seconds: part of the tests.
+    /// The configurations that take seconds to check. The tests run them.
     pub const SHORT: [Self; 9] = [
         Self::QUIET,
         Self::CRASH,
@@ -91,10 +91,10 @@ impl World {
         Self::WITNESS,
     ];
 
-    /// Two disks and three terms: whose doubt reaches whom takes that many.
+    /// The `TWO_DISKS` configuration with three terms, which are needed to exercise how doubt spreads between replicas.
     pub const TWO_DISKS_THREE_TERMS: Self = World { name: "two-disks-three-terms", terms: 3, ..Self::TWO_DISKS };
 
-    /// The large form: minutes.
+    /// The larger configurations, which take minutes to check. `chaos model --full` runs them.
     pub const FULL: [Self; 11] = [
         World { name: "quiet-large", terms: 4, entries: 6, slots: 2, ..Self::QUIET },
         World { name: "crash-large", entries: 5, ..Self::CRASH },
@@ -109,7 +109,7 @@ impl World {
         World { name: "witness-large", entries: 5, power_cuts: 1, ..Self::WITNESS },
     ];
 
-    /// Whether it is one of the short form.
+    /// Checks whether this is one of the quick configurations in `SHORT`.
     pub fn is_short(&self) -> bool {
         Self::SHORT.contains(self)
     }

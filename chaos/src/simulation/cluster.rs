@@ -1,4 +1,5 @@
-//! The course of a run: machines, faults, and the end of both.
+//! The main loop of a simulated run. It starts the machines, injects the scheduled faults, repairs them, and records the final
+//! state.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -22,7 +23,7 @@ use super::plan::Plan;
 use super::story::{Event, HostId, Lines, Recorder, Story};
 use super::{END, HEALED_AT};
 
-/// The machines, and what is still to come.
+/// The simulated machines and their environment, with the schedule of steps that have yet to run.
 pub(super) struct Cluster {
     pub(super) world: World,
     pub(super) network: Network,
@@ -33,9 +34,9 @@ pub(super) struct Cluster {
     pub(super) calendar: Calendar,
     replicas: Vec<ReplicaId>,
     pub(super) hosts: BTreeMap<HostId, Host>,
-    /// What happens when; equal times in the order in which they were set.
+    /// The pending steps, ordered by time. Steps with equal times run in the order in which they were scheduled.
     agenda: BTreeMap<(Duration, u64), Step>,
-    /// Numbers what is set.
+    /// A counter that gives each scheduled step and network outage a unique number.
     pub(super) next: u64,
     pub(super) looks: u64,
     pub(super) sync: Duration,
@@ -106,7 +107,7 @@ impl Cluster {
             world.enter(|| self.step(step));
         }
         let story = Story { slowness: plan.slowness, slept: self.calendar.slept(), ..self.recorder.take() };
-        // Whatever still runs ends with its world.
+        // Drop the cluster inside its simulated runtime, which also ends any tasks that still run.
         let ended = catch_unwind(AssertUnwindSafe(|| self.world.clone().enter(|| drop(self))));
         assert!(ended.is_ok(), "the end of a world panicked");
         story
@@ -125,7 +126,7 @@ impl Cluster {
         self.recorder.tell(self.world.elapsed(), event);
     }
 
-    /// A machine with an empty disk.
+    /// Adds a machine with an empty disk.
     pub(super) fn add_host(&mut self, id: HostId, replica: ReplicaId) {
         let disk = MemoryDisk::new(id.to_string());
         self.hosts.insert(id, Host::new(id, replica, disk, self.sync, self.calendar.clone()));
@@ -175,7 +176,7 @@ impl Cluster {
         host.halted = false;
         host.log = Slotted::default();
         let replica = host.replica;
-        // Whoever came later knows the first ones and itself.
+        // A replica that was added later is configured with the founding replicas and itself.
         let mut replicas = self.replicas.clone();
         replicas.extend((!replicas.contains(&replica)).then_some(replica));
         let site = Arc::new(Site {
@@ -206,14 +207,14 @@ impl Cluster {
         drop(world.spawn_in(process, live(site, plug)));
     }
 
-    /// Ends a host's process. What it has written stays, and the machine's memory.
+    /// Kills a host's process. Its written data and the anchor in the machine's memory survive.
     pub(super) fn kill(&mut self, id: HostId) {
         let Some(process) = self.end_process(id) else { return };
         self.network.unplug(&self.world, process);
         self.tell(Event::Killed { host: id, lost_batches: 0 });
     }
 
-    /// Switches a machine off. Its disk keeps what was durable and the first `kept` batches of the rest.
+    /// Cuts a machine's power. Its disk keeps the synced data and the first `kept` unsynced write batches.
     pub(super) fn power_off(&mut self, id: HostId, kept: usize) {
         let process = self.end_process(id);
         let Some(host) = self.hosts.get(&id) else { return };
@@ -266,7 +267,9 @@ impl Cluster {
         self.tell(Event::Healed);
     }
 
-    /// What the acting replica holds at the end. One that was deposed a moment ago may not have heard of it: the highest term counts.
+    /// Records the active leader's final state and the slots whose checkpoints reached L1.
+    ///
+    /// A recently deposed leader may still consider itself active, so the leader with the highest term is used.
     fn conclude(&mut self) {
         let first = floor().get();
         let last = slot_at(END + self.calendar.slept()).get() + 10;
@@ -289,7 +292,7 @@ thread_local! {
     static PANIC: std::cell::RefCell<String> = const { std::cell::RefCell::new(String::new()) };
 }
 
-/// From here on panics of simulated tasks are kept for the story, and not printed.
+/// Installs a panic hook that saves the panic messages of simulated tasks for the event trace instead of printing them.
 pub fn keep_panics_quiet() {
     std::panic::set_hook(Box::new(|panic| PANIC.set(panic.to_string())));
 }

@@ -1,4 +1,5 @@
-//! What a process does with its log: work its slots, as the sequencer does, with payloads that differ each time they are built.
+//! The main task of a simulated replica. It claims and signs each slot's duties as the sequencer does, with payloads that differ
+//! each time they are built.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,14 +26,14 @@ use super::payload::{ATTESTER, KINDS, build, duty};
 use super::publish::Publisher;
 use super::story::{Event, HostId, Recorder};
 
-/// Pause between looks at a slot.
+/// The interval at which a simulated replica checks whether it has work in the current slot.
 const TICK: Duration = Duration::from_millis(50);
-/// How long a claim may take before its outcome counts as unknown.
+/// The timeout of a claim, after which its outcome is unknown.
 const CLAIM: Duration = Duration::from_millis(400);
-/// The longest that a signer takes.
+/// The maximum time that the simulated signer takes, in milliseconds.
 const SIGNING_MS: u64 = 30;
 
-/// What a process stands on.
+/// The environment of one simulated process: its identity, clock, disk, anchor, L1 and event recorder.
 pub(super) struct Site {
     pub(super) host: HostId,
     pub(super) replica: ReplicaId,
@@ -45,13 +46,14 @@ pub(super) struct Site {
     pub(super) l1: L1,
     pub(super) recorder: Recorder,
     pub(super) log: Slotted,
-    /// Set while its store is refused for what it lacks.
+    /// True while the replica refuses to start because its store has lost data.
     pub(super) refused: Arc<AtomicBool>,
-    /// What copies of the machine have promised that its disk may not hold.
+    /// The votes and entries that clones of this machine acknowledged and that its own disk may lack.
     pub(super) outlived: Outlived,
 }
 
-/// What a process has asked for without being sure of the answer: an unknown claim may have committed, and no other root may follow it.
+/// The payloads that a process has submitted in claims. A claim with an unknown outcome may have committed, so a retry must use
+/// the same payload.
 #[derive(Default)]
 struct Drafts {
     proposal: Option<(Slot, Asked)>,
@@ -59,7 +61,8 @@ struct Drafts {
 }
 
 impl Drafts {
-    /// The slot's checkpoint, by the sequencer's own rule.
+    /// Returns the checkpoint payload to claim for `slot`. As in the real sequencer, a bound or already submitted payload is
+    /// reused before a new payload is built.
     fn checkpoint(&mut self, log: &SigningLog, slot: Slot) -> Option<CheckpointPayload> {
         let asked = self.proposal.as_ref().filter(|(drafted, _)| *drafted == slot).map(|(_, asked)| asked);
         let claims = Claims::bound(|kind| log.bound(&duty(kind, slot)))?.or_asked(asked);
@@ -72,7 +75,8 @@ impl Drafts {
         Some(checkpoint)
     }
 
-    /// The same for a duty that follows.
+    /// Returns the payload to claim for a duty that follows the checkpoint. A bound or already submitted payload is reused before
+    /// a new payload is built.
     fn of(&mut self, log: &SigningLog, duty: Duty) -> Option<DutyPayload> {
         self.later.retain(|drafted, _| drafted.slot == duty.slot);
         let bound = log.bound(&duty).and_then(|bound| bound.payload);
@@ -83,7 +87,8 @@ impl Drafts {
     }
 }
 
-/// One replica's process, from its start on.
+/// Runs one simulated replica process. It opens the signing log, spawns the background tasks, and then works on slots until it is
+/// killed.
 pub(super) async fn live(site: Arc<Site>, plug: Plug) {
     let parts = Parts {
         cluster: cluster_file(&site.replicas),
@@ -119,8 +124,10 @@ pub(super) async fn live(site: Arc<Site>, plug: Plug) {
     }
 }
 
-/// Creates the cluster once everybody is there; asked again after a restart, it finds it created. Its floor is the slot of then: all disks
-/// may have been put back to what they were before, and what was signed since lies below it.
+/// Creates the cluster, retrying until all replicas are available or the cluster already exists.
+///
+/// The floor is the current slot at each try. All disks may have been rolled back to before an earlier creation, and that floor
+/// covers everything signed since then.
 async fn create(site: Arc<Site>, log: SigningLog) {
     let rollup = Address::repeat_byte(0xcc);
     loop {
@@ -156,8 +163,10 @@ impl Site {
         self.recorder.tell(world().elapsed(), event);
     }
 
-    /// Says so if the disk holds by now whatever copies of the machine had promised: the log of whoever leads holds what they acknowledged,
-    /// and a later vote forgets none of theirs.
+    /// Records a `GivenBack` event once this machine's disk holds every vote and entry that its clones had acknowledged.
+    ///
+    /// The disk can catch up because the leader's log contains the entries that the clones acknowledged, and a later vote
+    /// supersedes their votes.
     fn make_good(&self) {
         let mut outlived = self.outlived.lock();
         let is_kept = |own: Promise| outlived.iter().all(|promised| own.keeps(promised));
@@ -167,13 +176,14 @@ impl Site {
         }
     }
 
-    /// Which slot it is by a rule that reads clock and L1.
+    /// Computes the current slot with the function `slot`, from this host's clock and L1 head. Returns `None` if the host has no
+    /// L1 head.
     fn present(&self, slot: fn(&Schedule, u64, u64) -> Option<Slot>) -> Option<Slot> {
         let head = self.l1.head(self.host)?;
         slot(&schedule(), timestamp(self.clock.now(&world())), timestamp(head.at))
     }
 
-    /// One look at the slot whose building time it is.
+    /// Runs one iteration of the sequencer's logic for the slot that is currently being built.
     async fn work(&self, log: &SigningLog, drafts: &mut Drafts) {
         let now = self.clock.now(&world());
         let slot = slot_at(now + L1_SLOT);
@@ -218,7 +228,7 @@ impl Site {
         }
     }
 
-    /// Claims duties in one entry, and signs them in order. Whether all were granted.
+    /// Claims the duties in one log entry and signs them in order. Returns true if all were granted.
     async fn claim(&self, log: &SigningLog, wanted: Vec<(Duty, DutyPayload)>) -> bool {
         let duties: Vec<Duty> = wanted.iter().map(|(duty, _)| *duty).collect();
         let requests = wanted.into_iter().map(|(duty, payload)| ClaimRequest { duties: vec![duty], payload }).collect();
@@ -248,7 +258,8 @@ impl Site {
         pause(takes).await;
         let (duty, root) = (*grant.duty(), *grant.root());
         let is_bound = log.bound(&duty).is_some_and(|bound| bound.root == root);
-        // The process may have stood still since the grant: then what it had applied may lie below the watermark.
+        // The process may have been paused since the grant, in which case the watermark may have passed the slot and its record
+        // is gone.
         let applied = is_bound || log.view().watermark >= Some(duty.slot);
         self.make_good();
         let voters = log.voters().map(|sets| sets.iter().map(|set| set.iter().map(|id| id.get()).collect()).collect());

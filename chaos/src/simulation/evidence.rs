@@ -1,4 +1,4 @@
-//! What is on the disks, read from outside.
+//! Inspects the simulated disks directly, bypassing the replicas, to check that a signed root was durable on a quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::story::{Evidence, HostId};
 
-/// The stores of all Raft ids. Clones are the same ones.
+/// A registry of the simulated disks, by Raft id. Clones of this value share the same registry.
 #[derive(Clone, Default)]
 pub(super) struct Disks {
     stores: Arc<Mutex<BTreeMap<u64, Store>>>,
@@ -18,27 +18,29 @@ pub(super) struct Disks {
 
 #[derive(Default)]
 struct Store {
-    /// More than one where a copy acts beside it.
+    /// The disks in use under this Raft id. There are several while a cloned machine runs beside the original.
     disks: BTreeMap<HostId, MemoryDisk>,
-    /// Those that a fault has taken away, as they were then.
+    /// The disks that a fault removed, with the contents that they had at that moment.
     taken: Vec<MemoryDisk>,
 }
 
 impl Disks {
-    /// A process has opened its store under this Raft id.
+    /// Registers that `host` has opened its store on `disk` under `raft_id`.
     pub(super) fn opened(&self, raft_id: u64, host: HostId, disk: MemoryDisk) {
         self.stores.lock().entry(raft_id).or_default().disks.insert(host, disk);
     }
 
-    /// What a machine's disk held is not there any more.
+    /// Records that a fault removed the disk of `host`. Its old contents still count as evidence.
     pub(super) fn taken(&self, host: HostId) {
         for store in self.stores.lock().values_mut() {
             store.taken.extend(store.disks.remove(&host));
         }
     }
 
-    /// How many disks hold a root durably, in an entry or in a snapshot, of the voters that must: of two configurations that give way to
-    /// each other, of the one that has less than the other of what it needs; of several memberships, under the one that is satisfied.
+    /// Counts the voters whose disks durably hold `root` in a log entry or snapshot, and returns that count with the quorum size.
+    ///
+    /// For a joint membership, the voter set that is furthest from its quorum is reported. Among several `memberships`, the
+    /// membership that is closest to its quorum is reported.
     pub(super) fn evidence(&self, root: &SigningRoot, memberships: &[Vec<BTreeSet<u64>>], applied: bool) -> Evidence {
         let stores = self.stores.lock();
         let holds = |id: &&u64| stores.get(id).is_some_and(|store| store.holds(root));
@@ -59,7 +61,7 @@ impl Store {
 fn holds(image: &Image, root: &SigningRoot) -> bool {
     let needle = root.get().as_slice();
     let tables = [Table::Log, Table::State];
-    // Mostly it is in one of the last entries.
+    // Search backwards, because the root is usually in one of the last entries.
     tables.iter().any(|table| image.table(*table).values().rev().any(|value| contains(value, needle)))
 }
 

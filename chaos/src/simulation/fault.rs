@@ -1,4 +1,4 @@
-//! What can go wrong.
+//! The faults that the simulation can inject.
 
 use std::time::Duration;
 
@@ -6,76 +6,78 @@ use super::l1::Trouble;
 use super::operator::Change;
 use super::story::HostId;
 
-/// One fault. Those with an outage end by themselves; at the end of the faulty time everything is healed.
+/// A fault in a simulated run. A fault with a `down` field ends after that duration, and all faults are repaired at `HEALED_AT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "each variant says what its fields are")]
 pub enum Fault {
-    /// A process is killed. Its machine goes on: what was written is there, and so is the anchor.
+    /// A process is killed. Its machine stays up, so written data and the anchor survive.
     Kill { host: HostId, down: Duration },
-    /// A machine loses power: what was not synced is gone, save its first `kept` batches, and so is the anchor.
+    /// A machine loses power. It loses its anchor and all unsynced write batches except the first `kept`.
     Crash { host: HostId, kept: usize, down: Duration },
-    /// A process is stopped and goes on later: its clock has moved on.
+    /// A process is paused and resumes after `down`. Its clock keeps advancing meanwhile.
     Pause { host: HostId, down: Duration },
-    /// Frames get lost on the way.
+    /// The network drops all frames between the machines that `outage` selects.
     Cut { outage: Outage, down: Duration },
-    /// Every frame is lost with this probability, in percent, or delayed by up to so much; some arrive twice.
+    /// The network drops `lost_percent` percent of all frames, delays others by up to `late`, and duplicates some.
     Weather { lost_percent: u64, late: Duration, down: Duration },
-    /// A disk takes long to sync.
+    /// A disk becomes slow and takes up to `sync` for each sync.
     SlowDisk { host: HostId, sync: Duration, down: Duration },
-    /// A disk fails; its machine restarts with what was durable.
+    /// A disk starts to fail. Its machine later restarts with only the data that was durable.
     FailingDisk { host: HostId, down: Duration },
-    /// A machine's wall clock is wrong, by milliseconds.
+    /// A machine's wall clock is off by `by_ms` milliseconds.
     WrongClock { host: HostId, by_ms: i64 },
     /// All machines lose power at once.
     PowerCut { kept: usize, down: Duration },
-    /// A machine comes back with its disk as it was so long ago.
+    /// A machine restarts with its disk rolled back to its contents of `by` ago.
     RolledBack { host: HostId, by: Duration, down: Duration, power: Power },
-    /// All machines come back from a power cut with their disks as they were so long ago: restored from one backup.
+    /// All machines lose power and restart with their disks as they were `by` ago, as if restored from one backup.
     AllRolledBack { by: Duration, down: Duration },
-    /// A machine comes back with an empty disk.
+    /// A machine restarts with an empty disk.
     Wiped { host: HostId, down: Duration, power: Power },
-    /// A copy of a machine's disk of so long ago starts beside it, on another machine, and takes its address. `paused`: the machine
-    /// stands still meanwhile, and goes on so long after the copy's end.
+    /// A clone starts on another machine from the host's disk as it was `by` ago, takes over the host's address, and runs for
+    /// `lives`.
+    ///
+    /// If `paused` is set, the original is paused meanwhile and resumes that long after the clone stops.
     Cloned { host: HostId, by: Duration, lives: Duration, paused: Option<Duration> },
-    /// The leader is asked to hand over.
+    /// An operator requests a hand-over of leadership to the host `to`.
     Transfer { to: HostId },
-    /// A machine's way to L1 is bad.
+    /// A machine's connection to L1 has the problem given in `trouble`.
     L1 { host: HostId, trouble: Trouble, down: Duration },
-    /// Transactions get lost on their way to L1, or in its pool, with this probability in percent.
+    /// Transactions are lost on the way to L1 or in its pool, with a probability of `percent` percent.
     L1Drops { percent: u64, down: Duration },
-    /// L1 takes its last blocks back.
+    /// A reorg removes the last `depth` L1 blocks.
     Reorg { depth: u64 },
-    /// All machines are put to sleep for so many slots, and L1 with them: nobody's own time has moved on, but the hour has.
+    /// All machines and L1 are suspended for `slots` slots. Wall clocks jump forward, while monotonic timers do not advance.
     Standstill { slots: u64 },
-    /// No fault: operators change the members.
+    /// An operator changes the cluster's membership. This is not a fault, but it is scheduled in the same way.
     Members(Change),
 }
 
-/// What becomes of a machine's memory, and of the anchor in it, while its disk is changed.
+/// The power state of a machine while its disk is replaced, which decides whether the anchor in its memory survives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Power {
-    /// The machine runs on.
+    /// The machine stays up and keeps its anchor.
     Stays,
-    /// It is switched off.
+    /// The machine is switched off and loses its anchor.
     Lost,
 }
 
-/// Between whom frames get lost.
+/// The shape of a network partition, which determines the machines between which frames are dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "each variant says what its fields are")]
 pub enum Outage {
-    /// Between one machine and all others.
+    /// One machine is isolated from all others.
     Alone(HostId),
-    /// From one machine to another, and not back.
+    /// Frames from `from` to `to` are dropped, while the reverse direction works.
     OneWay { from: HostId, to: HostId },
-    /// Between all but one: only it reaches both sides.
+    /// All other machines are cut off from each other, but each can still reach this machine.
     Bridge(HostId),
-    /// Between everybody.
+    /// Every machine is isolated.
     All,
 }
 
 impl Outage {
-    /// Whether a frame from `from` to `to` is lost.
+    /// Checks whether this partition drops a frame sent from `from` to `to`.
     pub fn cuts(&self, from: HostId, to: HostId) -> bool {
         match *self {
             Self::Alone(host) => (from == host) != (to == host),

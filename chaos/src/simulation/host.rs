@@ -1,4 +1,4 @@
-//! A machine and the process on it.
+//! A simulated machine, with its disk, anchor, clock and replica process.
 
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -16,35 +16,36 @@ use parking_lot::Mutex;
 
 use super::story::HostId;
 
-/// Slots are numbered from here.
+/// The number of the slot in which a simulated run starts.
 const FIRST_SLOT: u64 = 100;
 /// Length of a slot.
 pub(super) const SLOT: Duration = Duration::from_secs(1);
-/// Length of an L1 slot: building begins so long before the slot.
+/// The length of an L1 slot. Building for a rollup slot starts this long before that slot.
 pub(super) const L1_SLOT: Duration = Duration::from_millis(250);
-/// Old contents of a disk that are kept for those that roll it back.
+/// The number of past disk images that each machine keeps for rollback faults.
 const BACKUPS: usize = 24;
 
-/// What is promised by a disk's contents; `None` by those that no process can open.
+/// The vote and log position that a disk's contents commit a replica to, or `None` if the contents cannot be opened.
 type Promised = Option<Promise>;
 
-/// What a disk lacks.
+/// A record of the data that a disk lost when a fault replaced its contents.
 #[derive(Clone, Copy)]
 struct Owed {
-    /// What was promised.
+    /// The vote and log position that the replica had acknowledged before the fault.
     promised: Promised,
-    /// What it held that was taken away.
+    /// The vote and log position in the contents that the fault removed.
     held: Promised,
-    /// What it was given instead.
+    /// The vote and log position in the replacement contents.
     given: Promised,
-    /// Who had taken part last with what was taken away. Contents without that process are a store of another time.
+    /// The last process that was active on the removed contents. Contents that do not list this process come from a different
+    /// history of the store.
     process: Option<u64>,
 }
 
-/// What copies of a machine have promised beside it. Clones are the same.
+/// A shared list of the votes and log positions that clones of a machine acknowledged.
 pub(super) type Outlived = Arc<Mutex<Vec<Promise>>>;
 
-/// A machine.
+/// A simulated machine that runs one replica.
 pub(super) struct Host {
     pub(super) id: HostId,
     pub(super) replica: ReplicaId,
@@ -53,45 +54,48 @@ pub(super) struct Host {
     pub(super) clock: Clock,
     pub(super) process: Option<ProcessId>,
     pub(super) log: Slotted,
-    /// What its disk durably held, oldest first.
+    /// Past images of the disk's durable contents, with the time of each, oldest first.
     pub(super) backups: VecDeque<(Duration, Image)>,
     pub(super) halted: bool,
-    /// What its disk held at first.
+    /// The disk's initial contents.
     pub(super) began: Image,
-    /// Set while its disk holds something else than its last process left.
+    /// The data that the disk has lost. It is set while the disk's contents differ from what the machine's last process left.
     owed: Option<Owed>,
-    /// What copies of it had promised when they ended, as long as its own disk does not hold that.
+    /// The votes and log positions that stopped clones of this machine had acknowledged. They are kept until this machine's disk
+    /// has caught up.
     pub(super) outlived: Outlived,
-    /// Its last process was refused for what its store lacks.
+    /// True if the machine's last process refused to start because its store has lost data.
     pub(super) refused: Arc<AtomicBool>,
-    /// It was a member.
+    /// True if the machine's replica has been a member of the cluster.
     pub(super) is_member: bool,
-    /// Since when it is seen to be out.
+    /// The time at which the replica was first seen to be outside the membership.
     pub(super) out_since: Option<Duration>,
 }
 
-/// What contents that were put in the place of others are to whoever promised something over those.
+/// The effect of replacing a disk's contents on the votes and entries that its replica had acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Given {
-    /// The same promises.
+    /// The replacement neither loses nor restores any acknowledged vote or entry.
     Same,
-    /// Not all of them.
+    /// The new contents lack some acknowledged vote or entry.
     Less,
-    /// All of them, which had been missing.
+    /// The new contents restore all acknowledged votes and entries, some of which had been lost.
     Back,
 }
 
-/// Where a process puts its log once it is open.
+/// A shared cell in which a simulated process stores its signing log once it has opened it.
 pub(super) type Slotted = Arc<Mutex<Option<SigningLog>>>;
 
-/// What time it is, counted from the cluster's epoch. It moves on while all machines stand still, and their own time does not. Clones are
-/// the same one.
+/// The true wall-clock time since the start of the run. It includes periods in which all machines were suspended, which their
+/// monotonic clocks do not count.
+///
+/// Clones of this value share the same time.
 #[derive(Clone, Default)]
 pub(super) struct Calendar {
     slots_slept: Arc<AtomicU64>,
 }
 
-/// A wall clock: the time, and by how much it is wrong.
+/// A machine's wall clock, which shows the true time plus an injected error.
 #[derive(Clone)]
 pub(super) struct Clock {
     calendar: Calendar,
@@ -128,14 +132,16 @@ impl Host {
         self.backups.push_back((at, self.disk.image()));
     }
 
-    /// What the disk held `by` ago, or the oldest that is known.
+    /// Returns the disk's contents from `by` ago, or the oldest backup if none is that old.
     pub(super) fn backup(&self, now: Duration, by: Duration) -> Image {
         let then = now.saturating_sub(by);
         let kept = self.backups.iter().rev().find(|(at, _)| *at <= then).or(self.backups.front());
         kept.map(|(_, image)| image.clone()).unwrap_or_default()
     }
 
-    /// What the last process that wrote anything has promised: what it wrote last may have become durable without a word to anybody.
+    /// Returns the vote and log position that the last process to write to this disk may have acknowledged.
+    ///
+    /// This can be less than the disk holds, because the last write may have become durable without being acknowledged.
     pub(super) fn promised(&self) -> Promised {
         let held = self.disk.image().promise();
         match &self.owed {
@@ -144,20 +150,21 @@ impl Host {
         }
     }
 
-    /// Puts other contents in the place of its disk's.
+    /// Replaces the disk's contents with `image`. Returns whether that loses or restores acknowledged data.
     pub(super) fn give(&mut self, image: Image) -> Given {
         let old = self.disk.image();
         let (before, promised, given) = (old.promise(), self.promised(), image.promise());
         let owed = self.owed.filter(|owed| owed.given == before);
         let was_whole = owed.is_none() && holds(before, promised);
         let (held, process) = owed.map_or_else(|| (before, old.last_process()), |owed| (owed.held, owed.process));
-        // More than was there is not what was there: a log of a cluster before.
+        // Contents that are ahead of the removed contents are not the same store. They can be the log of an earlier cluster.
         let is_same_store = holds(held, given) && process.is_none_or(|process| image.was_of(process));
         let is_whole = holds(given, promised) && is_same_store;
         self.owed = (!is_whole).then_some(Owed { promised, held, given, process });
         self.disk = MemoryDisk::of(self.id.to_string(), image);
         match (was_whole, is_whole) {
-            // It had lost just that before: whoever has called the roll since may go on with it.
+            // The disk had already lost exactly this data, so a replica that has completed a roll call since then may continue
+            // with it.
             (false, false) if given == before => Given::Same,
             (_, false) => Given::Less,
             (false, true) => Given::Back,
@@ -165,12 +172,12 @@ impl Host {
         }
     }
 
-    /// Whether it has promised something that `contents` lack.
+    /// Checks whether this machine has acknowledged a vote or entry that `contents` lacks.
     pub(super) fn exceeds(&self, contents: &Image) -> bool {
         !holds(contents.promise(), self.promised())
     }
 
-    /// Whether it is a copy of another machine.
+    /// Checks whether this machine is a clone of another machine.
     pub(super) fn is_copy(&self) -> bool {
         self.id != HostId(self.replica.get())
     }
@@ -185,7 +192,7 @@ impl Calendar {
         world.elapsed() + self.slept()
     }
 
-    /// How long all machines have stood still.
+    /// Returns the total time for which all machines have been suspended.
     pub(super) fn slept(&self) -> Duration {
         SLOT * u32::try_from(self.slots_slept.load(Ordering::Relaxed)).unwrap_or(u32::MAX)
     }
@@ -200,7 +207,7 @@ impl Clock {
         self.wrong_by_ms.store(ms, Ordering::Relaxed);
     }
 
-    /// Time since the cluster's epoch, as this clock shows it.
+    /// Returns the time since the start of the run as this clock shows it, including its error.
     pub(super) fn now(&self, world: &World) -> Duration {
         let wrong_by = self.wrong_by_ms.load(Ordering::Relaxed);
         let by = Duration::from_millis(wrong_by.unsigned_abs());
@@ -216,27 +223,27 @@ fn holds(held: Promised, promised: Promised) -> bool {
     }
 }
 
-/// The slot at a time.
+/// Returns the slot that contains `time`, which is measured from the start of the run.
 pub(super) fn slot_at(time: Duration) -> Slot {
     Slot::new(FIRST_SLOT + time.as_secs() / SLOT.as_secs())
 }
 
-/// When a slot begins.
+/// Returns the time at which `slot` begins, measured from the start of the run.
 pub(super) fn start_of(slot: Slot) -> Duration {
     SLOT * u32::try_from(slot.get().saturating_sub(FIRST_SLOT)).unwrap_or(u32::MAX)
 }
 
-/// Everything at or below it has begun when the cluster is created.
+/// Returns the first slot of the run. All slots up to it have begun by the time the cluster is created.
 pub(super) fn floor() -> Slot {
     Slot::new(FIRST_SLOT)
 }
 
-/// The rollup's clock, for rules that count in seconds: here in milliseconds.
+/// Returns the simulated rollup's slot schedule. Its fields normally count seconds, but the simulation uses milliseconds.
 pub(super) fn schedule() -> Schedule {
     Schedule { genesis_time: 0, slot_duration: ms(SLOT), epoch_duration: 32, ethereum_slot_duration: ms(L1_SLOT) }
 }
 
-/// A time on the scale of [`schedule`].
+/// Converts a time since the start of the run into a timestamp in the units of [`schedule`].
 pub(super) fn timestamp(time: Duration) -> u64 {
     schedule().slot_start(Slot::new(FIRST_SLOT)).saturating_add(ms(time))
 }
@@ -245,7 +252,7 @@ fn ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Certificates are not simulated: a replica's fingerprint is made of its id.
+/// Derives a certificate fingerprint from the replica's id, because certificates are not simulated.
 pub(super) fn fingerprint(replica: ReplicaId) -> Fingerprint {
     let mut fingerprint = [0xf0; 32];
     fingerprint[24..].copy_from_slice(&replica.get().to_be_bytes());
@@ -270,7 +277,7 @@ pub(super) fn config(replica: ReplicaId, timers: Timers) -> ConsensusConfig {
     let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 9000));
     let mut config = ConsensusConfig::new(PathBuf::new(), PathBuf::new(), replica, listen);
     config.set_timers(timers);
-    // So that snapshots are taken, sent and installed in the middle of everything.
+    // Snapshot often, so that snapshots are taken, sent and installed while faults are active.
     config.snapshot_every = 20;
     config
 }

@@ -1,4 +1,5 @@
-//! L1: blocks, a pool by its rules for replacements, and what each machine sees of both.
+//! A simulated L1 with blocks, a transaction pool that enforces replacement fees, and a possibly faulty view of both for each
+//! machine.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,16 +14,16 @@ use parking_lot::Mutex;
 use super::host::{Calendar, slot_at};
 use super::story::HostId;
 
-/// Who pays.
+/// The address of the simulated cluster's only publisher.
 pub(super) const PUBLISHER: Address = Address::repeat_byte(0xb2);
-/// So many blocks later a block is final.
+/// The number of later blocks after which a block is final.
 const FINAL_AFTER: u64 = 6;
-/// A transaction in the pool is taken into the next block in so many of a hundred cases, until L1 is healed.
+/// The probability, in percent, that the next block includes a pooled transaction. It rises to 100 once the faults are repaired.
 const TAKEN_PERCENT: u64 = 80;
-/// The longest that a transaction is on its way to the pool, until L1 is healed.
+/// The maximum time that a transaction takes to reach L1's pool. It is shortened once the faults are repaired.
 const WAY: Duration = Duration::from_millis(400);
 
-/// L1, as it is. Clones are the same one.
+/// The true state of the simulated L1. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct L1 {
     inner: Arc<Mutex<Inner>>,
@@ -30,19 +31,19 @@ pub(super) struct L1 {
 
 struct Inner {
     calendar: Calendar,
-    /// The chain; a block's number is its place.
+    /// The blocks of the chain, indexed by block number.
     blocks: Vec<Block>,
-    /// At most one transaction for a nonce.
+    /// The pending transactions by nonce. The pool keeps at most one transaction per nonce.
     pool: BTreeMap<u64, Transaction>,
-    /// What is wrong with what a machine sees.
+    /// The active problem with each machine's L1 connection, if it has one.
     trouble: BTreeMap<HostId, Trouble>,
-    /// Makes every block's hash another one.
+    /// The number of blocks ever produced, including reorged blocks. It gives every block a unique hash.
     made: u64,
-    /// Transactions that get lost on the way or in the pool, in percent.
+    /// The percentage of transactions that are lost on the way to the pool or in it.
     dropped_percent: u64,
-    /// Transactions in the pool that the next block takes, in percent.
+    /// The probability, in percent, that the next block includes a pooled transaction.
     taken_percent: u64,
-    /// How long a transaction is on its way at most.
+    /// The maximum time that a transaction takes to reach the pool.
     way: Duration,
 }
 
@@ -53,44 +54,44 @@ struct Block {
     mined: Vec<Transaction>,
 }
 
-/// An attempt on L1.
+/// A transaction on the simulated L1, with the attempt that it was built from.
 #[derive(Clone, Copy)]
 struct Transaction {
     attempt: RecordedAttempt,
     hash: B256,
 }
 
-/// What is wrong with a machine's way to L1.
+/// A problem with a simulated machine's L1 endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
-    /// It sees the chain as it was so many blocks ago.
+    /// The endpoint lags this many blocks behind the chain.
     Lags(u64),
-    /// It is told that every block is final.
+    /// The endpoint falsely reports every block as final.
     AllFinal,
-    /// It is told that every nonce is spent.
+    /// The endpoint falsely reports the publisher's open nonce as spent.
     AllSpent,
-    /// Nothing answers.
+    /// The endpoint does not respond.
     Gone,
 }
 
-/// A block, as far as others need it.
+/// The number and timestamp of a simulated L1 block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) number: u64,
     pub(super) at: Duration,
 }
 
-/// Where a transaction was included.
+/// The receipt of a transaction that the simulated L1 has mined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Receipt {
     pub(super) block: L1BlockNumber,
     pub(super) block_hash: B256,
-    /// The rollup took its checkpoint.
+    /// True if the rollup accepted the transaction's checkpoint.
     pub(super) took: bool,
 }
 
 impl L1 {
-    /// A chain with one block.
+    /// Creates a chain that has only its genesis block.
     pub(super) fn new(calendar: Calendar) -> Self {
         let genesis = Block { at: Duration::ZERO, hash: B256::ZERO, mined: Vec::new() };
         let (pool, trouble) = (BTreeMap::new(), BTreeMap::new());
@@ -99,7 +100,7 @@ impl L1 {
         Self { inner: Arc::new(Mutex::new(inner)) }
     }
 
-    /// Makes the next block, of what is in the pool in the order of nonces. What it took, by attempt.
+    /// Mines the next block from the pooled transactions, in nonce order. Returns the attempts that it included.
     pub(super) fn make_block(&self, world: &World) -> Vec<RecordedAttempt> {
         let mut inner = self.inner.lock();
         let mut mined = Vec::new();
@@ -120,7 +121,8 @@ impl L1 {
         attempts
     }
 
-    /// The last `depth` blocks never were. Of their transactions some are in the pool again.
+    /// Removes up to `depth` blocks that are not yet final. Each of their transactions returns to the pool with a probability of
+    /// one half.
     pub(super) fn reorg(&self, world: &World, depth: u64) {
         let mut inner = self.inner.lock();
         let final_height = inner.height().saturating_sub(FINAL_AFTER);
@@ -143,20 +145,21 @@ impl L1 {
         self.inner.lock().dropped_percent = percent;
     }
 
-    /// Everybody sees it as it is, and what arrives is taken into the next block.
+    /// Repairs all L1 faults. Every machine then sees the true chain, and each transaction that arrives is mined in the next
+    /// block.
     pub(super) fn heal(&self) {
         let mut inner = self.inner.lock();
         inner.trouble.clear();
         (inner.dropped_percent, inner.taken_percent, inner.way) = (0, 100, WAY / 20);
     }
 
-    /// How long a transaction is on its way at most.
+    /// Returns the maximum time that a transaction takes to reach the pool.
     pub(super) fn way(&self) -> Duration {
         self.inner.lock().way
     }
 
-    /// A transaction arrives at the pool. It takes the place of another one at its nonce only if it pays twice as much in each of
-    /// the three ways.
+    /// Adds a transaction to the pool, unless it is dropped. It replaces a transaction with the same nonce only if all three of
+    /// its fees are at least doubled.
     pub(super) fn arrive(&self, world: &World, attempt: RecordedAttempt) {
         let mut inner = self.inner.lock();
         let is_dropped = world.below(100) < inner.dropped_percent;
@@ -167,15 +170,17 @@ impl L1 {
         }
     }
 
-    /// The newest block that a machine sees; `None` if nothing answers.
+    /// Returns the newest block that `host` sees, or `None` if its endpoint does not respond.
     pub(super) fn head(&self, host: HostId) -> Option<Head> {
         let inner = self.inner.lock();
         let number = inner.seen_by(host)?;
         Some(Head { number, at: inner.block(number)?.at })
     }
 
-    /// How many transactions the publisher has made. Nobody lies before the first one: where a publisher's nonces begin, all endpoints must
-    /// say, and a host has one here.
+    /// Returns the publisher's transaction count as the endpoint of `host` reports it.
+    ///
+    /// A faulty endpoint misreports the count only after the first transaction was mined. In production all endpoints must agree
+    /// on a publisher's first nonce, but a simulated host has only one endpoint.
     pub(super) fn count(&self, host: HostId) -> Option<u64> {
         let inner = self.inner.lock();
         let height = inner.seen_by(host)?;
@@ -184,14 +189,15 @@ impl L1 {
         Some(inner.spent_at(height).max(told))
     }
 
-    /// Whether every endpoint of a machine calls a nonce unspent. Those of all machines here, as each has one.
+    /// Checks whether every L1 endpoint reports `nonce` as unspent. A simulated machine has only one endpoint, so the endpoints
+    /// of all machines are consulted.
     pub(super) fn is_unspent_for_all(&self, nonce: u64) -> bool {
         let inner = self.inner.lock();
         let is_lied_about = inner.trouble.values().any(|trouble| *trouble == Trouble::AllSpent);
         inner.spent() <= nonce && !is_lied_about
     }
 
-    /// The newest final block.
+    /// Returns the newest block that the endpoint of `host` reports as final.
     pub(super) fn finalized(&self, host: HostId) -> Option<Head> {
         let inner = self.inner.lock();
         let height = inner.seen_by(host)?;
@@ -200,7 +206,7 @@ impl L1 {
         Some(Head { number, at: inner.block(number)?.at })
     }
 
-    /// Where a transaction was included, if the machine sees it.
+    /// Returns the receipt of the transaction `hash`, if `host` sees the block that contains it.
     pub(super) fn receipt(&self, host: HostId, hash: B256) -> Option<Receipt> {
         let inner = self.inner.lock();
         let height = inner.seen_by(host)?;
@@ -215,14 +221,14 @@ impl L1 {
         })
     }
 
-    /// The last slot whose checkpoint a machine sees.
+    /// Returns the latest slot whose checkpoint `host` sees on L1.
     pub(super) fn tip(&self, host: HostId) -> Option<Slot> {
         let inner = self.inner.lock();
         let height = inner.seen_by(host)?;
         inner.landed_at(height).max()
     }
 
-    /// The slots whose checkpoint the rollup took.
+    /// Returns the slots whose checkpoints the rollup has accepted.
     pub(super) fn landed(&self) -> Vec<Slot> {
         let inner = self.inner.lock();
         inner.landed_at(inner.height()).collect()
@@ -265,7 +271,8 @@ impl Inner {
     }
 }
 
-/// A pool's rule for a transaction with blobs that takes the place of another one at its nonce.
+/// Checks whether a pool lets the blob transaction `new` replace `held` at the same nonce. All three fees must be at least
+/// doubled.
 pub(crate) fn pays_twice(new: &RecordedAttempt, held: &RecordedAttempt) -> bool {
     let fees = |attempt: &RecordedAttempt| {
         let fees = attempt.request.fees;
@@ -274,7 +281,7 @@ pub(crate) fn pays_twice(new: &RecordedAttempt, held: &RecordedAttempt) -> bool 
     fees(new).into_iter().zip(fees(held)).all(|(new, held)| new >= held.saturating_mul(2))
 }
 
-/// The same attempt is the same bytes, whoever signs it.
+/// Returns a hash that depends only on `attempt`, because every replica builds the same transaction from the same attempt.
 pub(super) fn transaction_hash(attempt: &RecordedAttempt) -> B256 {
     keccak256(format!("{attempt:?}"))
 }
@@ -296,7 +303,7 @@ mod tests {
     }
 
     fn mined(l1: &L1, world: &World) -> Vec<u32> {
-        // A miner may leave a transaction for later.
+        // Mine 20 blocks, because any one block may leave a transaction in the pool.
         (0..20).flat_map(|_| l1.make_block(world)).map(|attempt| attempt.number).collect()
     }
 

@@ -1,4 +1,5 @@
-//! The loop of a process that says whether it should lead, around the real rules of fitness.
+//! The simulated task that assesses a replica's fitness and hands over leadership, using the production rules of
+//! `ollin-leader-policy`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,16 +17,18 @@ use super::host::SLOT;
 use super::network::world;
 use super::story::Event;
 
-/// Pause between looks.
+/// The interval between fitness assessments.
 const TICK: Duration = Duration::from_millis(250);
-/// A slot is a second here and more than a minute in the world: patience is as much shorter.
+/// The times for which a problem must last before it changes a replica's fitness class. They are scaled down because a simulated
+/// slot lasts one second, not over a minute.
 const PATIENCE: Patience = Patience { unable_ms: 300, other_ms: 1_000 };
-/// So long an L1 slot counts for, as far as lagging behind goes: four blocks are a slot here.
+/// The duration, in milliseconds, that one L1 block counts for when judging how far a replica lags. It is scaled because a
+/// simulated slot has only four L1 blocks.
 const L1_SLOT_MS: u64 = 6_000;
-/// A sync that takes longer is slow.
+/// The sync duration, in milliseconds, above which a disk counts as slow.
 const SYNC_LIMIT_MS: u32 = 100;
 
-/// Judges and hands over.
+/// The task that assesses the fitness of all replicas and hands over leadership when a better replica is available.
 pub(super) struct Lead {
     site: Arc<Site>,
     log: SigningLog,
@@ -34,7 +37,7 @@ pub(super) struct Lead {
     seen: Option<Class>,
 }
 
-/// Every replica's class now.
+/// The current fitness class of this replica and of each other voter.
 struct Classes {
     own: Class,
     others: Vec<Candidate>,
@@ -98,7 +101,8 @@ impl Lead {
         let reports = peers.iter().filter(fresh).filter_map(|peer| peer.report.as_ref().map(|(report, _)| report));
         let reference = Reference::of(reports.chain([&own]), L1_SLOT_MS, SYNC_LIMIT_MS);
         let assessment = Assessment::of(&own, &reference);
-        // To hand over, the own trouble must have lasted and be there now; to be handed leadership, the other's absence of trouble.
+        // Both choices favour keeping the leader. This replica's problem counts only if it has lasted and persists now, and the
+        // same holds for a peer's good health.
         let steady = self.steady.entry(self.site.replica).or_default();
         let class = steady.observe(now_ms, &assessment, PATIENCE).max(assessment.class);
         let mut others = Vec::new();

@@ -1,4 +1,4 @@
-//! What is seen of the machines from outside, and what a supervisor does.
+//! Polls the simulated machines from outside, to record their state and to restart failed processes as a supervisor would.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,11 +9,11 @@ use ollin_consensus::simulation::ProcessId;
 use super::cluster::{Cluster, Step, take_panic_message};
 use super::story::{Event, HostId, Lines, Sample};
 
-/// How often the world is looked at from outside.
+/// The interval at which the simulation polls all machines.
 pub(super) const LOOK: Duration = Duration::from_millis(100);
-/// Every so many looks the states are compared.
+/// The number of polls between samples of each replica's state, which the oracles later compare.
 const LOOKS_PER_SAMPLE: u64 = 10;
-/// How long a supervisor waits before it starts a process again.
+/// The delay before the supervisor restarts a stopped process.
 const RESTART: Duration = Duration::from_millis(300);
 
 impl Cluster {
@@ -58,7 +58,8 @@ impl Cluster {
         }
     }
 
-    /// A process that could not open its store is started again, and a machine whose disk failed.
+    /// Restarts a process that has exited, for example because it could not open its store. If the disk has failed, reboots the
+    /// machine instead.
     fn restart_if_stopped(&mut self, id: HostId, process: ProcessId) {
         let Some(host) = self.hosts.get(&id) else { return };
         let ended = self.world.is_idle(process);

@@ -1,4 +1,4 @@
-//! A network that loses, delays, doubles and reorders frames.
+//! A simulated network that drops, delays, duplicates and reorders frames.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -16,10 +16,10 @@ use tokio_util::sync::CancellationToken;
 use super::fault::Outage;
 use super::story::{HostId, Recorder};
 
-/// One frame in a hundred arrives twice.
+/// The percentage of frames that are delivered twice.
 const DOUBLED_PERCENT: u64 = 1;
 
-/// The network between all machines. Clones are the same one.
+/// The simulated network between all machines. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct Network {
     inner: Arc<Mutex<Inner>>,
@@ -27,15 +27,15 @@ pub(super) struct Network {
 }
 
 struct Inner {
-    /// Who listens at an address: whoever came last.
+    /// The listeners at each address. The most recently added listener receives the frames.
     listening: BTreeMap<String, Vec<Listener>>,
-    /// Addresses of machines that are switched off: nobody refuses a frame there.
+    /// The addresses of machines that are switched off. A frame sent there is lost silently instead of being refused.
     dark: BTreeSet<String>,
-    /// Outages in force, by number.
+    /// The active network partitions, keyed by a unique number.
     outages: BTreeMap<u64, Outage>,
-    /// How long a frame takes at most.
+    /// The maximum one-way delay of a frame.
     way: Duration,
-    /// Frames that are lost, in percent.
+    /// The percentage of frames that are lost.
     lost_percent: u64,
 }
 
@@ -47,7 +47,7 @@ struct Listener {
     server: Arc<dyn Handler>,
 }
 
-/// One process's access to the network.
+/// One process's connection to the simulated network.
 pub(super) struct Plug {
     pub(super) socket: Socket,
     pub(super) host: HostId,
@@ -56,7 +56,8 @@ pub(super) struct Plug {
     pub(super) fingerprint: Fingerprint,
 }
 
-/// The network as its plugs see it. It is not kept by them: it keeps the servers that listen, and each of these its process's plug.
+/// A weak reference to the network, held by each `Plug`. A strong reference would form a cycle, because the network owns the
+/// listening servers and each server owns its `Plug`.
 pub(super) struct Socket {
     inner: Weak<Mutex<Inner>>,
     recorder: Recorder,
@@ -97,7 +98,7 @@ impl Network {
         (inner.way, inner.lost_percent) = (way, lost_percent);
     }
 
-    /// A process was killed: its kernel ends its connections, and refuses new ones.
+    /// Disconnects a killed process as its kernel would. Peers see their connections close, and new connections are refused.
     pub(super) fn unplug(&self, world: &World, process: ProcessId) {
         let gone = self.take_away(process);
         for gone in gone {
@@ -115,13 +116,13 @@ impl Network {
         }
     }
 
-    /// A machine was switched off: its process answers no more, and nobody says so.
+    /// Disconnects the process of a machine that lost power. Peers get neither responses nor errors from its address.
     pub(super) fn go_dark(&self, process: ProcessId, address: &str) {
         self.take_away(process);
         self.inner.lock().dark.insert(address.to_owned());
     }
 
-    /// A machine was switched on.
+    /// Marks the machine at `address` as switched on again.
     pub(super) fn light_up(&self, address: &str) {
         self.inner.lock().dark.remove(address);
     }
@@ -134,21 +135,22 @@ impl Network {
         gone
     }
 
-    /// Whether a frame that is on its way arrives.
+    /// Decides whether a frame in transit arrives, given the active partitions and the random loss rate.
     fn arrives(&self, world: &World, from: HostId, to: HostId) -> bool {
         let inner = self.inner.lock();
         let cut = inner.outages.values().any(|outage| outage.cuts(from, to));
         !cut && world.below(100) >= inner.lost_percent
     }
 
-    /// How long a frame is on its way: mostly short, now and then the whole span, so that later ones overtake it.
+    /// Returns a random delay for one frame. It is usually short but sometimes up to the maximum, so that later frames overtake
+    /// earlier frames.
     fn travel(&self, world: &World) -> Sleep {
         let way = u64::try_from(self.inner.lock().way.as_micros()).unwrap_or(u64::MAX);
         let span = if world.below(10) == 0 { way } else { way / 4 };
         world.sleep(Duration::from_micros(50 + world.below(span)))
     }
 
-    /// Carries one copy of a frame there, and the answer back; `None` if one of them gets lost.
+    /// Delivers one copy of a frame and returns the response. Returns `None` if the frame or the response is lost.
     async fn deliver(
         self,
         from: (HostId, Fingerprint),
@@ -178,7 +180,7 @@ impl Network {
     }
 }
 
-/// What a process answers to whoever has connected: as the real listener does.
+/// Dispatches a frame to the receiving process's handler by route, as the production listener does.
 async fn answer(server: Arc<dyn Handler>, sender: Fingerprint, (route, frame): (Route, Bytes)) -> Option<Bytes> {
     match route {
         Route::Admission => Some(server.testify(&sender)),
@@ -200,7 +202,7 @@ impl Wire for Plug {
             let listener = inner.listening.get(&outgoing.address).and_then(|held| held.last().cloned());
             (listener, inner.dark.contains(&outgoing.address))
         };
-        // A copy of the machine may answer in its place.
+        // A switched-off machine never responds, but a clone of it may be listening at the same address.
         if is_dark && listener.is_none() {
             return Box::pin(std::future::pending());
         }
@@ -218,7 +220,7 @@ impl Wire for Plug {
             let content = (outgoing.route, outgoing.frame.clone());
             let delivery = network.clone().deliver((self.host, self.fingerprint), listener.clone(), content);
             let answer = answer.take();
-            // In the network: a frame that has left does not die with its sender.
+            // Deliver the frame in a task outside the sender's process, so that it still arrives if the sender is killed.
             drop(world.spawn_in(ProcessId::default(), async move {
                 if let (Some(answered), Some(answer)) = (delivery.await, answer) {
                     drop(answer.send(answered));
@@ -228,7 +230,7 @@ impl Wire for Plug {
         Box::pin(async move {
             match answered.await {
                 Ok(answered) => answered,
-                // A lost frame is not heard of again.
+                // A lost frame produces no error, so the sender waits until its own timeout.
                 Err(_) => std::future::pending().await,
             }
         })

@@ -1,4 +1,4 @@
-//! What operators do: they change the members, and heal a replica that was refused.
+//! Simulates the operators, who change the membership and repair a replica that has halted or refuses to start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,33 +16,34 @@ use super::host::{Slotted, address, fingerprint};
 use super::network::world;
 use super::story::{Event, HostId, Recorder};
 
-/// Pause before an order is given again.
+/// The delay before an operator retries a membership request.
 const AGAIN: Duration = Duration::from_millis(150);
-/// How long a machine may be out before somebody looks after it.
+/// The time for which a replica may be halted or refuse to start before an operator repairs it.
 const PATIENCE: Duration = Duration::from_millis(600);
 
-/// A change of the members, from its first order to its last.
+/// A complete membership change, which an operator carries out as a series of requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// A new machine joins, and votes; it leaves again after so long.
+    /// A new replica joins, becomes a voter, and leaves again after this duration.
     Visit(Duration),
-    /// A new machine takes a replica's place.
+    /// A new replica replaces this replica.
     Replace(ReplicaId),
-    /// A voter becomes a learner, and votes again after so long.
+    /// This voter is demoted to learner and promoted again after this duration.
     Rest(ReplicaId, Duration),
 }
 
-/// Where operators find the processes. Clones are the same one.
+/// The operators' view of the cluster: the running processes, and the replicas that are being removed or repaired. Clones share
+/// the same state.
 #[derive(Clone, Default)]
 pub(super) struct Desk {
     running: Arc<Mutex<BTreeMap<HostId, (ProcessId, Slotted)>>>,
-    /// Replicas that are to leave, or have left.
+    /// The replicas that are being removed or have been removed.
     leaving: Arc<Mutex<BTreeSet<ReplicaId>>>,
-    /// Replicas whose store is lost for good, until they vote under another Raft id.
+    /// The replicas whose stores are permanently lost. Each stays in the set until it is a voter again under a new Raft id.
     lost: Arc<Mutex<BTreeSet<ReplicaId>>>,
 }
 
-/// An operator at work.
+/// A simulated operator, who sends membership requests to the replicas.
 #[derive(Clone)]
 struct Operator {
     desk: Desk,
@@ -58,7 +59,7 @@ impl Desk {
         self.running.lock().remove(&host);
     }
 
-    /// Any of the processes that have opened their log.
+    /// Returns a random process among the processes that have opened their signing log.
     fn any(&self, world: &World) -> Option<(ProcessId, SigningLog)> {
         let running: Vec<_> =
             self.running.lock().values().filter_map(|(process, log)| Some((*process, log.lock().clone()?))).collect();
@@ -68,7 +69,8 @@ impl Desk {
 }
 
 impl Operator {
-    /// Gives an order until it is carried out: whoever is asked may not know the leader, or die.
+    /// Retries a membership request on random replicas until it succeeds. The chosen replica may not know the leader, or may be
+    /// killed.
     async fn order(&self, order: MemberOrder) {
         if let Some(replica) = leaving(&order) {
             self.desk.leaving.lock().insert(replica);
@@ -161,8 +163,11 @@ impl Cluster {
         Operator { desk: self.desk.clone(), recorder: self.recorder.clone() }
     }
 
-    /// Looks after a machine. One that was admitted under a new Raft id starts anew; one whose store was refused loses it, and comes
-    /// back as a new member; and one that waits for such a one is told to go on without it.
+    /// Performs the operator actions that a machine currently needs.
+    ///
+    /// - A replica that was admitted under a new Raft id is restarted.
+    /// - A replica that has halted or refuses to start is wiped and rejoins as a new member.
+    /// - A replica whose roll call waits for a wiped replica is instructed to proceed without it.
     pub(super) fn look_after(&mut self, id: HostId) {
         let now = self.world.elapsed();
         let Some(host) = self.hosts.get_mut(&id).filter(|host| !host.is_copy()) else { return };
@@ -175,7 +180,7 @@ impl Cluster {
             }
             let lost = self.desk.lost.lock();
             for replica in log.view().waits_for.iter().filter(|replica| lost.contains(replica)) {
-                // It may have answered meanwhile.
+                // Ignore the error, because the missing replica may have responded in the meantime.
                 drop(log.proceed_without(*replica));
             }
         }

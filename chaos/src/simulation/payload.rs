@@ -1,4 +1,4 @@
-//! Payloads of one slot: valid to the guard, and different each time one is built.
+//! Builds dummy duty payloads for the simulation. The guard accepts them as valid, and each variant has a different signing root.
 
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Duty, DutyKind};
@@ -26,7 +26,7 @@ pub(crate) fn duty(kind: DutyKind, slot: Slot) -> Duty {
     Duty { attester: ATTESTER, slot, kind }
 }
 
-/// A payload for a duty; each `variant` has a root of its own.
+/// Builds a dummy payload for a duty of the given kind, or `None` for a vote. Each `variant` gives a different signing root.
 pub(crate) fn build(kind: DutyKind, slot: Slot, variant: u64) -> Option<DutyPayload> {
     let header = CheckpointHeader { slot, timestamp: slot.get(), ..CheckpointHeader::default() };
     let archive = Fr::from_u64(variant);

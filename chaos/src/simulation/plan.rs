@@ -1,4 +1,4 @@
-//! The faults of a run, drawn from its seed.
+//! Generates the fault schedule of a simulated run from its seed.
 
 use std::time::Duration;
 
@@ -13,34 +13,35 @@ use super::operator::Change;
 use super::story::HostId;
 use super::{CALM_AT_FIRST, HEALED_AT};
 
-/// Machines in a cluster.
+/// The number of machines that a simulated cluster starts with.
 const HOSTS: u64 = 3;
 
-/// Which faults may be drawn.
+/// The options that restrict which faults a generated plan may contain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Switches {
-    /// No disk is rolled back, copied or wiped.
+    /// True if no fault may roll back, copy or wipe a disk.
     pub honest_disks: bool,
 }
 
-/// What will happen, and when.
+/// The schedule of faults for one simulated run, with the run's machines and timing parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// The machines of the cluster.
     pub hosts: Vec<HostId>,
-    /// Faults, by time.
+    /// The faults with their start times, in chronological order.
     pub faults: Vec<(Duration, Fault)>,
-    /// How long a sync takes at most, in a healthy disk.
+    /// The maximum duration of a sync on a healthy disk.
     pub sync: Duration,
-    /// How long a frame takes at most, in calm weather.
+    /// The maximum one-way delay of a frame on a healthy network.
     pub way: Duration,
-    /// Heartbeats and elections.
+    /// The Raft heartbeat interval and election timeouts.
     pub timers: Timers,
-    /// As a multiple of those of one region.
+    /// The factor by which `timers` exceeds the timers of a single-region cluster.
     pub slowness: u32,
 }
 
-/// Whose disks may forget in a run. Most of what the oracles know holds while one of three does.
+/// The machines whose disks may lose durable data in a run. Most oracles apply in full only while at most one of the three disks
+/// has lost data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Dishonest {
     Nobody,
@@ -49,7 +50,7 @@ enum Dishonest {
 }
 
 impl Plan {
-    /// Draws a plan.
+    /// Generates a random plan from `seed`.
     pub fn draw(seed: u64, switches: Switches) -> Self {
         let random = StdRng::seed_from_u64(seed ^ 0x6f6c_6c69_6e00_0000);
         let mut draw = Draw { random, dishonest: Dishonest::Nobody };
@@ -70,8 +71,8 @@ impl Plan {
         let sync = draw.ms(1, 12);
         let way = draw.ms(1, 12);
         let mut timers = Timers::ONE_REGION;
-        // Slots are short here. As seen from them, longer timers are those of several regions.
-        // The shortest ones are the dearest: they make most of the frames.
+        // Simulated slots are short, so relative to a slot the longer timers resemble those of a multi-region cluster. The
+        // shortest timers are chosen least often, because they produce the most frames and so cost the most to simulate.
         let slowness = [1, 2, 2, 3, 3, 4, 4, 4][draw.random.random_range(0..8)];
         for timer in [&mut timers.heartbeat, &mut timers.election_timeout_min, &mut timers.election_timeout_max] {
             *timer *= slowness;
@@ -87,7 +88,7 @@ impl Plan {
 
 #[cfg(test)]
 impl Plan {
-    /// The same machines, quick ones, and nothing that happens to them.
+    /// Returns a plan with the same machines, but with fast disks, network and timers, and without faults.
     pub(crate) fn calm(self) -> Self {
         let (sync, way) = (Duration::from_millis(1), Duration::from_millis(1));
         Self { faults: Vec::new(), sync, way, timers: Timers::ONE_REGION, slowness: 1, ..self }
@@ -108,7 +109,8 @@ impl Draw {
         }
     }
 
-    /// One fault, and in some cases another one that makes it worse.
+    /// Adds one random fault to `faults`. A fault that loses disk data sometimes gets a second fault on another machine, which
+    /// makes recovery harder.
     fn fault(&mut self, at: Duration, faults: &mut Vec<(Duration, Fault)>) {
         let forgets = self.random.random_range(0..3) == 0;
         let host = match self.dishonest {
@@ -120,7 +122,7 @@ impl Draw {
             }
         };
         if self.random.random_range(0..3) == 0 {
-            // Another one is away meanwhile.
+            // Crash or isolate another machine shortly before this disk loses data.
             let other = self.other(host);
             let fault = if self.coin() { self.crash(other) } else { self.outage_of(Outage::Alone(other)) };
             faults.push((at.saturating_sub(self.ms(0, 300)), fault));
@@ -181,7 +183,8 @@ impl Draw {
             0 => (Trouble::Gone, 3000),
             1 => (Trouble::Lags(self.random.random_range(1..12)), 3000),
             2 => (Trouble::AllFinal, 3000),
-            // A lie that lasts is taken for a foreign spend: then the nonce is given up, rightly as far as anybody can see.
+            // Keep this fault short. If a nonce is reported as spent for long, the publisher reasonably concludes that someone
+            // else spent it and gives it up.
             _ => (Trouble::AllSpent, 2000),
         };
         Fault::L1 { host, trouble, down: self.ms(20, most_ms) }

@@ -1,4 +1,5 @@
-//! The publisher's loop of a process, around the real one's decisions: a claimed bundle goes to L1 by recorded attempts only.
+//! The simulated publisher task, which uses the production decision logic. It sends a claimed bundle to L1 only through recorded
+//! attempts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,35 +22,35 @@ use super::l1::{Head, PUBLISHER, transaction_hash};
 use super::network::world;
 use super::story::Event;
 
-/// Pause between looks.
+/// The interval between iterations of the publisher's loop.
 const TICK: Duration = Duration::from_millis(100);
-/// Every so many looks what was mined is followed, and lines are advanced.
+/// The number of loop iterations between calls to `settle`, which tracks mined attempts and advances the watermark.
 const LOOKS_PER_SETTLING: u64 = 5;
-/// How long a command may take before its outcome counts as unknown.
+/// The timeout of a log command, after which its outcome is unknown.
 const COMMAND: Duration = Duration::from_millis(400);
-/// L1 time without inclusion after which an attempt is bumped.
+/// The L1 time after which an attempt that has not been mined is replaced with higher fees.
 const STALL: Duration = Duration::from_millis(400);
-/// Attempts of one slot at one nonce.
+/// The maximum number of attempts for one slot at one nonce.
 const MAX_ATTEMPTS: usize = 4;
-/// Looks without a receipt of ours at a spent nonce before it counts as a foreign spend.
+/// The number of polls that may find none of our receipts for a spent nonce before it is recorded as spent by someone else.
 const FOREIGN_AFTER_LOOKS: u32 = 30;
 const MARKET: Market = Market { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
 
-/// What a process knows of its sendings. All of it can be made again from the log.
+/// The simulated publisher of one process. It keeps no state that a new leader could not rebuild from the log.
 pub(super) struct Publisher {
     site: Arc<Site>,
     log: SigningLog,
-    /// L1 time at which this process last sent an attempt, by nonce and number.
+    /// The L1 time at which this process last sent each attempt, keyed by nonce and attempt number.
     sent_at: BTreeMap<(u64, u32), u64>,
     unresolved: u32,
     looks: u64,
-    /// The slot up to which it last asked to drop payloads.
+    /// The slot up to which this process last had the log drop payloads.
     dropped: Option<Slot>,
-    /// The slot to which it last asked to raise the watermark.
+    /// The slot to which this process last had the log raise the watermark.
     raised: Option<Slot>,
 }
 
-/// Why a look came to nothing; the next one tries again.
+/// An error from one iteration of the publisher's loop. The next iteration retries.
 #[derive(Debug, thiserror::Error)]
 enum StepError {
     #[error(transparent)]
@@ -75,7 +76,7 @@ impl Publisher {
             if self.log.role().borrow().active_term().is_none() {
                 continue;
             }
-            // What comes to nothing is tried again at the next look.
+            // Errors are ignored, because the next iteration retries.
             drop(self.publish().await);
             self.looks += 1;
             if self.looks.is_multiple_of(LOOKS_PER_SETTLING) {
@@ -84,7 +85,7 @@ impl Publisher {
         }
     }
 
-    /// One look at the slot of the next L1 block.
+    /// Takes the next publishing action, if any, for the slot of the next L1 block.
     async fn publish(&mut self) -> Result<(), StepError> {
         let head = self.site.l1.head(self.site.host).ok_or(StepError::L1Gone)?;
         let now = self.site.clock.now(&world());
@@ -147,11 +148,11 @@ impl Publisher {
         Ok(self.log.record_attempt(request, deadline()).await?)
     }
 
-    /// The outlet: from here on L1 may see it, whenever and in whatever order.
+    /// Sends a recorded attempt to L1. It arrives after a random delay, so attempts may arrive in any order.
     fn send(&mut self, head: Head, grant: AttemptGrant) {
         let attempt = *grant.attempt();
         let world = world();
-        // A pause may lie between the record and this line: a transaction of a past slot is never started.
+        // The process may have been paused since the attempt was recorded. Never send a transaction for a slot that has ended.
         if timestamp(self.site.clock.now(&world)) >= schedule().slot_end(attempt.request.slot) {
             return;
         }
@@ -167,7 +168,7 @@ impl Publisher {
         }));
     }
 
-    /// L1 mines nothing behind a nonce that the log holds for spent and nobody has spent: it is opened again.
+    /// Reopens a nonce that the log treats as spent although L1 reports it as unspent. L1 would otherwise mine no later nonce.
     async fn close_gap(&self, state: &PublisherState, nonce: u64) -> Result<(), StepError> {
         let is_followed = state.mined.iter().any(|mined| mined.nonce == nonce);
         if !is_followed && self.site.l1.is_unspent_for_all(nonce) {
@@ -195,7 +196,8 @@ impl Publisher {
         Ok(())
     }
 
-    /// Follows what was mined until it is final, open nonces that no slot looks after, and lets go of final payloads.
+    /// Tracks mined attempts until they are final, and resolves open nonces that L1 has spent. Then drops the payloads of
+    /// finalized slots and raises the watermark.
     async fn settle(&mut self) -> Result<(), StepError> {
         let (l1, host) = (self.site.l1.clone(), self.site.host);
         let count = l1.count(host).ok_or(StepError::L1Gone)?;
@@ -214,7 +216,7 @@ impl Publisher {
             };
             self.log.record_outcome(outcome, deadline()).await?;
         }
-        // What an open or unsettled attempt carries is needed.
+        // Keep the payloads of attempts that are open or not yet final, because they may have to be sent again.
         let unsettled = state.mined.iter().flat_map(|mined| &mined.attempts);
         let needed = state.open.iter().chain(unsettled).map(|attempt| attempt.request.slot).min();
         let passed = slot_at(finalized.at).previous();

@@ -1,4 +1,4 @@
-//! What happened in a run: the evidence that the oracles judge.
+//! The event trace of a simulated run, which is the evidence for the oracles.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,136 +13,139 @@ use parking_lot::Mutex;
 
 use super::fault::Fault;
 
-/// A machine: a disk, a clock and a place in the network. A replica's process runs on it, or none.
+/// The identifier of a simulated machine. A machine has a disk, a clock and a network connection, and runs at most one replica
+/// process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostId(pub u64);
 
-/// One event and when it happened, counted from the beginning.
+/// An event in a simulated run, with its time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Told {
-    /// When.
+    /// The simulated time since the start of the run.
     pub at: Duration,
-    /// What.
+    /// The event that occurred.
     pub event: Event,
 }
 
-/// Something that happened.
+/// An event in a simulated run.
 #[derive(Clone, Debug, PartialEq)]
 #[allow(missing_docs, reason = "each variant says what its fields are")]
 pub enum Event {
     /// A process was started.
     Started { host: HostId, replica: ReplicaId },
-    /// A process has opened its store, under this Raft id; and what it thinks of its memory before it has asked anybody.
+    /// A process opened its store under `raft_id`. `memory` is its recovery status before any roll call.
     Opened { host: HostId, raft_id: u64, memory: Memory },
-    /// How far a process's memory can be relied on has changed.
+    /// A process's recovery status changed to `memory`.
     Memory { host: HostId, memory: Memory },
-    /// A machine's disk does not hold any more what it had made durable.
+    /// A fault made a machine's disk lose data that had been durable.
     Taken { host: HostId, replica: ReplicaId },
-    /// A copy of the machine has promised more than it holds, and is gone. Nothing on the machine tells of it.
+    /// A clone of this machine stopped after acknowledging votes or entries that the machine's own disk lacks. The machine cannot
+    /// detect that locally.
     Outlived { host: HostId, replica: ReplicaId },
-    /// It holds it again: what it was given back is what its last process had left; or it has caught up with its copy.
+    /// A machine's disk again holds all acknowledged data, because its contents were restored or it has caught up with its clone.
     GivenBack { host: HostId, replica: ReplicaId },
-    /// A process did not start, or gave up by itself.
+    /// A process failed to start or exited on its own.
     Stopped { host: HostId, reason: String },
-    /// A process died by a fault.
+    /// A fault killed a process, and `lost_batches` unsynced write batches were lost.
     Killed { host: HostId, lost_batches: usize },
     /// A task of a process panicked.
     Panicked { host: HostId, message: String },
-    /// A replica stopped granting for good.
+    /// A replica halted and will grant no more claims.
     Halted { host: HostId, reason: String },
-    /// A fault began.
+    /// A fault was injected.
     Struck(Fault),
-    /// Everything is whole again, for good.
+    /// All faults were repaired, and no more will be injected.
     Healed,
     /// A replica's role changed.
     Role { host: HostId, replica: ReplicaId, role: Role },
-    /// A signature left, so long after its claim was asked for.
+    /// A replica released a signature, `took` after it submitted the claim.
     Signed { host: HostId, replica: ReplicaId, duty: Duty, root: SigningRoot, took: Duration, evidence: Evidence },
-    /// How well a replica could lead, as it sees itself.
+    /// A replica's assessment of its own fitness to lead changed to `class`.
     Class { host: HostId, replica: ReplicaId, class: Class },
-    /// A leader hands over to a fitter replica.
+    /// A leader of fitness class `own` started a hand-over to replica `to`, whose class is `class`.
     HandsOver { host: HostId, own: Class, to: ReplicaId, class: Class },
-    /// Operators want a replica to leave.
+    /// An operator started to remove a replica from the cluster.
     Leaving { replica: ReplicaId },
-    /// An operator's order had an answer.
+    /// An operator's membership request succeeded or was refused.
     Ordered { order: MemberOrder, is_done: bool, answer: String },
-    /// A transaction left for L1.
+    /// A replica sent a transaction to L1.
     Sent { host: HostId, attempt: RecordedAttempt },
     /// L1 has included a transaction.
     Included { attempt: RecordedAttempt },
-    /// A claim had no grant.
+    /// A claim was refused or failed.
     NotGranted { host: HostId, duty: Duty, why: String },
-    /// The state of a replica.
+    /// A periodic sample of a replica's applied state was taken.
     Sampled { host: HostId, state: Sample },
-    /// The bindings of the leader's state at the end. Before its log is open it grants nothing.
+    /// The run ended with these duties bound in the leader's state. The leader grants no claims unless `phase` is open.
     Final { host: HostId, phase: Phase, bound: Vec<(Duty, SigningRoot)>, lines: Lines },
-    /// The slots whose checkpoint L1 holds at the end.
+    /// The run ended with the checkpoints of these slots on L1.
     Landed { slots: Vec<Slot> },
-    /// The run could not go on.
+    /// The simulation stopped early because of a livelock.
     Stuck { reason: String },
 }
 
-/// On how many disks a claim was durable when its signature left.
+/// The state of a claim at the moment when its signature was released, which is used to check invariant S2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Evidence {
-    /// Disks that held the root, also those that a fault has taken away since.
+    /// The number of disks that durably held the root, including disks that a fault had removed.
     pub durable: usize,
-    /// How many are a quorum.
+    /// The number of disks that form a quorum.
     pub quorum: usize,
-    /// The process's own state bound the root.
+    /// True if the signing process's own applied state bound the root.
     pub applied: bool,
 }
 
 /// A replica's state at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sample {
-    /// After which entry, and what it is.
+    /// The index of the last applied entry, with hashes of the log and of the state.
     pub digest: StateDigest,
-    /// Its lines.
+    /// The floor, watermark and closed slot of the state.
     pub lines: Lines,
 }
 
-/// The lines of a state: they only rise.
+/// The three slot limits of a replica's state: floor, watermark and closed slot. None of them may ever decrease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lines {
-    /// Nothing new is bound at or below it.
+    /// The slot at or below which no new duty is bound.
     pub floor: Option<Slot>,
-    /// Records at or below it are gone.
+    /// The slot at or below which all records have been deleted.
     pub watermark: Option<Slot>,
-    /// Nothing is granted at or below it.
+    /// The slot at or below which no claim is granted.
     pub closed: Option<Slot>,
 }
 
-/// Everything that happened, in order.
+/// The complete event trace of a simulated run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Story {
-    /// The events.
+    /// The events in chronological order.
     pub events: Vec<Told>,
-    /// A hash over every frame that was delivered, and when.
+    /// A hash of every delivered frame and its delivery time.
     pub frames: u64,
-    /// How many frames.
+    /// The number of frames delivered.
     pub frame_count: u64,
-    /// The timers, as a multiple of those of one region; 0 counts as 1.
+    /// The factor by which the run's Raft timers exceed those of a single-region cluster. A value of 0 counts as 1.
     pub slowness: u32,
-    /// How long all machines have stood still, before the end of the faults. No event's time counts it.
+    /// The total time for which all machines were suspended during the faults. Event times do not include it.
     pub slept: Duration,
 }
 
 impl Story {
-    /// When the second replica's disk was taken away: from then on the cluster may have forgotten what a quorum had promised.
+    /// Returns the time at which a second replica lost acknowledged data, if that happened. From then on, the cluster may have
+    /// lost entries or votes that a quorum had acknowledged.
     pub fn quorum_taken_at(&self) -> Option<Duration> {
         let mut first = None;
         let taken = |told: &&Told| matches!(&told.event, Event::Taken { replica, .. } | Event::Outlived { replica, .. } if *first.get_or_insert(*replica) != *replica);
         self.events.iter().find(taken).map(|told| told.at)
     }
 
-    /// How many signatures left.
+    /// Returns the number of signatures released during the run.
     pub fn signatures(&self) -> usize {
         self.events.iter().filter(|told| matches!(told.event, Event::Signed { .. })).count()
     }
 }
 
-/// Where tasks write what happens.
+/// A shared handle through which simulated tasks append events to the trace.
 #[derive(Clone, Default)]
 pub(super) struct Recorder {
     story: Arc<Mutex<Story>>,
@@ -167,7 +170,8 @@ impl Recorder {
             head.into_iter().chain(words).fold(story.frames, |hash, word| (hash ^ word).wrapping_mul(PRIME).rotate_left(29));
     }
 
-    /// How many there are of it: every part of a run holds one.
+    /// Returns the number of live clones of this recorder. Every component of a run holds a clone, so tests use the count to
+    /// detect leaks.
     #[cfg(test)]
     pub(super) fn count(&self) -> usize {
         Arc::strong_count(&self.story)
@@ -246,7 +250,7 @@ impl fmt::Display for Lines {
     }
 }
 
-/// An attempt in few words.
+/// A wrapper that displays an attempt in short form.
 struct Spelt<'a>(&'a RecordedAttempt);
 
 impl fmt::Display for Spelt<'_> {

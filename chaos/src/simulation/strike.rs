@@ -1,4 +1,4 @@
-//! What each fault does.
+//! Applies each kind of fault to the simulated cluster.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use super::fault::{Fault, Power};
 use super::host::{Given, Host};
 use super::story::{Event, HostId};
 
-/// Which contents a machine comes back with.
+/// The disk contents with which a machine restarts after a fault.
 enum Contents {
-    /// Those of so long ago.
+    /// The disk is restored to its contents of this long ago.
     Backup(Duration),
     Nothing,
 }
@@ -74,7 +74,7 @@ impl Cluster {
         }
     }
 
-    /// Ends a host's process, and puts a disk with other contents in the place of its own.
+    /// Kills a host's process, replaces its disk with `contents`, and schedules a restart after `down`.
     fn come_back(&mut self, id: HostId, contents: &Contents, down: Duration, power: Power) {
         let now = self.world.elapsed();
         match power {
@@ -90,7 +90,7 @@ impl Cluster {
         self.after(down, Step::Start(id));
     }
 
-    /// Puts other contents in the place of those that a machine's disk holds durably.
+    /// Replaces the contents of a machine's disk with `image`, and records an event if that loses or restores acknowledged data.
     pub(super) fn swap_disk(&mut self, id: HostId, image: Image) {
         let Some(host) = self.hosts.get_mut(&id) else { return };
         let (replica, given) = (host.replica, host.give(image));
@@ -131,7 +131,8 @@ impl Cluster {
         self.after(lives, Step::Vanish(copy));
     }
 
-    /// A copy ends. What it has promised meanwhile, the machine that it was copied from does not hold.
+    /// Stops and removes a cloned machine. If the clone acknowledged new votes or entries, records that the original machine
+    /// lacks them.
     pub(super) fn vanish(&mut self, copy: HostId) {
         self.kill(copy);
         let Some(gone) = self.hosts.remove(&copy) else { return };
@@ -143,7 +144,7 @@ impl Cluster {
         }
     }
 
-    /// Whoever leads is asked to hand over.
+    /// Requests a hand-over to the replica on host `to` from every replica that is an active leader.
     fn transfer(&mut self, to: HostId) {
         let Some(to) = self.hosts.get(&to).map(|host| host.replica) else { return };
         for host in self.hosts.values() {

@@ -1,4 +1,5 @@
-//! All oracles over one story. Each invariant is a small pure file of its own, fed with bad stories in its tests.
+//! The oracles that check the event trace of a simulated run. Each invariant has a pure function in its own file, tested with
+//! traces that violate it.
 
 #![allow(clippy::wildcard_enum_match_arm, reason = "an oracle looks for its own events among many")]
 
@@ -31,226 +32,82 @@ pub use one_live_attempt::one_live_attempt;
 pub use one_root::one_root;
 pub use resume::resume;
 
-/// A broken invariant, and what shows it.
+/// A violation that an oracle found in a simulated run, with the evidence for it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Finding {
-    /// S1.
+    /// Two different roots were signed for one duty, which violates S1.
     #[error("S1: {duty} left as {first} from {first_host} at {first_at:?} and as {second} from {second_host} at {second_at:?}")]
     TwoRoots {
-        /// The duty.
         duty: Duty,
-        /// The root that left first.
         first: SigningRoot,
-        /// From where.
         first_host: HostId,
-        /// When.
         first_at: Duration,
-        /// Another root.
         second: SigningRoot,
-        /// From where.
         second_host: HostId,
-        /// When.
         second_at: Duration,
     },
-    /// S2.
+    /// A signature was released before its claim was durable on a quorum and applied by the signing process, which violates S2.
     #[error("S2: {duty} left {host} at {at:?}, durable on {durable} disks of a quorum of {quorum}, applied: {applied}")]
-    NotCommitted {
-        /// The duty.
-        duty: Duty,
-        /// From where.
-        host: HostId,
-        /// When.
-        at: Duration,
-        /// Disks with the claim.
-        durable: usize,
-        /// Disks needed.
-        quorum: usize,
-        /// The process had applied it.
-        applied: bool,
-    },
-    /// S3.
+    NotCommitted { duty: Duty, host: HostId, at: Duration, durable: usize, quorum: usize, applied: bool },
+    /// A signed duty is not bound to the signed root at the end of the run, which violates S3.
     #[error("S3: {duty} left as {root} and is bound to {bound:?} at the end")]
-    Forgotten {
-        /// The duty.
-        duty: Duty,
-        /// The root that left.
-        root: SigningRoot,
-        /// What is bound.
-        bound: Option<SigningRoot>,
-    },
-    /// S3.
+    Forgotten { duty: Duty, root: SigningRoot, bound: Option<SigningRoot> },
+    /// The floor, watermark or closed slot decreased, which violates S3.
     #[error("S3: the {line} falls from {before:?} at entry {earlier} to {after:?} at entry {later}")]
-    LineFell {
-        /// Floor or watermark.
-        line: &'static str,
-        /// An entry.
-        earlier: u64,
-        /// The line there.
-        before: Option<Slot>,
-        /// A later entry.
-        later: u64,
-        /// The line there.
-        after: Option<Slot>,
-    },
-    /// S4.
+    LineFell { line: &'static str, earlier: u64, before: Option<Slot>, later: u64, after: Option<Slot> },
+    /// One attempt was sent as two different transactions, which violates S4.
     #[error("S4: attempt {number} at nonce {nonce} left {first} as one transaction and {second} as another one")]
-    TwoTransactions {
-        /// The nonce.
-        nonce: u64,
-        /// The attempt.
-        number: u32,
-        /// One machine.
-        first: HostId,
-        /// The other.
-        second: HostId,
-    },
-    /// S4.
+    TwoTransactions { nonce: u64, number: u32, first: HostId, second: HostId },
+    /// A later attempt at a nonce would not replace an earlier attempt in L1's pool, which violates S4.
     #[error("S4: at nonce {nonce} attempt {later} does not win against attempt {earlier}, whichever a pool sees first")]
-    NotOutbid {
-        /// The nonce.
-        nonce: u64,
-        /// An attempt.
-        earlier: u32,
-        /// A later one.
-        later: u32,
-    },
-    /// S4.
+    NotOutbid { nonce: u64, earlier: u32, later: u32 },
+    /// A transaction was sent before L1 had mined the preceding nonce, which violates S4.
     #[error("S4: {host} sends at nonce {nonce} at {at:?}, while L1 has never spent the nonce before it")]
-    NonceSkipped {
-        /// The nonce.
-        nonce: u64,
-        /// From where.
-        host: HostId,
-        /// When.
-        at: Duration,
-    },
-    /// S4.
+    NonceSkipped { nonce: u64, host: HostId, at: Duration },
+    /// The bundle sent to L1 differs from the bundle that was signed, which violates S4.
     #[error("S4: the bundle that {host} sends at {at:?} for {duty} is not the one that was signed")]
-    OtherBundle {
-        /// Its duty.
-        duty: Duty,
-        /// From where.
-        host: HostId,
-        /// When.
-        at: Duration,
-    },
-    /// V2.
+    OtherBundle { duty: Duty, host: HostId, at: Duration },
+    /// A slot's checkpoint did not reach L1 although all faults had been repaired, which violates the liveness property V2.
     #[error("V2: everything is whole, and L1 holds no checkpoint of slot {slot}")]
-    NotLanded {
-        /// The slot.
-        slot: Slot,
-    },
-    /// S5.
+    NotLanded { slot: Slot },
+    /// Two replicas applied the same log entries but have different states, which violates S5.
     #[error("S5: {first} and {second} hold different states at entry {index}")]
-    StatesDiffer {
-        /// The entry.
-        index: u64,
-        /// One machine.
-        first: HostId,
-        /// The other.
-        second: HostId,
-    },
-    /// S5.
+    StatesDiffer { index: u64, first: HostId, second: HostId },
+    /// Two replicas applied different log entries up to the same index, which violates S5.
     #[error("S5: {first} and {second} hold different histories at entry {index}")]
-    HistoriesDiffer {
-        /// The entry.
-        index: u64,
-        /// One machine.
-        first: HostId,
-        /// The other.
-        second: HostId,
-    },
-    /// S6.
+    HistoriesDiffer { index: u64, first: HostId, second: HostId },
+    /// Two machines acted as leader in the same term, so some replica voted twice, which violates S6.
     #[error("S6: {first} and {second}, at {at:?}, act in the same term {term}: somebody has voted twice")]
-    TwoLeaders {
-        /// The term.
-        term: Term,
-        /// Who acted first.
-        first: HostId,
-        /// Who acted too.
-        second: HostId,
-        /// When.
-        at: Duration,
-    },
-    /// S6.
+    TwoLeaders { term: Term, first: HostId, second: HostId, at: Duration },
+    /// A replica whose disk had lost data acted before completing a roll call, which violates S6.
     #[error("S6: {host}, whose disk was taken away at {struck_at:?}, has not heard all others when, at {at:?}, {what}")]
-    Amnesia {
-        /// The machine.
-        host: HostId,
-        /// When its disk was changed.
-        struck_at: Duration,
-        /// When it acted.
-        at: Duration,
-        /// How.
-        what: &'static str,
-    },
-    /// V1.
+    Amnesia { host: HostId, struck_at: Duration, at: Duration, what: &'static str },
+    /// No new leader became active in time after the leader died, although no other fault was active. This violates the liveness
+    /// property V1.
     #[error("V1: after the death of the leader on {host} at {at:?} nobody acted within {limit:?}, and nothing else was wrong")]
-    NoSuccessor {
-        /// The leader's machine.
-        host: HostId,
-        /// When it died.
-        at: Duration,
-        /// How long a successor may take.
-        limit: Duration,
-    },
-    /// V2.
+    NoSuccessor { host: HostId, at: Duration, limit: Duration },
+    /// No bundle was signed for a slot although all faults had been repaired, which violates the liveness property V2.
     #[error("V2: everything is whole, and slot {slot} has no signed bundle")]
-    StuckSlot {
-        /// The slot.
-        slot: Slot,
-    },
-    /// V2.
+    StuckSlot { slot: Slot },
+    /// A replica halted or panicked although its disk had lost no data, which violates the liveness property V2.
     #[error("V2: {host} stopped for good at {at:?} although no disk had lied: {reason}")]
-    StoppedForGood {
-        /// The machine.
-        host: HostId,
-        /// When.
-        at: Duration,
-        /// Why.
-        reason: String,
-    },
-    /// V3.
+    StoppedForGood { host: HostId, at: Duration, reason: String },
+    /// A leader that was unable to work kept leading for too long while a fit replica was available, which violates the liveness
+    /// property V3.
     #[error("V3: {host} leads and cannot work a slot since {since:?}, another one could, and nothing moved within {limit:?}")]
-    UnfitLeader {
-        /// The leader's machine.
-        host: HostId,
-        /// Since when it knew.
-        since: Duration,
-        /// How long it may go on.
-        limit: Duration,
-    },
-    /// V3.
+    UnfitLeader { host: HostId, since: Duration, limit: Duration },
+    /// A leader handed over to a replica whose fitness class was no better than its own, which violates the liveness property V3.
     #[error("V3: {host}, which is {own}, hands over at {at:?} to replica {to}, which is {class}")]
-    HandedDown {
-        /// From where.
-        host: HostId,
-        /// When.
-        at: Duration,
-        /// How well it could lead itself.
-        own: Class,
-        /// To whom.
-        to: ReplicaId,
-        /// How well that one could lead.
-        class: Class,
-    },
-    /// V3.
+    HandedDown { host: HostId, at: Duration, own: Class, to: ReplicaId, class: Class },
+    /// There were more fitness-based hand-overs than the leader policy allows, which violates the liveness property V3.
     #[error("V3: leadership went to and fro: {count} hand-overs by fitness")]
-    ToAndFro {
-        /// How many.
-        count: usize,
-    },
-    /// The run itself failed.
+    ToAndFro { count: usize },
+    /// The simulation itself stopped making progress.
     #[error("the run is stuck at {at:?}: {reason}")]
-    Livelock {
-        /// When.
-        at: Duration,
-        /// Why.
-        reason: String,
-    },
+    Livelock { at: Duration, reason: String },
 }
 
-/// Runs every oracle.
+/// Runs every oracle on the event trace of a simulated run and returns all violations.
 pub fn judge_story(story: &Story) -> Vec<Finding> {
     let oracles =
         [one_root, committed_before, no_forgetting, one_live_attempt, determinism, no_amnesia, resume, no_stuck_duty, fit_leader];

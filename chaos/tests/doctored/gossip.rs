@@ -1,4 +1,4 @@
-//! The oracles on `gossip` lines. Replica 3 is a follower that has no keystore line of its own.
+//! Tests the oracles on `gossip` lines. Replica 3 is a follower that has no keystore line of its own.
 
 use alloy_primitives::B256;
 use ollin_chaos::invariant::{gossip_in_window, one_root};
@@ -17,7 +17,8 @@ fn gossip(replica: u64, time_ms: u64, root: B256) -> Value {
     line
 }
 
-/// Returns the clean run, in which the follower has gossiped an attestation. The leader's keystore released one at 120 ms.
+/// Returns the valid baseline run with one more line, in which the follower gossips an attestation of `root` at `time_ms`. The
+/// leader's keystore released its attestation at 120 ms.
 fn with_follower(time_ms: u64, root: B256) -> Run {
     let mut run = Run::clean();
     run.files.insert(0, ("follower.jsonl", vec![gossip(3, time_ms, root)]));

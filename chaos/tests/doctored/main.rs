@@ -1,4 +1,5 @@
-//! The oracles on records that were tampered with: each fault must be caught, and the clean run must pass.
+//! Tests the oracles on outlet records that were deliberately altered. Each alteration must be caught, and the unaltered run must
+//! pass.
 
 mod binary;
 mod chain;

@@ -1,7 +1,7 @@
-//! One clean slot of two replicas, line by line, and how to doctor it.
+//! A valid baseline run of one slot on two replicas, with helpers that alter its outlet records.
 //!
-//! Replica 1 signs block, checkpoint, attestation and bundle of slot 7, sends the bundle and dies. Replica 2 repeats the last two
-//! signatures, sends the same transaction again and then a bump. The bump lands.
+//! Replica 1 signs the block, checkpoint, attestation and bundle of slot 7, sends the bundle, and dies. Replica 2 repeats the
+//! last two signatures, resends the same transaction, and then sends a replacement with higher fees. The replacement is mined.
 
 use alloy_primitives::{Address, B256, eip191_hash_message};
 use ollin_chaos::{ChainFact, History, Judgement, ReadError, SignerKind, Wake, judge};
@@ -17,7 +17,7 @@ pub(crate) const BUNDLE_DIGEST: B256 = B256::repeat_byte(0xd2);
 pub(crate) const FIRST_TRANSACTION: B256 = B256::repeat_byte(0xe0);
 pub(crate) const BUMP: B256 = B256::repeat_byte(0xe1);
 
-/// The files of a run, the chain's facts, and what is known of the signer and of pauses.
+/// The evidence of a test run: its outlet records, its checkpoints on L1, its pauses and the kind of signer.
 #[derive(Clone)]
 pub(crate) struct Run {
     pub(crate) files: Vec<(&'static str, Vec<Value>)>,
@@ -57,7 +57,7 @@ impl Run {
         self
     }
 
-    /// Takes away every line that `gone` picks.
+    /// Removes every line for which `gone` returns true.
     pub(crate) fn without(mut self, gone: impl Fn(&Value) -> bool) -> Self {
         self.files.iter_mut().for_each(|(_, lines)| lines.retain(|line| !gone(line)));
         self
@@ -93,7 +93,7 @@ pub(crate) fn bundle_root() -> B256 {
     eip191_hash_message(BUNDLE_DIGEST)
 }
 
-/// A signature that depends on the root alone, as that of a deterministic signer does.
+/// Returns a `keystore` line whose signature depends only on `root`, as with a deterministic signer.
 pub(crate) fn signature(replica: u64, time_ms: u64, kind: &str, root: B256) -> Value {
     let bytes = format!("{root}{}1b", &root.to_string()[2..]);
     let index = (kind == "block_proposal").then_some(0);

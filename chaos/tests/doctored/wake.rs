@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::run::*;
 
-/// Replica 1 is stopped after its last line and goes on at 300 ms.
+/// Returns the violations of a run in which replica 1 is paused after its last line, resumes at 300 ms, and writes `line`.
 fn woken(line: Value) -> Vec<Violation> {
     woken_until(line, None)
 }

@@ -1,4 +1,5 @@
-//! The kept histories: each violates its property without the rule, and is not possible with it.
+//! Tests the counterexamples in `chaos/histories`. Each must violate its property when its rule is dropped, and be impossible
+//! when the rule is enforced.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,7 +8,7 @@ use std::str::FromStr;
 
 use ollin_chaos::model::{Script, ScriptError, Switch};
 
-/// The files of `chaos/histories`, or of a directory in it, by name.
+/// Returns the contents of the files in the subdirectory `place` of `chaos/histories`, keyed by file name without extension.
 pub(crate) fn files(place: &str) -> BTreeMap<String, String> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories").join(place);
     let entries = fs::read_dir(&directory).unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
@@ -16,7 +17,7 @@ pub(crate) fn files(place: &str) -> BTreeMap<String, String> {
     paths.map(read).collect()
 }
 
-/// The same as what they hold.
+/// Parses the counterexample files in the subdirectory `place` of `chaos/histories`, keyed by file name without extension.
 pub(crate) fn kept<T: FromStr<Err = ScriptError>>(place: &str) -> BTreeMap<String, T> {
     let parse = |(name, text): (String, String)| {
         let script = text.parse().unwrap_or_else(|error| panic!("{name}: {error}"));

@@ -1,4 +1,4 @@
-//! The model of what leaves for L1: every state of its short world, and its kept histories.
+//! Tests the L1 publishing model by visiting every state of its quick configurations and replaying its saved counterexamples.
 
 use ollin_chaos::model::ledger::{LedgerScript, Rule, SWITCHES, World, exhaust};
 

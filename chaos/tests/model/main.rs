@@ -1,4 +1,4 @@
-//! The model of the signing log: every state of the short worlds, and the kept histories.
+//! Tests the signing log model by visiting every state of its quick configurations and replaying its saved counterexamples.
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 

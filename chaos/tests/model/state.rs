@@ -1,4 +1,4 @@
-//! Histories that are written by hand: commands to the real state machine, and what it must answer.
+//! Runs hand-written scripts against the production state machine. Each script line gives a command and the expected response.
 
 use alloy_primitives::{Address, B256};
 use ollin_consensus::command::{Command, Envelope, Origin, Reply};
@@ -13,7 +13,7 @@ use crate::history::files;
 const ATTESTERS: [(&str, Address); 2] = [("A", Address::repeat_byte(0xaa)), ("B", Address::repeat_byte(0xbb))];
 const ROOTS: [(&str, SigningRoot); 2] =
     [("X", SigningRoot::new(B256::repeat_byte(0x11))), ("Y", SigningRoot::new(B256::repeat_byte(0x22)))];
-/// By their r.
+/// The signatures that the scripts refer to by name, each identified by its `r` value.
 const SIGNATURES: [(&str, B256); 2] = [("S1", B256::repeat_byte(0x31)), ("S2", B256::repeat_byte(0x32))];
 
 #[test]
@@ -52,13 +52,13 @@ fn attestation(attester: &str, number: &str) -> Option<Duty> {
     Some(Duty { slot: slot(number)?, kind: DutyKind::Attestation, attester: named(&ATTESTERS, attester)? })
 }
 
-/// Whose recorded signature is asked for.
+/// Parses a `signature of ATTESTER SLOT` line into the duty whose recorded signature it queries.
 fn question(text: &str) -> Option<Duty> {
     let (attester, number) = text.strip_prefix("signature of ")?.split_once(' ')?;
     attestation(attester, number)
 }
 
-/// The bytes of a command. A payload is the name of its root, if no other one is named.
+/// Parses a script command and returns its encoded bytes. A claim's payload defaults to the name of its root.
 fn command(text: &str) -> Option<Vec<u8>> {
     let words: Vec<&str> = text.split(' ').collect();
     let command = match words.as_slice() {
@@ -121,7 +121,7 @@ fn verdict(verdict: &Verdict) -> String {
     }
 }
 
-/// An answer with the names of the history.
+/// Replaces the addresses, roots and signatures in a response with the names that the scripts use.
 fn told(answer: String) -> String {
     let attesters = ATTESTERS.iter().map(|(name, address)| (name, address.to_string()));
     let signatures = SIGNATURES.iter().map(|(name, r)| (name, r.to_string()));

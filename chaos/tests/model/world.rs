@@ -1,10 +1,11 @@
-//! Every state of every short world.
+//! Model-checks every state of each quick configuration of the signing log model.
 
 use std::time::Duration;
 
 use ollin_chaos::model::{Rule, Switch, World, exhaust};
 
-/// Twenty times what an idle machine needs: the states are counted, not the seconds, but a test ends.
+/// The time limit for checking one configuration, about twenty times what an idle machine needs. It is generous because the test
+/// checks states, not speed.
 pub(crate) const LIMIT: Duration = Duration::from_secs(120);
 
 #[test]

@@ -1,57 +1,57 @@
-//! What can happen on the way to L1, and how a history writes it.
+//! The steps of the L1 publishing model, and their text form in counterexample files.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::model::action::UnknownStep;
 
-/// One of the replicas that send.
+/// A replica in the L1 publishing model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Replica {
-    /// It leads first.
+    /// The replica that leads initially.
     A,
-    /// Another one.
+    /// The second replica.
     B,
-    /// The third one, where there are three.
+    /// The third replica, used only in configurations with three replicas.
     C,
 }
 
-/// One step.
+/// One step of the L1 publishing model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// The replica is elected. The others are not told, and may go on with what they hold.
+    /// The replica becomes leader. The other replicas are not notified and may still send the attempts that they hold.
     Lead(Replica),
-    /// The leader takes the next attempt in hand: one that it records now, or the newest recorded one.
+    /// The leader prepares an attempt for sending. It either records a new attempt or reuses the newest recorded attempt.
     Publish(Replica),
-    /// A replica takes an attempt in hand that it has not recorded.
+    /// A replica prepares an attempt for sending without recording it in the log.
     Hurry(Replica),
-    /// What a replica has in hand reaches the pool, however long ago it was taken.
+    /// The attempt that a replica has prepared reaches L1's transaction pool, after an arbitrary delay.
     Send(Replica),
-    /// A replica ends, and with it what it had in hand.
+    /// A replica crashes and loses the attempt that it had prepared.
     Crash(Replica),
-    /// The leader records what L1 shows of a nonce.
+    /// The leader records in the log that a nonce was mined, reorged or finalized on L1.
     Learn,
-    /// One endpoint says that somebody else has spent the open nonce, and the leader records that.
+    /// A single L1 endpoint reports that someone else has spent the open nonce, and the leader records that without confirmation.
     Believe,
-    /// The next block takes the transaction at the next nonce.
+    /// L1 mines a block with the pooled transaction at the publisher's next nonce.
     Mine,
-    /// The pool forgets what it holds.
+    /// L1's transaction pool drops all its transactions.
     Drop,
-    /// The last block never was.
+    /// A reorg removes the last L1 block.
     Reorg,
-    /// The next block becomes final.
+    /// The oldest L1 block that is not yet final becomes final.
     Finalize,
     /// The next slot begins.
     Tick,
 }
 
 impl Replica {
-    /// All of them.
+    /// All three replicas.
     pub const ALL: [Self; 3] = [Self::A, Self::B, Self::C];
 }
 
 impl Action {
-    /// Who does it, if it is a replica's own.
+    /// Returns the replica named in this step, or `None` if the step names no replica.
     pub(super) fn replica(self) -> Option<Replica> {
         match self {
             Self::Lead(replica) | Self::Publish(replica) | Self::Hurry(replica) | Self::Send(replica) | Self::Crash(replica) => {
@@ -61,7 +61,7 @@ impl Action {
         }
     }
 
-    /// All of them, in whatever state.
+    /// Returns every step of the model, whether or not it is possible in a given state.
     pub fn all() -> impl Iterator<Item = Self> {
         let of_one = [Self::Lead, Self::Publish, Self::Hurry, Self::Send, Self::Crash];
         let others = [Self::Learn, Self::Believe, Self::Mine, Self::Drop, Self::Reorg, Self::Finalize, Self::Tick];

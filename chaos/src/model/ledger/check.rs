@@ -1,4 +1,4 @@
-//! Runs the checker over all states of a world.
+//! Runs the model checker over all states of the L1 publishing model.
 
 use std::time::Instant;
 
@@ -40,7 +40,7 @@ impl Model for Protocol {
     }
 }
 
-/// Visits every state of a world, breadth first, until S4 is violated.
+/// Visits every state of the configuration `world` breadth first, and stops at the first violation of S4.
 pub fn exhaust(world: World, without: &[Rule]) -> Outcome<Action> {
     let started = Instant::now();
     let protocol = Protocol::new(world, without);
@@ -61,7 +61,7 @@ pub fn exhaust(world: World, without: &[Rule]) -> Outcome<Action> {
 }
 
 impl Switch<World, Rule> {
-    /// Searches its world.
+    /// Model-checks this experiment's configuration with its rules dropped.
     pub fn search(&self) -> Outcome<Action> {
         exhaust(self.world, self.rules)
     }

@@ -1,4 +1,4 @@
-//! L1 as far as one publisher sees it: a pool, a chain of its nonces, and how much of that is final.
+//! A minimal model of L1 for one publisher: a transaction pool, the nonces that were mined, and how many of them are final.
 
 use std::collections::BTreeMap;
 
@@ -10,28 +10,29 @@ use crate::simulation::pays_twice;
 /// The publisher's transactions on L1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct L1 {
-    /// At most one transaction for a nonce.
+    /// The pending transactions by nonce. The pool keeps at most one transaction per nonce.
     pub pool: BTreeMap<u64, RecordedAttempt>,
-    /// The spent nonces from 0: the slot whose checkpoint the rollup took then, if it took one.
+    /// One entry per mined nonce, starting at nonce 0. It holds the slot of the checkpoint if the rollup accepted it, and `None`
+    /// otherwise.
     pub spent: Vec<Option<Slot>>,
-    /// So many of them are final.
+    /// The number of mined nonces that are final.
     pub finalized: u64,
-    /// Blocks taken back so far.
+    /// The number of blocks removed by reorgs so far.
     pub reorgs: u8,
 }
 
 impl L1 {
-    /// The first nonce that is not spent.
+    /// Returns the publisher's transaction count, which is its first unspent nonce.
     pub fn count(&self) -> u64 {
         self.spent.len() as u64
     }
 
-    /// Whether the rollup has the slot's checkpoint.
+    /// Checks whether the rollup has accepted the checkpoint of `slot`.
     pub fn has_landed(&self, slot: Slot) -> bool {
         self.spent.contains(&Some(slot))
     }
 
-    /// A transaction arrives at the pool.
+    /// Adds a transaction to the pool. It replaces a transaction with the same nonce only if it pays at least twice the fees.
     pub(super) fn arrive(&mut self, attempt: RecordedAttempt) {
         let nonce = attempt.request.nonce;
         if self.pool.get(&nonce).is_none_or(|held| pays_twice(&attempt, held)) {
@@ -39,7 +40,8 @@ impl L1 {
         }
     }
 
-    /// The next block, in a slot. The rollup takes a checkpoint in its own slot, and once.
+    /// Mines the pooled transaction at the next nonce, during slot `now`. The rollup accepts a checkpoint only in its own slot,
+    /// and only once.
     pub(super) fn mine(&mut self, now: Slot) -> Option<()> {
         let slot = self.pool.remove(&self.count())?.request.slot;
         let taken = slot == now && !self.has_landed(slot);

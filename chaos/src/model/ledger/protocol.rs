@@ -1,4 +1,5 @@
-//! The steps: what the real publisher does, with one rule or another dropped, and what L1 does to it.
+//! The transitions of the L1 publishing model. They run the production publisher's logic, optionally with rules dropped, against
+//! the modelled L1.
 
 use std::mem::take;
 
@@ -18,10 +19,10 @@ use crate::model::log::Payload;
 use crate::model::script::{Impossible, replay};
 
 const MARKET: Market = Market { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
-/// Seconds of a slot: its L1 block is one second after its start.
+/// The length of a slot, in seconds. The slot's L1 block comes one second after its start.
 const SLOT_SECONDS: u64 = 2;
 
-/// The way to L1 in one world, with some rules dropped.
+/// The transition function of the L1 publishing model, for one configuration and one set of dropped rules.
 #[derive(Clone, Debug)]
 pub struct Protocol {
     world: World,
@@ -29,7 +30,7 @@ pub struct Protocol {
 }
 
 impl Protocol {
-    /// The way to L1 without some rules.
+    /// Creates the model for the configuration `world`, with the rules in `without` dropped.
     pub fn new(world: World, without: &[Rule]) -> Self {
         Self { world, without: without.to_vec() }
     }
@@ -38,7 +39,7 @@ impl Protocol {
         !self.without.contains(&rule)
     }
 
-    /// What a step leads to; `None` if it is not possible.
+    /// Returns the state after `action`, or `None` if the action is not possible in `state`.
     pub fn step(&self, state: &State, action: Action) -> Option<State> {
         if action.replica().is_some_and(|replica| replica as usize >= self.world.replicas) {
             return None;
@@ -62,13 +63,13 @@ impl Protocol {
         }
     }
 
-    /// Whether these steps lead to where S4 does not hold.
+    /// Replays `steps` and checks whether the final state violates S4.
     pub(super) fn breaks(&self, steps: &[Action]) -> Result<bool, Impossible<Action>> {
         let end = replay(State::started(), steps, |state, action| self.step(state, action))?;
         Ok(!end.has_one_live_attempt())
     }
 
-    /// One look of the leader's publisher at the present slot.
+    /// Runs one iteration of the leader's publisher for the current slot. Returns `None` if it prepares no attempt.
     fn publish(&self, state: &State, replica: Replica) -> Option<State> {
         if state.leader != replica || state.l1.has_landed(state.now) {
             return None;
@@ -83,14 +84,17 @@ impl Protocol {
                 Some(holding(next, replica, Some(attempt)))
             }
             (decide::Action::Send, Some(_)) if !is_sent => Some(holding(state.clone(), replica, newest)),
-            // That the log is behind L1 is learnt in a step of its own.
+            // The separate `Learn` step models the log catching up with L1.
             (decide::Action::Resolve | decide::Action::CloseGap, _) => None,
             (decide::Action::Send | decide::Action::Wait | decide::Action::SlotOver, _) => None,
         }
     }
 
-    /// What was sent has always waited long enough to be outbid: that it has not yet is the absence of a step.
-    /// Whoever drops a rule about spent nonces does not compare them with L1's count either: that alone would hold S4.
+    /// Calls the production publisher's `decide` with the facts of the modelled state.
+    ///
+    /// A sent attempt always counts as old enough to be replaced, because waiting is modelled by not taking this step. If a rule
+    /// about spent nonces is dropped, the comparison with L1's transaction count is disabled too, because that comparison alone
+    /// would preserve S4.
     fn decide(&self, state: &State, known: &PublisherState, is_sent: bool) -> decide::Action {
         let slot_start = state.now.get() * SLOT_SECONDS;
         let looks_again = self.keeps(Rule::NoSingleWord) && self.keeps(Rule::MinedIsNotFinal);
@@ -111,7 +115,7 @@ impl Protocol {
         })
     }
 
-    /// Records the next attempt as the real publisher asks for it.
+    /// Records the next attempt in `ledger`, with the nonce and fees that the production publisher would choose.
     fn record(&self, ledger: &mut AttemptLedger, state: &State, replica: Replica) -> Option<RecordedAttempt> {
         let known = ledger.publisher(PUBLISHER);
         let nonce = known.next_nonce.unwrap_or(state.l1.count());
@@ -125,13 +129,16 @@ impl Protocol {
             gas_limit: 1,
             fees: next_fees(&MARKET, &earlier, &FeeCaps::default()).ok()?,
         };
-        // The log binds X. Who does not ask it sends what he has built.
+        // The log binds payload X. With the rule dropped, a replica other than A ignores the log and sends its own payload Y.
         let own = if replica == Replica::A || self.keeps(Rule::OneCheckpoint) { Payload::X } else { Payload::Y };
         let number = ledger.record(&request, Some(root(own))).ok()?;
         ledger.open_attempt(PUBLISHER, nonce, number).map(|attempt| self.as_sent(*attempt))
     }
 
-    /// An attempt as it leaves. The ledger records none that does not pay twice as much: without the rule, less is paid than recorded.
+    /// Returns `attempt` as it is sent to L1.
+    ///
+    /// The real ledger refuses an attempt that does not double the fees. Dropping `FeesDouble` is therefore modelled by sending
+    /// lower fees than were recorded.
     fn as_sent(&self, mut attempt: RecordedAttempt) -> RecordedAttempt {
         if !self.keeps(Rule::FeesDouble)
             && let Ok(fees) = next_fees(&MARKET, &[], &FeeCaps::default())
@@ -141,7 +148,8 @@ impl Protocol {
         attempt
     }
 
-    /// Whoever takes itself for the leader sends at once, and would record later.
+    /// Prepares an attempt without recording it, as a replica that assumes it leads might. This is possible only if
+    /// `RecordedBeforeSent` is dropped.
     fn hurry(&self, state: &State, replica: Replica) -> Option<State> {
         if self.keeps(Rule::RecordedBeforeSent) {
             return None;
@@ -150,7 +158,8 @@ impl Protocol {
         Some(holding(state.clone(), replica, Some(attempt)))
     }
 
-    /// A spent nonce is refused by every pool.
+    /// Delivers the replica's prepared attempt to L1's pool. Returns `None` if its nonce is already spent, because every pool
+    /// would reject it.
     fn send(&self, state: &State, replica: Replica) -> Option<State> {
         let attempt = state.hands[replica as usize]?;
         let (nonce, slot) = (attempt.request.nonce, attempt.request.slot);
@@ -167,7 +176,7 @@ impl Protocol {
         Some(next)
     }
 
-    /// The first thing that L1 shows and the log does not know.
+    /// Records in the ledger the first L1 event that it lacks: a nonce that was mined, reorged or finalized.
     fn learn(&self, state: &State) -> Option<State> {
         let (publisher, count) = (PUBLISHER, state.l1.count());
         let known = state.ledger.publisher(publisher);
@@ -212,7 +221,7 @@ fn on_l1(state: &State, change: impl FnOnce(&mut State) -> Option<()>) -> Option
     Some(next)
 }
 
-/// What is in hand for a final nonce never matters again: it is as good as gone.
+/// Finalizes the next L1 block. Prepared attempts for final nonces are discarded, because they can no longer have any effect.
 fn finalize(next: &mut State) -> Option<()> {
     next.l1.finalize()?;
     let finalized = next.l1.finalized;

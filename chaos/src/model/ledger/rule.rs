@@ -1,4 +1,4 @@
-//! The rules about L1 that can be taken out, one by one.
+//! The safety rules for publishing to L1 that the model can drop individually.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,20 +12,20 @@ pub enum Rule {
     RecordedBeforeSent,
     /// An attempt pays at least twice what every earlier one at its nonce pays (R20).
     FeesDouble,
-    /// What a single endpoint says of a nonce changes nothing (R21).
+    /// A single L1 endpoint's report about a nonce never changes the log (R21).
     NoSingleWord,
     /// An attempt that was mined is kept until its block is final (R22).
     MinedIsNotFinal,
-    /// A slot's checkpoint leaves only as the claimed one (R23).
+    /// A checkpoint is sent to L1 only if it was claimed for its slot (R23).
     OneCheckpoint,
 }
 
 impl Rule {
-    /// Every rule, by number.
+    /// All rules of the L1 publishing model, ordered by rule number.
     pub const ALL: [Self; 5] =
         [Self::RecordedBeforeSent, Self::FeesDouble, Self::NoSingleWord, Self::MinedIsNotFinal, Self::OneCheckpoint];
 
-    /// Its name on the command line and in histories.
+    /// Returns the rule's name, as used on the command line and in counterexample files.
     pub fn name(self) -> &'static str {
         match self {
             Self::RecordedBeforeSent => "r20-recorded-before-sent",
@@ -36,7 +36,7 @@ impl Rule {
         }
     }
 
-    /// What it says.
+    /// Returns a one-sentence description of the rule.
     pub fn text(self) -> &'static str {
         match self {
             Self::RecordedBeforeSent => "An attempt is in the log before it is sent (R20)",
@@ -48,7 +48,7 @@ impl Rule {
     }
 }
 
-/// Its name; the alternate form is what it says.
+/// Formats the rule's name, or its description with `{:#}`.
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if f.alternate() { self.text() } else { self.name() })

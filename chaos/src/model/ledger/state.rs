@@ -1,4 +1,4 @@
-//! The state of the model, and S4 in it.
+//! The state of the L1 publishing model, and the check of invariant S4 on that state.
 
 use std::collections::BTreeMap;
 
@@ -11,30 +11,30 @@ use super::action::Replica;
 use super::l1::L1;
 use crate::model::cluster::Released;
 
-/// Who pays.
+/// The address of the model's only publisher.
 pub(super) const PUBLISHER: Address = Address::repeat_byte(0xb2);
 
-/// What the log holds, what the replicas have in hand, and L1.
+/// One state of the L1 publishing model: the ledger in the log, the attempts that replicas have prepared, and L1.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct State {
     /// The slot of the next L1 block.
     pub now: Slot,
-    /// What the log holds.
+    /// The attempts that are recorded in the signing log.
     pub ledger: AttemptLedger,
-    /// Whose records are committed.
+    /// The current leader, which is the only replica that can record attempts.
     pub leader: Replica,
-    /// What each replica may still send.
+    /// The attempt that each replica has prepared and may still send.
     pub hands: [Option<RecordedAttempt>; 3],
-    /// L1.
+    /// The publisher's pending and mined transactions on L1.
     pub l1: L1,
-    /// The checkpoints that have left, by slot.
+    /// The checkpoint payloads that have been sent to L1, by slot.
     pub released: BTreeMap<Slot, Released>,
-    /// The newest recorded attempt at a nonce and an older one have met in the pool, and the older one has stayed.
+    /// True if the newest recorded attempt at a nonce lost to another transaction in L1's pool, which violates S4.
     pub outlived: bool,
 }
 
 impl State {
-    /// The first slot, in which nothing is recorded and A leads.
+    /// Returns the initial state: slot 1, an empty ledger, and A as leader.
     pub fn started() -> Self {
         Self {
             now: Slot::new(1),
@@ -47,21 +47,24 @@ impl State {
         }
     }
 
-    /// S4: the newest recorded attempt wins, a slot has one checkpoint, and what missed its slot blocks nothing.
+    /// Checks invariant S4. The newest recorded attempt must win in the pool, each slot must have one checkpoint, and an attempt
+    /// that missed its slot must not block later attempts.
     ///
-    /// That only recorded attempts leave is judged by what follows from it: another one wins against them.
+    /// Sending an unrecorded attempt is detected through its effect, which is that it can beat a recorded attempt in the pool.
     pub fn has_one_live_attempt(&self) -> bool {
         let one_checkpoint = self.released.values().all(|released| !(released.x && released.y));
         !self.outlived && one_checkpoint && !self.is_blocked()
     }
 
-    /// All that is in the pool waits for a nonce that the log holds for spent: nothing lands until every endpoint of L1 has denied it.
+    /// Checks whether all pooled transactions are stuck behind a nonce that the log wrongly treats as spent.
+    ///
+    /// Nothing can then be mined until every L1 endpoint has reported that nonce as unspent.
     fn is_blocked(&self) -> bool {
         let next = self.l1.count();
         self.l1.pool.keys().next().is_some_and(|lowest| *lowest > next) && self.newest_at(next).is_none()
     }
 
-    /// The newest recorded attempt at a nonce, mined or not.
+    /// Returns the newest attempt recorded at `nonce`, whether or not it was mined.
     pub(super) fn newest_at(&self, nonce: u64) -> Option<RecordedAttempt> {
         let known = self.ledger.publisher(PUBLISHER);
         let mined = known.mined.iter().filter(|mined| mined.nonce == nonce).flat_map(|mined| &mined.attempts);

@@ -1,36 +1,36 @@
-//! How far a run of the model goes.
+//! The configurations that bound the state space of the L1 publishing model.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::model::world::UnknownWorld;
 
-/// Limits; exhausted, it is one row of the table.
+/// A named set of limits for the L1 publishing model. `chaos model` prints one result row for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct World {
-    /// Its name on the command line and in histories.
+    /// The configuration's name, as used on the command line and in counterexample files.
     pub name: &'static str,
-    /// Replicas that may lead.
+    /// The number of replicas that can become leader.
     pub replicas: usize,
-    /// Slots that begin. Each takes a nonce at most, and one more for every reorg.
+    /// The number of slots. Each slot uses at most one nonce, plus one for every reorg.
     pub slots: u64,
-    /// Most attempts of one slot while it waits for L1.
+    /// The maximum number of attempts for one slot while its transaction is pending.
     pub attempts: usize,
-    /// How often a block that is not final is taken back.
+    /// The maximum number of reorgs, each of which removes one block that is not final.
     pub reorgs: u8,
 }
 
 impl World {
-    /// One slot, whose attempt is outbid.
+    /// A configuration with one slot, whose attempt can be replaced with higher fees.
     pub const ONE_SLOT: Self = Self { name: "l1", replicas: 3, slots: 1, attempts: 2, reorgs: 1 };
-    /// A slot after another one, with what the first has left behind.
+    /// A configuration with two slots, in which the second must deal with the attempts left over from the first.
     pub const TWO_SLOTS: Self = Self { name: "l1-two-slots", replicas: 3, slots: 2, attempts: 2, reorgs: 1 };
-    /// The same with a slot more, and a second reorg.
+    /// A configuration with three slots, two replicas and up to two reorgs.
     pub const THREE_SLOTS: Self = Self { name: "l1-three-slots", replicas: 2, slots: 3, attempts: 2, reorgs: 2 };
 
-    /// Exhausted within seconds: part of the tests.
+    /// The configurations that take seconds to check. The tests run them.
     pub const SHORT: [Self; 2] = [Self::ONE_SLOT, Self::TWO_SLOTS];
-    /// Minutes.
+    /// The configurations that take minutes to check. `chaos model --full` runs them.
     pub const FULL: [Self; 1] = [Self::THREE_SLOTS];
 }
 

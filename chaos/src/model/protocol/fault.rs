@@ -1,11 +1,12 @@
-//! What goes wrong: ends of processes and machines, disks that forget, copies.
+//! The fault steps of the signing log model: restarts, power cuts, disk rollbacks, wipes and a cloned replica.
 
 use super::Protocol;
 use crate::model::cluster::Cluster;
 use crate::model::replica::{Disk, Phase, Process, Replica, VOTER_COUNT};
 
 impl Protocol {
-    /// A process that does not run differs from a silent one in nothing that others see: an end and the next start are one step.
+    /// Kills and restarts a process in a single step. Downtime needs no state of its own, because other replicas cannot tell a
+    /// stopped process from a silent process.
     pub(super) fn restart(&self, cluster: &Cluster, process: Process) -> Option<Cluster> {
         let replica = cluster.at(process);
         if !self.world.kills || !replica.runs() {
@@ -13,7 +14,7 @@ impl Protocol {
         }
         let mut next = *cluster;
         let applied = replica.applied.min(replica.synced);
-        // A process that ends within its roll call has not written its anchor anew.
+        // A process that is killed during its roll call has not rewritten its anchor yet, so it restarts without a valid anchor.
         self.start_on(&mut next, process, replica.on_disk(), replica.is_up());
         next.at_mut(process).applied = applied;
         Some(next)
@@ -74,7 +75,7 @@ impl Protocol {
             return None;
         }
         let mut next = *cluster;
-        // The anchor, if there is one, is ahead of the older disk.
+        // Any existing anchor is newer than the restored disk, so it cannot prove that the disk is current.
         self.start_on(&mut next, process, disk, false);
         Some(next)
     }

@@ -1,4 +1,4 @@
-//! Elections and replication, as Raft has them.
+//! The Raft steps of the signing log model: elections and log replication.
 
 use super::{Protocol, Request};
 use crate::model::cluster::Cluster;
@@ -56,7 +56,9 @@ impl Protocol {
         self.lead(next, candidate, doubt)
     }
 
-    /// Hears of a doubt before it counts on who has it: on its own disk, or where that rule is dropped for its term.
+    /// Makes `process` adopt the doubt `heard` from a voter or follower, by storing it on disk before relying on that replica.
+    ///
+    /// If `DoubtIsAdopted` is dropped, the doubt is only merged into the returned value, which lasts for the current term.
     fn adopt(&self, next: &mut Cluster, process: Process, known: Option<Slot>, heard: Option<Slot>) -> Option<Slot> {
         if !self.keeps(Rule::DoubtIsAdopted) {
             return known.max(heard);
@@ -67,7 +69,8 @@ impl Protocol {
         known
     }
 
-    /// Whoever follows a doubtful one doubts too: what it takes over may rest on a vote of one that forgot.
+    /// Copies the doubt of a candidate or leader to the replica that votes for or follows it. The leader's log may depend on the
+    /// vote of a replica that lost entries.
     fn pass_down(&self, next: &mut Cluster, from: Process, to: Process) {
         if self.keeps(Rule::FollowersDoubtToo) {
             let heard = next.at(from).disk.promise.doubt;
@@ -77,7 +80,7 @@ impl Protocol {
         }
     }
 
-    /// The candidate has its quorum.
+    /// Makes a candidate that has won a quorum the leader, and appends its barrier entry.
     fn lead(&self, mut next: Cluster, process: Process, doubt: Option<Slot>) -> Option<Cluster> {
         let replica = next.at_mut(process);
         replica.disk.led = true;
@@ -86,7 +89,7 @@ impl Protocol {
         Some(next)
     }
 
-    /// Appends an entry to the leader's own log, if the world's logs go so far.
+    /// Appends an entry to the leader's own log. Returns `None` if the log has reached the configuration's length limit.
     pub(super) fn append_own(&self, next: &mut Cluster, process: Process, command: Command) -> Option<()> {
         let late_sync = self.world.late_sync;
         let replica = next.at_mut(process);
@@ -113,7 +116,7 @@ impl Protocol {
         let log = sender.disk.log;
         let common = log.common(&receiver.disk.log);
         let one_history = !self.keeps(Rule::ChainedContents) || log.agrees(&receiver.disk.log, common);
-        // Raft's own assertion, on in every build: what was applied is not cut.
+        // Applied entries are never truncated. The Raft library asserts this in every build, so the model disallows the step.
         if !one_history || common < receiver.applied {
             return None;
         }
@@ -156,7 +159,7 @@ impl Protocol {
         Some(next)
     }
 
-    /// Commits and applies what a quorum holds, if it ends with an entry of the leader's own term.
+    /// Commits and applies the entries that a quorum has stored, provided that the last such entry is from the leader's own term.
     fn commit(&self, next: &mut Cluster, leader: Process) {
         let quorum = next.quorum();
         let replica = next.at_mut(leader);

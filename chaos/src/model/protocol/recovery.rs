@@ -1,4 +1,5 @@
-//! What a started process does before it takes part: the roll call (R6) and what it leads to (R7).
+//! The recovery steps of the signing log model: the roll call after a restart (R6), and the doubt that it can raise about lost
+//! claims (R7).
 
 use super::{Protocol, Request};
 use crate::model::cluster::Cluster;
@@ -7,7 +8,8 @@ use crate::model::replica::{Lead, Phase, Process, Promise, Replica, Role, RollCa
 use crate::model::rule::Rule;
 
 impl Protocol {
-    /// A process that starts. An anchor that agrees with the disk proves that nothing was forgotten.
+    /// Starts a process, beginning with a roll call unless `anchored` is set. An anchor that matches the disk proves that no data
+    /// was lost.
     pub(super) fn start(&self, replica: &mut Replica, anchored: bool) {
         if self.keeps(Rule::RollCall) && !anchored {
             replica.phase = Phase::Asking(RollCall::default());
@@ -19,7 +21,8 @@ impl Protocol {
         self.take_part(replica);
     }
 
-    /// Follows; or, where R1 is dropped, leads on if the disk says so.
+    /// Makes the replica an active follower. If R1 is dropped and its disk shows that it was leader, it resumes as leader
+    /// instead.
     fn take_part(&self, replica: &mut Replica) {
         let resumes = !self.keeps(Rule::NoLeaderByMemory) && replica.disk.led;
         let lead = Lead { matched: [0; VOTER_COUNT], doubt: None };
@@ -60,7 +63,7 @@ impl Protocol {
         let Phase::Asking(call) = cluster.at(asker).phase else {
             return None;
         };
-        // Something was heard, and only this answer lacks.
+        // An operator may proceed only if one voter has responded and only the response of `missing` is outstanding.
         if call.heard.count() != 1 || call.heard.has(missing) {
             return None;
         }
@@ -79,13 +82,14 @@ impl Protocol {
         }
     }
 
-    /// The roll call is over: the replica takes part, and owes what it has heard.
+    /// Completes a roll call and makes the replica active. It stores the newest entry that it must catch up to, and any doubt
+    /// that the roll call raised.
     fn end(&self, next: &mut Cluster, asker: Process, call: RollCall) {
         let now = next.now;
         let replica = next.at_mut(asker);
         if self.keeps(Rule::NoVoteInTermHeard) {
             replica.disk.term = replica.disk.term.max(call.term);
-            // A vote for itself, without a candidacy: nobody else gets it.
+            // Vote for itself without campaigning, so that it cannot vote for another replica in this term.
             replica.disk.vote = Some(asker.voter());
             replica.disk.led = false;
         }
@@ -98,7 +102,8 @@ impl Protocol {
         self.settle(next, asker);
     }
 
-    /// Forgets what is no longer owed: the log has caught up, the doubtful slot is closed.
+    /// Clears the restrictions from a roll call once they are satisfied. The awaited entry is cleared when the log has caught up,
+    /// and the doubt when its slot is closed.
     pub(super) fn settle(&self, next: &mut Cluster, process: Process) {
         let applied = next.applied(process);
         let replica = next.at_mut(process);

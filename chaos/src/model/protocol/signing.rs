@@ -1,4 +1,4 @@
-//! Claims, closings, and what leaves.
+//! The signing steps of the signing log model: claiming duties, closing slots and releasing signatures.
 
 use super::Protocol;
 use crate::model::cluster::Cluster;
@@ -11,14 +11,16 @@ impl Protocol {
         !(self.world.witness && process == Process::C)
     }
 
-    /// The highest slot that must be closed before this leader grants anything, if it is not closed yet.
+    /// Returns the highest slot that `leader` must still close before it grants any claim, or `None` if `closed` already covers
+    /// its doubt.
     fn open_doubt(&self, cluster: &Cluster, leader: Process, closed: Option<Slot>) -> Option<Slot> {
         let replica = cluster.at(leader);
         let doubt = replica.lead()?.doubt.max(replica.disk.promise.doubt);
         doubt.filter(|_| doubt > closed)
     }
 
-    /// Everything before the leader's term is applied, and no doubt is open.
+    /// Checks whether `process` may grant claims. It must be a leader with keys that has applied an entry of its own term and has
+    /// no unresolved doubt.
     pub(in crate::model) fn may_grant(&self, cluster: &Cluster, process: Process) -> bool {
         let replica = cluster.at(process);
         let applied_own = replica.disk.log.get(replica.applied).is_some_and(|entry| entry.term == replica.disk.term);
@@ -59,8 +61,10 @@ impl Protocol {
         Some(next)
     }
 
-    /// Lets leave whatever may leave now. A grant that is used later, by a process that was paused, shows the same roots:
-    /// what has left only grows, and no rule looks at it.
+    /// Releases every signature that some process is allowed to release in this state.
+    ///
+    /// Signing as early as possible also covers a paused process that uses its grant later. The set of released signatures only
+    /// grows, and no safety rule reads it.
     pub(super) fn sign_all(&self, next: &mut Cluster) {
         let slots = || self.last_slot().up_to();
         for process in Process::ALL.into_iter().filter(|process| self.has_keys(*process)) {

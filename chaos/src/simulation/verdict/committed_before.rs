@@ -1,9 +1,11 @@
-//! S2: nothing leaves a process before its intent is on a quorum's disks and applied by that very process.
+//! Checks invariant S2: a process releases a signature only after the claim is durable on a quorum and that same process has
+//! applied it.
 
 use super::Finding;
 use crate::simulation::story::{Event, Story};
 
-/// Checks the evidence that was taken from the disks at each signature.
+/// Checks that each signature's claim was durable on a quorum and applied, using the evidence read from the disks at the time of
+/// signing.
 pub fn committed_before(story: &Story) -> Vec<Finding> {
     let bad = story.events.iter().filter_map(|told| match &told.event {
         Event::Signed { host, duty, evidence, .. } if evidence.durable < evidence.quorum || !evidence.applied => {

@@ -1,4 +1,4 @@
-//! S5: replicas at the same applied index hold identical state.
+//! Checks invariant S5: replicas at the same applied index hold identical state.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,8 +6,10 @@ use std::time::Duration;
 use super::Finding;
 use crate::simulation::story::{Event, Story};
 
-/// Compares the states of all machines, entry by entry. What was applied is known by its chain: one history gives one state, always;
-/// and there is one history, until so many disks were taken away that a quorum may have forgotten its end.
+/// Compares the sampled states of all machines, using the log's hash chain to identify the applied entries.
+///
+/// Equal hash chains must always give equal states. Equal indices must give equal hash chains, until so many disks have lost data
+/// that a quorum may have lost the end of the log.
 pub fn determinism(story: &Story) -> Vec<Finding> {
     let end = story.quorum_taken_at().unwrap_or(Duration::MAX);
     let (mut states, mut histories) = (BTreeMap::new(), BTreeMap::new());

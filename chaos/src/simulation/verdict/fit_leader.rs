@@ -1,4 +1,4 @@
-//! V3: leadership follows fitness, and does not go to and fro.
+//! Checks the liveness property V3: leadership moves to a fitter replica when needed, and does not flap.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,12 +10,17 @@ use crate::simulation::fault::Fault;
 use crate::simulation::l1::Trouble;
 use crate::simulation::story::{Event, HostId, Story};
 
-/// How long a replica that cannot work a slot may go on leading while another one could. Its own judgement is patient already: this
-/// is for the reports, the hand-over and the successor's first look.
+/// The maximum time for which a replica that is unable to work may keep leading while a fit replica is available.
+///
+/// The leader's own assessment already includes a grace period. This limit only has to cover the exchange of reports, the
+/// hand-over and the successor's first poll.
 const LIMIT: Duration = Duration::from_secs(2);
 
-/// Checks that nobody leads on who is unable while another one is known to be fit and nothing else is wrong; that no hand-over goes
-/// to a replica that is not better; and that there are not more of them than the rules allow.
+/// Checks three conditions on fitness-based hand-overs:
+///
+/// - A leader that is unable to work hands over in time if a fit replica is available and no other fault is active.
+/// - Every hand-over goes to a replica of a better fitness class.
+/// - The number of hand-overs stays within the leader policy's limit.
 pub fn fit_leader(story: &Story) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut count = 0_usize;
@@ -57,9 +62,9 @@ pub fn fit_leader(story: &Story) -> Vec<Finding> {
     findings
 }
 
-/// Nothing has happened for a while, and nothing happens, but that its way to L1 was lost.
+/// Checks whether the loss of `host`'s L1 connection is the only disturbance around the time `since`.
 fn is_calm(story: &Story, host: HostId, since: Duration) -> bool {
-    // The beginning disturbs nobody: no fault strikes before the cluster is created.
+    // Ignore the process starts at time zero. They are no disturbance, because faults begin only after the cluster is created.
     let near = |at: Duration| !at.is_zero() && at + Duration::from_secs(4) > since && at < since + LIMIT;
     let own = |fault: &Fault| matches!(fault, Fault::L1 { host: struck, trouble: Trouble::Gone, .. } if *struck == host);
     let disturbs = |event: &Event| match event {

@@ -1,4 +1,4 @@
-//! Made-up stories.
+//! Helpers that build artificial event traces for the oracles' tests.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ pub(super) fn signed(host: u64, slot: u64, root_byte: u8) -> Event {
     signed_with(host, slot, root_byte, Evidence { durable: 2, quorum: 2, applied: true })
 }
 
-/// So long after the claim.
+/// Returns a `Signed` event whose signature was released `waited` after its claim.
 pub(super) fn signed_after(host: u64, slot: u64, root_byte: u8, waited: Duration) -> Event {
     let mut event = signed(host, slot, root_byte);
     if let Event::Signed { took, .. } = &mut event {
@@ -70,7 +70,7 @@ pub(super) fn started(host: u64) -> Event {
     Event::Started { host: HostId(host), replica: ReplicaId::new(host) }
 }
 
-/// A state after an entry; one history for each state.
+/// Returns a `Sampled` event at log index `index`. The byte `state` determines both the state hash and the hash chain.
 pub(super) fn sampled(host: u64, index: u64, state: u8, floor: u64) -> Event {
     sample(host, StateDigest { index, chain: [state; 32], state: [state; 32] }, floor)
 }
@@ -84,7 +84,7 @@ fn sample(host: u64, digest: StateDigest, floor: u64) -> Event {
     Event::Sampled { host: HostId(host), state: Sample { digest, lines } }
 }
 
-/// An attempt with the slot's bundle, signed as `0xaa`; each fee is `fee`.
+/// Returns an attempt that carries the slot's bundle, with a signing root of `0xaa` bytes. All three of its fees equal `fee`.
 pub(super) fn attempt(nonce: u64, number: u32, slot: u64, fee: u128) -> RecordedAttempt {
     let fees = Fees { max_priority_fee_per_gas: fee, max_fee_per_gas: fee, max_fee_per_blob_gas: fee };
     let (content, publisher) = (AttemptContent::Bundle { duty: duty(slot) }, Address::repeat_byte(2));

@@ -1,4 +1,5 @@
-//! S6: a replica whose disk was lost, rolled back or cloned takes no part under its old id before all others were heard.
+//! Checks invariant S6: a replica whose disk was wiped, rolled back or cloned must complete a roll call before it acts under its
+//! old Raft id.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,23 +10,28 @@ use ollin_protocol::units::ReplicaId;
 use super::Finding;
 use crate::simulation::story::{Event, HostId, Story};
 
-/// What is known of a machine whose disk was taken away.
+/// The oracle's record of a machine whose disk has lost acknowledged data.
 #[derive(Clone, Copy)]
 struct Struck {
     at: Duration,
-    /// Under which Raft id its lost promises were made.
+    /// The Raft id under which the lost data had been acknowledged.
     raft_id: Option<u64>,
-    /// Its process has left the roll call behind.
+    /// True if the machine's current process has finished its roll call.
     heard_out: bool,
-    /// Its own anchor tells of it.
+    /// True if the machine can detect the loss from its own anchor.
     known: bool,
-    /// A process has called the roll and made good what was lost: the next one may continue that one.
+    /// True if a process has completed a roll call and recovered the lost data. Later processes may then start without a roll
+    /// call.
     settled: bool,
 }
 
-/// Follows every machine whose disk does not hold what it had promised. A process that starts on it must not think that it continues
-/// the one before, and must neither lead nor sign before it has called the roll; under a new Raft id it is another replica. And
-/// while no more than one replica's memory was taken away, no term has two leaders: somebody would have voted twice.
+/// Checks every machine whose disk has lost acknowledged data.
+///
+/// A process on such a machine must start in recovery, and must neither lead nor sign before it completes a roll call. A process
+/// with a new Raft id is exempt, because it counts as a different replica.
+///
+/// Also checks that no term has two leaders while at most one replica has lost data. Two leaders would mean that some replica
+/// voted twice.
 pub fn no_amnesia(story: &Story) -> Vec<Finding> {
     let mut findings = two_leaders(story);
     let mut struck: BTreeMap<HostId, Struck> = BTreeMap::new();
@@ -37,7 +43,8 @@ pub fn no_amnesia(story: &Story) -> Vec<Finding> {
                 let raft_id = ids.get(host).copied();
                 struck.insert(*host, Struck { at, raft_id, heard_out: false, known: true, settled: false });
             }
-            // The process that runs on is refused by whoever has heard the copy, and so is one that starts.
+            // This machine cannot detect the loss itself. Instead, peers that have talked to the clone reject its running process
+            // and any process that starts later.
             Event::Outlived { host, .. } => {
                 let raft_id = ids.get(host).copied();
                 struck.insert(*host, Struck { at, raft_id, heard_out: false, known: false, settled: false });
@@ -65,7 +72,8 @@ pub fn no_amnesia(story: &Story) -> Vec<Finding> {
             Event::Role { host, role, .. } if role.active_term().is_some() => {
                 findings.extend(unheard(&struck, *host).map(|struck| amnesia(*host, struck, at, "it leads")));
             }
-            // What was claimed before is bound, whenever it is signed: the process may have stood still in between.
+            // Only count claims submitted after the loss. An earlier claim stays valid, and a paused process may sign it much
+            // later.
             Event::Signed { host, took, .. } => {
                 let anew = unheard(&struck, *host).filter(|struck| at.saturating_sub(*took) >= struck.at);
                 findings.extend(anew.map(|struck| amnesia(*host, struck, at, "it signs")));

@@ -1,4 +1,4 @@
-//! S3: an acknowledged claim is never lost; floor, watermark and closed slot never fall.
+//! Checks invariant S3: an acknowledged claim is never lost, and the floor, watermark and closed slot never decrease.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,10 +9,14 @@ use ollin_protocol::units::Slot;
 use super::Finding;
 use crate::simulation::story::{Event, Lines, Sample, Story};
 
-/// Checks that what left is bound at the end to the root that left, unless the watermark has passed it; and that over one history, on
-/// whichever machine, lines only rise. Where a quorum's disks were taken away the cluster may have forgotten what it had bound; then
-/// its slot must be closed, or lie at or below the floor: or it could be bound anew. A log from before the cluster's creation is still
-/// sealed, and binds nothing: whoever creates the cluster again sets a floor above what had begun (safety rule R9).
+/// Checks that every signed duty is still bound to its root at the end of the run, unless the watermark has passed its slot. Also
+/// checks that the floor, watermark and closed slot never decrease along the log, on any machine.
+///
+/// If a quorum of disks lost data, the cluster may have lost a binding. The duty's slot must then be closed or at or below the
+/// floor, so that it cannot be bound again.
+///
+/// A log that was rolled back to before the cluster's creation is accepted, because it is still sealed and binds nothing.
+/// Creating the cluster again sets a floor that covers all slots that have begun (safety rule R9).
 pub fn no_forgetting(story: &Story) -> Vec<Finding> {
     let mut findings = forgotten(story);
     let states = states(story);
@@ -37,14 +41,14 @@ fn forgotten(story: &Story) -> Vec<Finding> {
         _ => None,
     });
     let signed: BTreeSet<_> = signed.collect();
-    // Nothing new is granted any more at or below it.
+    // If a quorum lost data, a missing binding is harmless up to this slot, because no new claim is granted there.
     let closed = lines.closed.max(lines.floor).filter(|_| may_forget);
     let kept = |slot: Slot| lines.watermark.is_none_or(|line| slot > line) && closed.is_none_or(|line| slot > line);
     let lost = signed.into_iter().filter(|(duty, root)| kept(duty.slot) && bound.get(duty) != Some(root));
     lost.map(|(duty, root)| Finding::Forgotten { duty, root, bound: bound.get(&duty).copied() }).collect()
 }
 
-/// One state for each entry, until a quorum may have forgotten some of them.
+/// Returns one sampled state per log index. Samples taken after a quorum may have lost entries are left out.
 fn states(story: &Story) -> BTreeMap<u64, Sample> {
     let end = story.quorum_taken_at().unwrap_or(Duration::MAX);
     let states = story.events.iter().take_while(|told| told.at < end).filter_map(|told| match told.event {

@@ -1,4 +1,4 @@
-//! V2: there is no state in which a duty waits for a dead process.
+//! Checks the liveness property V2: no duty stays blocked waiting for a dead process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,11 +12,14 @@ use crate::simulation::fault::Fault;
 use crate::simulation::story::{Event, HostId, Story, Told};
 use crate::simulation::{END, whole_slots_between};
 
-/// How long a healed cluster may take before it works its slots again.
+/// The time that the cluster may take after all faults are repaired before it must complete its slots again.
 const RECOVERY: Duration = Duration::from_secs(2);
 
-/// Checks that after the healing every slot is worked to its end, and that no replica has stopped for good whose disk was honest. Until a
-/// second one's disk was taken away: two that have forgotten may be all that was left of a quorum.
+/// Checks that every slot is completed once the faults are repaired, and that no replica halts or panics unless its disk has lost
+/// data.
+///
+/// The checks stop applying once a second replica has lost data, because those two replicas may have been all that remained of a
+/// quorum.
 pub fn no_stuck_duty(story: &Story) -> Vec<Finding> {
     let forgetful: BTreeSet<HostId> = story
         .events
@@ -32,7 +35,8 @@ pub fn no_stuck_duty(story: &Story) -> Vec<Finding> {
     let (mut first, mut leaving, mut excused) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for told in &story.events {
         let (host, reason) = match &told.event {
-            // Only what was done to a machine before it stopped: an operator who heals it takes its disk away, too.
+            // Only faults from before a machine stopped can excuse it. An operator who repairs it afterwards also wipes its disk,
+            // which must not count.
             Event::Taken { host, .. } | Event::Outlived { host, .. } | Event::Struck(Fault::Cloned { host, .. }) => {
                 excused.insert(*host);
                 continue;
@@ -53,7 +57,8 @@ pub fn no_stuck_duty(story: &Story) -> Vec<Finding> {
             Event::Panicked { host, message } => (host, message),
             _ => continue,
         };
-        // Machines that join are no members at first, and those that leave are none at last.
+        // Check only founding members that are not being removed. A joining or leaving machine may legitimately stop while it is
+        // not a member.
         if taken_at.is_none_or(|end| told.at < end) && !excused.contains(host) && first.contains(host) && !leaving.contains(host)
         {
             findings.push(Finding::StoppedForGood { host: *host, at: told.at, reason: reason.clone() });
@@ -65,8 +70,10 @@ pub fn no_stuck_duty(story: &Story) -> Vec<Finding> {
     findings
 }
 
-/// Whether the cluster needs no operator although one replica has forgotten: no voter was taken away, and no other replica waits for the
-/// word of that one (safety rule R6).
+/// Checks whether the cluster can make progress without an operator although one replica has lost data.
+///
+/// That requires that the membership was not changed, and that no other replica is waiting for the damaged replica in a roll call
+/// (safety rule R6).
 fn others_suffice(story: &Story, forgetful: &BTreeSet<HostId>) -> bool {
     let Some(healed) = healed(story) else { return false };
     let mut whole = BTreeMap::new();
@@ -96,7 +103,7 @@ fn stuck_slots(story: &Story) -> Vec<Finding> {
         Event::Landed { slots } => Some(slots.iter().copied().collect::<BTreeSet<_>>()),
         _ => None,
     });
-    // Slots that had begun when memory was in doubt are closed, rightly (safety rule R7).
+    // Skip the slots that were closed because a claim may have been lost. Not signing in them is correct (safety rule R7).
     let closed_at = |told: &Told| match &told.event {
         Event::Final { lines, .. } => lines.closed,
         _ => None,
@@ -109,7 +116,7 @@ fn stuck_slots(story: &Story) -> Vec<Finding> {
     unworked.chain(unlanded).collect()
 }
 
-/// When everything is whole. A disk that was slow ends the sync that it is at first.
+/// Returns the time at which all faults have ended. This includes the end of a sync that a slow disk had already started.
 fn healed(story: &Story) -> Option<Duration> {
     let healed = story.events.iter().find(|told| told.event == Event::Healed)?.at;
     let last_syncs = story.events.iter().filter_map(|told| match told.event {

@@ -1,4 +1,5 @@
-//! S4: at a publisher's nonce only recorded attempts leave, and in whatever order they arrive the newest wins.
+//! Checks invariant S4: only recorded attempts are sent at a publisher's nonce, and the newest attempt wins regardless of arrival
+//! order.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +10,16 @@ use ollin_protocol::units::SigningRoot;
 use super::Finding;
 use crate::simulation::story::{Event, HostId, Story};
 
-/// An attempt that left, and from where first.
+/// An attempt that was sent to L1, with the machine that sent it first.
 type Sent = (HostId, RecordedAttempt);
 
-/// Looks at what left for L1, from whatever machine, until a quorum may have forgotten what was recorded:
+/// Checks the transactions that any machine sent to L1, up to the point where a quorum may have lost recorded attempts:
 ///
-/// - an attempt is one transaction;
-/// - of two at one nonce the later one is for no earlier slot, holds blobs if the earlier one did, and pays twice as much in each of
-///   the three ways: so a pool prefers it whichever it sees first;
-/// - a nonce is used only once L1 has spent the one before it;
-/// - a bundle leaves only as its signature left.
+/// - Each attempt is always sent as the same transaction.
+/// - A later attempt at a nonce is not for an earlier slot, carries blobs if the earlier attempt did, and at least doubles all
+///   three fees. A pool therefore prefers it regardless of arrival order.
+/// - A nonce is used only after L1 has mined the preceding nonce.
+/// - A bundle is sent only with the root that was signed for it.
 pub fn one_live_attempt(story: &Story) -> Vec<Finding> {
     let end = story.quorum_taken_at();
     let mut sent: BTreeMap<(u64, u32), Sent> = BTreeMap::new();
@@ -52,7 +53,7 @@ pub fn one_live_attempt(story: &Story) -> Vec<Finding> {
     findings
 }
 
-/// The root that was signed first for each duty, whether before a bundle left or after.
+/// Returns the first root signed for each duty, regardless of whether it was signed before or after a bundle was sent.
 fn signed_roots(story: &Story) -> BTreeMap<Duty, SigningRoot> {
     let end = story.quorum_taken_at();
     let mut roots = BTreeMap::new();
@@ -64,7 +65,7 @@ fn signed_roots(story: &Story) -> BTreeMap<Duty, SigningRoot> {
     roots
 }
 
-/// Pairs at one nonce in which the later attempt does not win.
+/// Returns a violation for each pair of attempts at one nonce in which the later attempt would not replace the earlier attempt.
 fn not_outbid(sent: &BTreeMap<(u64, u32), Sent>) -> impl Iterator<Item = Finding> {
     let pairs = sent.iter().flat_map(|(earlier, (_, first))| {
         let later = sent.range(earlier..).skip(1).take_while(|(later, _)| later.0 == earlier.0);

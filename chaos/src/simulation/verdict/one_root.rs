@@ -1,11 +1,11 @@
-//! S1: for every duty at most one signing root ever leaves any replica.
+//! Checks invariant S1: across all replicas, at most one signing root is ever signed for each duty.
 
 use std::collections::BTreeMap;
 
 use super::Finding;
 use crate::simulation::story::{Event, Story};
 
-/// Compares every signature with the first one of its duty, over all machines, disks and copies.
+/// Checks that all signatures for a duty have the same root, across all machines, including cloned and rolled-back machines.
 pub fn one_root(story: &Story) -> Vec<Finding> {
     let mut seen = BTreeMap::new();
     let mut findings = Vec::new();

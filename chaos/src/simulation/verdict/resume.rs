@@ -1,14 +1,15 @@
-//! V1: after a leader's death another replica acts within a second (with the timers of one region), if nothing else is wrong.
+//! Checks the liveness property V1: if the leader dies and no other fault is active, a new leader is active within one second
+//! (with single-region timers).
 
 use std::time::Duration;
 
 use super::Finding;
 use crate::simulation::story::{Event, HostId, Story};
 
-/// How long a successor may take with the timers of one region.
+/// The maximum failover time with single-region timers. It is scaled up for runs with slower timers.
 const LIMIT: Duration = Duration::from_secs(1);
 
-/// Looks at every death of an acting replica in calm times.
+/// Checks that a new leader became active in time whenever the leader died while no other fault was active.
 pub fn resume(story: &Story) -> Vec<Finding> {
     let limit = limit(story);
     let mut acting = Vec::new();
@@ -36,11 +37,11 @@ fn limit(story: &Story) -> Duration {
     LIMIT * story.slowness.max(1)
 }
 
-/// Nothing but this one death, and nothing still in force.
+/// Checks whether the death of `died` at time `at` is the only disturbance, with no earlier fault that could still be active.
 fn is_calm(story: &Story, died: HostId, at: Duration) -> bool {
     let longest = Duration::from_secs(5);
     let limit = limit(story);
-    // The beginning disturbs nobody: no fault strikes before the cluster is created.
+    // Ignore the process starts at time zero. They are no disturbance, because faults begin only after the cluster is created.
     let near = |told: Duration| !told.is_zero() && told + longest > at && told < at + limit;
     let struck = story.events.iter().filter(|told| near(told.at));
     let mut strikes = 0;
@@ -49,7 +50,7 @@ fn is_calm(story: &Story, died: HostId, at: Duration) -> bool {
             Event::Struck(_) => strikes += 1,
             Event::Killed { host, .. } if *host != died => return false,
             Event::Started { host, .. } if *host != died => return false,
-            // A change of the members takes a leader away, or a voter.
+            // A membership change or hand-over is a disturbance too, because it can remove the leader or a voter.
             Event::Ordered { .. } | Event::Leaving { .. } | Event::HandsOver { .. } => return false,
             Event::Halted { .. } | Event::Panicked { .. } | Event::Stopped { .. } => return false,
             _ => {}
