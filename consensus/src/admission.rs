@@ -1,8 +1,8 @@
-//! Under which Raft id a new store may act: what the members say about this replica's certificate.
+//! Decides which Raft id a new store may use, based on what the members know about this replica's certificate.
 //!
-//! A store that was just made holds nothing, and does not know whether it is the first of a new cluster, a new member's, or what is
-//! left of a replica that has voted and promised before. It asks everyone in `cluster.json`, by certificate. As long as it has no
-//! id it takes no part: see [`Enlistment`].
+//! An empty store cannot tell whether it belongs to a new cluster, to a new member, or to a replica that has voted before and
+//! then lost its data. The replica therefore queries every other replica in `cluster.json` about its own certificate. It stays
+//! out of Raft until it has an id (see [`Enlistment`]).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -22,27 +22,27 @@ use crate::runtime;
 use crate::state::State;
 use crate::store::{Database, Identity, StoreError};
 
-/// What one replica says about a certificate.
+/// One replica's report on a certificate, sent to a replica that has started with an empty store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Testimony {
-    /// The cluster that it belongs to, by its own `cluster.json`.
+    /// The id of the reporting replica's cluster, from its own `cluster.json`.
     pub(crate) cluster: [u8; 16],
-    /// Whether it has a log: then there is a cluster.
+    /// True if the reporting replica has a log, which means that a cluster already exists.
     pub(crate) has_log: bool,
     pub(crate) standing: Standing,
-    /// The members that it has applied, by Raft id; only for a member.
+    /// The members in the reporting replica's applied state, by Raft id. Empty unless the certificate belongs to a member.
     pub(crate) members: BTreeMap<RaftId, Member>,
-    /// Term and index of the entry that made them the members.
+    /// The term and index of the log entry that set `members`.
     pub(crate) set_by: Option<Place>,
 }
 
-/// What a certificate is to a cluster.
+/// The membership status of a certificate in a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Standing {
     Stranger,
     Member {
         id: RaftId,
-        /// Whether no store has taken the id yet.
+        /// True if no store has taken this Raft id yet.
         open: bool,
     },
     Retired {
@@ -51,95 +51,85 @@ pub(crate) enum Standing {
     },
 }
 
-/// The conclusion from all testimonies.
+/// The decision on whether an empty store may join, drawn from all the certificate reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
-    /// Nobody who answers knows of a cluster: it may be created.
+    /// No replica that responded has a log, so a new cluster may be created.
     Fresh,
-    /// The replica was added, or renewed: this id waits for its store.
+    /// The replica was added or healed, and the new store may take the Raft id reserved for it.
     Join {
         id: RaftId,
     },
     Refused(AdmissionRefusal),
 }
 
-/// Why an empty store may not take part. Each message names the way back.
+/// The reason why a replica with an empty store may not join the cluster. Each message tells the operator how to fix it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AdmissionRefusal {
-    /// The replica has taken part before, with a store that is not this one.
+    /// The replica was already active under its Raft id, but with another store, whose votes and entries are now lost.
     #[error(
-        "the store of replica {replica} is empty, but it has taken part as {id}: what it promised then is forgotten. Bring it \
+        "the store of replica {replica} is empty, but it has taken part as {id}: its earlier votes and log entries are lost. Bring it \
          back under a new Raft id: `ollin cluster heal {replica}` on any other replica; this one then joins by itself"
     )]
     Wiped {
-        /// Its name.
         replica: ReplicaId,
-        /// What it was.
+        /// The Raft id that the lost store used.
         id: RaftId,
     },
-    /// It was removed.
+    /// The replica was removed from the cluster.
     #[error(
-        "replica {replica} was removed from the cluster ({id}, at log index {index}). To take it in again: \
+        "replica {replica} was removed from the cluster ({id}, at log index {index}). To add it again, run \
          `ollin cluster add {replica}` on a member; this one then joins by itself"
     )]
     Retired {
-        /// Its name.
         replica: ReplicaId,
-        /// What it was.
+        /// The Raft id that the replica had before its removal.
         id: RaftId,
-        /// When it was removed.
+        /// The log index of the removal.
         index: u64,
     },
-    /// It was never added.
+    /// The replica was never added to the cluster.
     #[error(
-        "replica {replica} is no member of the cluster. To take it in: `ollin cluster add {replica}` on a member; this one then \
+        "replica {replica} is no member of the cluster. To add it, run `ollin cluster add {replica}` on a member; this one then \
          joins by itself"
     )]
-    Stranger {
-        /// Its name.
-        replica: ReplicaId,
-    },
-    /// Whoever answers has a log of another cluster: the replica's `cluster.json` is of a retired one.
+    Stranger { replica: ReplicaId },
+    /// Every responding replica that has a log belongs to another cluster. This replica's `cluster.json` describes a retired
+    /// cluster.
     #[error(
-        "cluster.json of replica {replica} says cluster {listed}, and the replicas in it are of cluster {found}. If that one goes on \
+        "cluster.json of replica {replica} says cluster {listed}, and the replicas in it are of cluster {found}. If that cluster runs \
          in its place (`ollin cluster recover`), copy cluster.json from one of them, and start this replica again"
     )]
     OtherCluster {
-        /// Its name.
         replica: ReplicaId,
-        /// The cluster of its `cluster.json`.
+        /// The cluster id in this replica's `cluster.json`.
         listed: String,
-        /// Theirs.
+        /// The cluster id that the other replicas reported.
         found: String,
     },
-    /// Its program does not support the rules in force.
+    /// The replica's binary does not support the cluster's current rules version.
     #[error(
         "version {version} of the rules is in force, and the program of replica {replica} supports {supported}: start one that \
          supports it"
     )]
     Rules {
-        /// Its name.
         replica: ReplicaId,
-        /// The version.
+        /// The cluster's current rules version.
         version: RulesVersion,
-        /// What is supported.
+        /// The rules versions that this binary supports.
         supported: Supported,
     },
-    /// Another store has taken the id.
+    /// Another store of the same replica has already taken the reserved Raft id.
     #[error(
         "another store of replica {replica} has taken {id}, and this one is not it. If that store is lost, \
          `ollin cluster heal {replica}` on any other replica gives it a new one"
     )]
-    Taken {
-        /// Its name.
-        replica: ReplicaId,
-        /// The id.
-        id: RaftId,
-    },
+    Taken { replica: ReplicaId, id: RaftId },
 }
 
 impl Testimony {
-    /// What a replica with this state says. Only what is applied counts: an id is reserved before its member enters.
+    /// Builds the report on the certificate with this `fingerprint`. Only applied state is used, since a Raft id is reserved
+    /// before its member is added.
     pub(crate) fn of(cluster: [u8; 16], state: &State, has_log: bool, fingerprint: &[u8; 32]) -> Self {
         let members = &state.membership().membership.members;
         let newest = members.iter().rfind(|(_, member)| member.fingerprint == *fingerprint).map(|(id, _)| *id);
@@ -154,8 +144,11 @@ impl Testimony {
     }
 }
 
-/// Concludes for the replica `name` of `cluster`. Some who answer may lag behind: the greatest id is the latest, and where two differ about one
-/// id, being removed comes after being a member, and being taken after being open is decided by the log itself.
+/// Decides whether the replica `name` may join `cluster` with an empty store.
+///
+/// Some reports may come from lagging replicas, so the report with the highest Raft id wins. Among reports on the same id, a
+/// removal wins over membership. An id reported as still free wins over one reported as taken, because the log itself decides
+/// when the store tries to take it.
 pub(crate) fn decide((cluster, name): ([u8; 16], ReplicaId), testimonies: &[Testimony]) -> Admission {
     let rank = |standing: &Standing| match standing {
         Standing::Stranger => (RaftId::default(), 0),
@@ -179,11 +172,11 @@ pub(crate) fn decide((cluster, name): ([u8; 16], ReplicaId), testimonies: &[Test
     }
 }
 
-/// Whether this process may act under its Raft id. Until then it serves no frame of Raft: an emptied store that voted under an old id
-/// would vote twice (safety rule R6).
+/// A shared flag that records whether this process may act under its Raft id. Until it is set, the process serves no Raft
+/// request, because a wiped store that used its old id could vote twice in a term (safety rule R6).
 #[derive(Clone)]
 pub(crate) struct Enlistment {
-    /// Not kept open by this: the store closes when Raft ends.
+    /// A weak reference, so that the store can close when Raft stops.
     database: Weak<Database>,
     identity: Identity,
     done: Arc<watch::Sender<bool>>,
@@ -191,7 +184,7 @@ pub(crate) struct Enlistment {
 }
 
 impl Enlistment {
-    /// Of a store that knows its id, or, with `done` false, of one that does not.
+    /// Creates the flag. `done` is true if the store already has its Raft id.
     pub(crate) fn new(database: &Arc<Database>, identity: Identity, done: bool, halt: Halt) -> Self {
         Self { database: Arc::downgrade(database), identity, done: Arc::new(watch::Sender::new(done)), halt }
     }
@@ -200,8 +193,8 @@ impl Enlistment {
         *self.done.borrow()
     }
 
-    /// Makes the id the store's own, durably. For the creation of a cluster; later members' ids come from the log. A disk that
-    /// fails here is not asked again: the replica halts.
+    /// Durably records the Raft id in the store when a cluster is created. Members that join later get their ids from the log
+    /// instead. If the write fails, the replica halts and does not retry.
     pub(crate) fn found(&self) -> Result<(), StoreError> {
         if !self.is_done() {
             let adopted = self.database.upgrade().ok_or(StoreError::Closed)?.adopt(&self.identity);
@@ -214,7 +207,7 @@ impl Enlistment {
     }
 }
 
-/// A token for a new store.
+/// Returns a random token that identifies a new store when it takes its Raft id.
 pub(crate) fn new_token() -> EnlistToken {
     EnlistToken::new((u128::from(runtime::random()) << 64 | u128::from(runtime::random())).to_be_bytes())
 }

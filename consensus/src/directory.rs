@@ -8,40 +8,38 @@ use ollin_planted::{Fault, planted};
 
 const LOCK_FILE: &str = "replica.lock";
 
-/// Held as long as the process uses the directory; the kernel releases it when the process ends, however it ends.
+/// An exclusive lock on a data directory, held while the process uses it. The kernel releases the lock when the process exits,
+/// even after a crash.
 #[derive(Debug)]
 pub(crate) struct DirectoryLock {
     _file: File,
 }
 
-/// Why a data directory cannot be used.
+/// An error from locking a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
-    /// Another process uses it.
+    /// Another process is using the directory.
     #[error(
         "data directory {path} is in use by {}, and serves one process at a time: leave it to that one, or stop that one first \
          (`systemctl stop ollin`, `docker compose stop`)",
         pid.as_ref().map_or_else(|| "another process".to_owned(), |pid| format!("process {pid}"))
     )]
     InUse {
-        /// The directory.
         path: PathBuf,
-        /// That process, if it said who it is.
+        /// The id of the process that holds the lock, if it could be read from the lock file.
         pid: Option<u32>,
     },
-    /// It cannot be made, read or written.
+    /// The directory cannot be created, read or written.
     #[error("cannot use data directory {path}")]
     Io {
-        /// The directory.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
 }
 
 impl DirectoryLock {
-    /// Makes the directory if need be, and takes it.
+    /// Creates the directory if it is missing, locks it, and writes this process's id to the lock file.
     pub(crate) fn take(path: &Path) -> Result<Self, DirectoryError> {
         let io = |source| DirectoryError::Io { path: path.to_owned(), source };
         make_durably(path).map_err(io)?;
@@ -67,14 +65,14 @@ impl DirectoryLock {
     }
 }
 
-/// Keeps a replica from starting while its directory is read. Nothing is written.
+/// A lock that keeps a replica from starting while a tool reads its data directory. Taking it writes nothing.
 #[derive(Debug)]
 pub(crate) struct ReadLock {
     _file: File,
 }
 
 impl ReadLock {
-    /// Takes a directory that a replica has used; one that is in use is refused.
+    /// Locks a directory that a replica has used before. Fails if another process is using it.
     pub(crate) fn take(path: &Path) -> Result<Self, DirectoryError> {
         let io = |source| DirectoryError::Io { path: path.to_owned(), source };
         let mut file = File::open(path.join(LOCK_FILE)).map_err(io)?;
@@ -90,7 +88,8 @@ impl ReadLock {
     }
 }
 
-/// Refuses a directory that another process uses now, before anything else in it is opened. [`crate::SigningLog::open`] takes it for good.
+/// Checks that no other process is using the data directory. Call this before opening anything in the directory. The lock is not
+/// kept, and [`crate::SigningLog::open`] takes it later for the life of the replica.
 ///
 /// # Errors
 /// [`DirectoryError`].
@@ -101,20 +100,24 @@ pub fn require_unused(path: &Path) -> Result<(), DirectoryError> {
     }
 }
 
-/// Makes a directory whose own name survives a power cut: names are durable with the directory that they are in.
+/// Creates a directory and its missing parents so that they survive a power cut. A directory entry is durable only once the
+/// directory that contains it has been synced.
 fn make_durably(path: &Path) -> std::io::Result<()> {
     let path = std::path::absolute(path)?;
     let missing = path.ancestors().skip(1).take_while(|parent| !parent.exists()).count();
     std::fs::create_dir_all(&path)?;
-    // The lowest one that was there before, too: it has a new name in it. An earlier process may have made it and not come this far.
+    // Also sync the deepest parent that already existed, because it has a new entry. An earlier process may have created that
+    // entry and stopped before syncing it.
     for parent in path.ancestors().skip(1).take(missing + 1) {
         sync_names(parent)?;
     }
     Ok(())
 }
 
-/// Makes the names in a directory durable. One that may not be read was not made by this user, nor was what is in it; and some file
-/// systems know no such sync.
+/// Syncs a directory so that its entries are durable.
+///
+/// Two errors are ignored. Permission denied means that this user created neither the directory nor its contents. Invalid input
+/// means that the file system cannot sync directories.
 pub(crate) fn sync_names(directory: &Path) -> std::io::Result<()> {
     match File::open(directory).and_then(|opened| opened.sync_all()) {
         Err(error) if !matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::InvalidInput) => Err(error),

@@ -1,4 +1,4 @@
-//! Laying a store aside that must not be used again.
+//! Discards a store that must not be used again, by renaming its directory.
 
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -8,44 +8,38 @@ use ollin_protocol::units::ReplicaId;
 use crate::directory::{DirectoryError, DirectoryLock};
 use crate::store::{Database, RocksDisk};
 
-/// Why a store was not laid aside.
+/// An error from discarding a store.
 #[derive(Debug, thiserror::Error)]
 pub enum DiscardError {
-    /// There is none.
+    /// The store's directory does not exist.
     #[error("there is no store in {path}")]
-    Missing {
-        /// The directory.
-        path: PathBuf,
-    },
-    /// A process uses it.
+    Missing { path: PathBuf },
+    /// The directory is in use by another process, or cannot be locked.
     #[error(transparent)]
     Directory(#[from] DirectoryError),
-    /// It is another replica's.
+    /// The store belongs to a different replica than the operator confirmed.
     #[error(
         "the store in {path} is replica {found}'s, not replica {confirmed}'s: name the data directory of replica {confirmed}, or, if this \
          is the one, `--confirm {found}`"
     )]
     OtherReplica {
-        /// The directory.
         path: PathBuf,
-        /// Whose it is.
+        /// The replica that the store belongs to.
         found: ReplicaId,
-        /// Whose it was said to be.
+        /// The replica that the operator named with `--confirm`.
         confirmed: ReplicaId,
     },
-    /// It cannot be renamed.
+    /// The directory cannot be renamed.
     #[error("cannot move {path} aside")]
     Move {
-        /// The directory.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
 }
 
-/// Renames the store's directory and returns its new name. `confirmed` must be the replica whose store it is; one that is so damaged
-/// that it does not say whose it is goes by the word of its owner.
+/// Renames the store's directory and returns the new path. `confirmed` must be the replica that the store belongs to. If the
+/// store is too damaged to identify its replica, `confirmed` is trusted.
 ///
 /// # Errors
 /// [`DiscardError`]; nothing was changed.

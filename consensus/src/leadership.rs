@@ -1,9 +1,9 @@
-//! The mechanism of leading, apart from Raft's own rules: handing over, and noticing early that the leader is gone. Who *should* lead is
-//! judged elsewhere, and comes here as an ordering of the voters.
+//! Hands leadership over, and detects a failed leader sooner than Raft's timers would. The `ollin-leader-policy` crate decides
+//! which replica *should* lead, and passes that in as a ranking of the voters.
 //!
-//! Nothing here is safety: which replica leads is Raft's to decide, and every path below ends in an ordinary election. What a
-//! hint or a timer gets wrong costs a change of leader and nothing else; no grant and no outlet depends on a lease
-//! (`docs/ARCHITECTURE.md`, absent on purpose).
+//! Safety does not depend on this module. Raft decides which replica leads, and every path here ends in an ordinary election. A
+//! wrong hint or timer costs only a change of leader, because neither grants nor outgoing signatures and transactions depend on a
+//! lease (see "Absent on purpose" in `docs/ARCHITECTURE.md`).
 
 mod hand_over;
 mod stall;
@@ -34,11 +34,12 @@ use crate::store::{SharedState, StateMachine, SyncClock};
 use crate::transport::{Client, Request, Shared};
 use crate::view::MemberView;
 
-/// Hand-overs that are remembered.
+/// The number of recent fitness hand-overs whose times are kept.
 const HAND_OVERS: usize = 8;
 
-/// Moves the leadership of one replica: see [`crate::SigningLog::leadership`]. Each lock is held for one look-up or update; the turn alone
-/// is held across an await, by the one hand-over at a time.
+/// A handle for inspecting and handing over this replica's leadership, obtained from [`crate::SigningLog::leadership`].
+///
+/// Each lock is held for a single lookup or update. Only `turn` is held across an await, so that hand-overs run one at a time.
 pub struct Leadership {
     pub(crate) inner: Levers,
     preference: Mutex<Vec<BTreeSet<ReplicaId>>>,
@@ -47,7 +48,7 @@ pub struct Leadership {
     pub(crate) turn: Turn<()>,
 }
 
-/// What leadership reads and moves.
+/// The handles to Raft, the applied state and the transport that `Leadership` works with.
 pub(crate) struct Levers {
     pub(crate) raft: openraft::Raft<Raft, StateMachine>,
     pub(crate) state: SharedState,
@@ -56,20 +57,21 @@ pub(crate) struct Levers {
     pub(crate) role: watch::Receiver<Role>,
     pub(crate) lease: Duration,
     pub(crate) sync_clock: SyncClock,
-    /// A sender: those who watch it must not take the end of the watchdog for the end of Raft.
+    /// True while the log's disk is stalled. A sender is kept here so that the channel stays open after the watchdog exits.
+    /// Receivers would take a closed channel to mean that Raft has stopped.
     pub(crate) stalled: watch::Sender<bool>,
 }
 
-/// What the log knows of how well this replica could lead.
+/// The signing log's inputs to this replica's fitness to lead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// It is not halted or recovering, and not every attester is frozen.
+    /// True if the replica is neither halted nor recovering, and not all of its attesters are frozen.
     pub can_grant: bool,
-    /// A write or sync of the log does not end.
+    /// True if a write or sync of the log is hanging.
     pub disk_stalled: bool,
-    /// The median sync of the log.
+    /// The median duration of recent log syncs.
     pub sync: Option<Duration>,
-    /// How long ago it handed over by fitness, the newest first.
+    /// The time elapsed since each of this replica's recent fitness hand-overs, newest first.
     pub hand_overs: Vec<Duration>,
 }
 
@@ -79,8 +81,11 @@ impl Leadership {
         Arc::new(Self { inner, preference: Mutex::default(), hand_overs: Mutex::default(), starts, turn })
     }
 
-    /// Orders the voters, this replica among them: groups of equals, the best first, and behind them whoever is not named. It decides who
-    /// is handed over to where nobody says, and who campaigns first when the leader has ended.
+    /// Sets the ranking of the voters, including this replica. `groups` lists sets of equally ranked replicas, best first, and
+    /// unlisted replicas rank last.
+    ///
+    /// The ranking picks the successor when a hand-over names none, and decides which replica campaigns first after the leader
+    /// has exited.
     pub fn prefer(&self, groups: Vec<BTreeSet<ReplicaId>>) {
         *self.preference.lock() = groups;
     }
@@ -89,12 +94,12 @@ impl Leadership {
         self.preference.lock().iter().position(|group| group.contains(&replica)).unwrap_or(usize::MAX)
     }
 
-    /// All members by Raft id, this replica included.
+    /// Returns all members in order of Raft id, including this replica.
     pub fn members(&self) -> Vec<MemberView> {
         MemberView::all(&self.metrics(), &self.inner.shared)
     }
 
-    /// As of now.
+    /// Returns the signing log's current inputs to this replica's fitness to lead.
     pub fn condition(&self) -> Condition {
         let Levers { shared, sync_clock, stalled, .. } = &self.inner;
         let takes_part = !shared.halt.is_halted() && shared.recovery.memory() != Memory::Recovering;
@@ -115,29 +120,33 @@ impl Leadership {
         hand_overs.truncate(HAND_OVERS);
     }
 
-    /// Times one greeting over the connection of the heartbeats; `None` without an answer within `wait`.
+    /// Measures the round trip of one `Hello` request on the heartbeat connection. Returns `None` if the request fails or takes
+    /// longer than `wait`.
     pub async fn round_trip(&self, to: &MemberView, wait: Duration) -> Option<Duration> {
         let started = runtime::now();
         self.inner.client.call(to.raft_id, Lane::Heartbeat, Request::Hello, wait).await.ok()?;
         Some(runtime::elapsed(started))
     }
 
-    /// Whether a slot may be begun here. Not while a hand-over is being prepared; what was begun is finished.
+    /// Returns true if this replica may start work on a new slot. This is false while a hand-over is being prepared, but a slot
+    /// already in progress is still finished.
     pub fn starts(&self) -> bool {
         *self.starts.borrow()
     }
 
-    /// Permits or forbids beginning slots here.
+    /// Allows or forbids this replica to start work on new slots.
     pub fn set_starts(&self, permitted: bool) {
         self.starts.send_replace(permitted);
     }
 
-    /// Whether this replica campaigns when it hears no leader. An unfit one leaves that to better ones for a while.
+    /// Sets whether this replica campaigns when it has no contact with a leader. An unfit replica turns this off for a while so
+    /// that a fitter replica can win.
     pub fn set_campaigns(&self, campaigns: bool) {
         self.inner.shared.recovery.set_campaigns(&self.inner.raft, campaigns);
     }
 
-    /// How long ago a frame of the leader arrived, or one of anybody if none is known. `None` while this replica leads.
+    /// Returns the time since the last frame from the leader, or `None` if this replica leads. Returns `Duration::MAX` if no
+    /// leader is known or no frame from it has arrived.
     pub fn leaderless(&self) -> Option<Duration> {
         let metrics = self.metrics();
         match metrics.current_leader {

@@ -1,4 +1,4 @@
-//! The signing log of a replica that does not run, read from its data directory and not changed.
+//! Reads the signing log of a stopped replica from its data directory, without changing anything.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,42 +13,39 @@ use crate::incarnation::RaftId;
 use crate::state::{ApplyError, State};
 use crate::store::{Database, RocksDisk, StoreError};
 
-/// What a stopped replica holds.
+/// A read-only view of a stopped replica's signing log.
 #[derive(Debug)]
 pub struct OfflineLog {
     cluster: [u8; 16],
     replica: ReplicaId,
     raft_id: RaftId,
-    /// What is known there to be committed.
+    /// The state after applying the entries that this replica knew to be committed.
     state: State,
-    /// The highest slot that anything is bound in, also by entries that may never have been committed.
+    /// The highest slot with a bound duty, also counting entries that may never have been committed.
     highest_slot: Option<Slot>,
     uncommitted: u64,
 }
 
-/// Why a directory cannot be read.
+/// An error from reading a stopped replica's data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum OfflineError {
-    /// A replica uses it, or it cannot be read.
+    /// The directory is in use by a running replica, or cannot be read.
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     /// The store is damaged.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Its log does not continue its snapshot, or is of another version.
+    /// The log does not continue from the snapshot, or uses an unsupported version.
     #[error("the log cannot be applied")]
     Apply(#[from] ApplyError),
-    /// It has never taken part in a cluster.
-    #[error("{path} holds the store of no replica: it has not taken part in a cluster yet")]
-    Empty {
-        /// The directory.
-        path: PathBuf,
-    },
+    /// The store has never been part of a cluster.
+    #[error("{path} holds the store of no replica: it has never been part of a cluster")]
+    Empty { path: PathBuf },
 }
 
 impl OfflineLog {
-    /// Reads the signing log in a replica's store (`DATA_DIRECTORY/consensus`). Nothing is written there, and the replica cannot start
-    /// meanwhile. Every entry, the chain through them and the snapshot are verified.
+    /// Reads the signing log from a replica's store (`DATA_DIRECTORY/consensus`), and verifies the snapshot, every entry and the
+    /// hash chain. Nothing is written, and the replica cannot start during the read.
     ///
     /// # Errors
     /// [`OfflineError`].
@@ -58,7 +55,8 @@ impl OfflineLog {
         let identity = database.said_identity()?.ok_or_else(|| OfflineError::Empty { path: directory.to_owned() })?;
         let mut state = database.snapshot_state()?;
         let committed = database.committed()?.map_or(0, |(_, index)| index);
-        // What comes after the committed entries may have been committed by others: it counts for what may have been signed.
+        // Entries beyond the local commit index may have been committed by the other replicas, so their duties may have been
+        // signed.
         let mut tail: Option<State> = None;
         let mut uncommitted = 0;
         let first = state.applied().map_or(0, |applied| applied.index.saturating_add(1));
@@ -78,33 +76,35 @@ impl OfflineLog {
         Ok(Self { cluster: identity.cluster, replica: identity.name, raft_id: identity.id, state, highest_slot, uncommitted })
     }
 
-    /// The cluster's id, 32 hex digits.
+    /// Returns the cluster id as 32 hex digits.
     pub fn cluster_id(&self) -> String {
         hex::encode(self.cluster)
     }
 
-    /// Whose store it is.
+    /// Returns the replica that the store belongs to.
     pub const fn replica(&self) -> ReplicaId {
         self.replica
     }
 
-    /// Under which Raft id.
+    /// Returns the Raft id that the store uses.
     pub const fn raft_id(&self) -> RaftId {
         self.raft_id
     }
 
-    /// What was known there to be committed.
+    /// Returns the state after the entries that this replica knew to be committed.
     pub const fn state(&self) -> &State {
         &self.state
     }
 
-    /// How many entries there may or may not be committed. What they bind is not shown and not exported.
+    /// Returns the number of entries that this replica did not know to be committed. The duties that they bind are neither shown
+    /// nor exported.
     pub const fn uncommitted(&self) -> u64 {
         self.uncommitted
     }
 
-    /// The interchange file of what is committed. The stop line of an attester that was not released lies at or above every slot that
-    /// the log speaks of, committed or not; what other replicas did after this one stopped it cannot know.
+    /// Exports the committed duties as an interchange file. For each attester that is not released, the stop line is at or above
+    /// every slot in the log, whether committed or not. The export cannot cover what other replicas signed after this replica
+    /// stopped.
     ///
     /// # Errors
     /// [`ExportRefusal`].

@@ -1,9 +1,38 @@
-//! What a started replica may have forgotten, and what must happen before it takes part again (safety rules R6, R7, R8).
+//! Finds out whether a restarted replica has lost data, and keeps it out of Raft until it is safe to rejoin (safety rules R6, R7,
+//! R8).
 //!
-//! A disk that was restored from a copy, or that lost what it had acknowledged, looks like any other. So a started process proves
-//! that it continues the one before (the [`anchor`]), or asks all other voters what they have seen (the [`roll_call`]); until then
-//! it neither votes nor acknowledges. Where what it hears does not exclude a gap, it takes part, and *demands a closing*: no
-//! leader that has heard of the demand grants anything before the slots that had begun are closed.
+//! A disk that was restored from a backup, or that lost acknowledged writes, looks like a healthy disk. A new process therefore
+//! neither votes nor acknowledges entries until its store has passed one of two checks:
+//!
+//! - The [`anchor`], a record kept in the machine's memory, proves that the store is the one that the previous process left.
+//! - If there is no anchor, a [`roll_call`] compares the store with what the other voters have seen.
+//!
+//! If a check shows that data was lost, the replica stops with a [`StartRefusal`]. If the roll call can neither show a loss nor
+//! rule it out, the replica rejoins as *doubtful* and *demands a closing*. A leader that has received the demand grants nothing
+//! until it has closed all slots that have already begun.
+//!
+//! # Example: a disk restored from a backup
+//!
+//! A cluster has three voters. Replica 1's disk is backed up when its log ends at entry 100 of term 5. Later in that term,
+//! replicas 1 and 3 commit entry 101, which binds an attestation in slot 40 to root A, and the attestation is signed. Replica 2
+//! is down and misses the entry. Replica 1 is then stopped, restored from the backup, and started again. If it rejoined
+//! unchecked, replicas 1 and 2 would form a quorum without entry 101, and could bind the same duty to root B.
+//!
+//! 1. The marker file is checked. A backup that was unpacked into a new directory or onto another machine is refused as
+//!    `StartRefusal::Copied`. This backup was restored in place, so it passes.
+//! 2. The anchor is checked. If the machine has not rebooted, the anchor still records entry 101, and the start fails with
+//!    `StartRefusal::RolledBack`. Suppose that it has rebooted, so the anchor is gone.
+//! 3. Replica 1 starts a roll call. With three voters it needs responses from both of the others. Replica 2 is running again by
+//!    now, but its response alone is not enough.
+//! 4. The outcome depends on replica 3:
+//!    - Replica 3 responds that it saw replica 1 hold entry 101. Replica 1 halts with `StartRefusal::RolledBack`. The operator
+//!      stops it, discards its store with `ollin cluster discard`, starts it again, and runs `ollin cluster heal 1` on another
+//!      replica. Replica 1 joins under a new Raft id and receives the log from the leader.
+//!    - Replica 3 is down for good. Replica 1 waits until the operator runs `ollin cluster proceed-without 3` on it, and then
+//!      rejoins as doubtful. Entry 101 is lost, but the next leader first closes every slot that has begun, including slot 40.
+//!      Claims for that attestation are now refused, whether for root A or root B.
+//!
+//! Either way, the duty is never signed with a second root.
 
 mod anchor;
 mod descent;
@@ -30,39 +59,38 @@ pub use succession::{Succession, Successions};
 
 use ollin_protocol::units::ReplicaId;
 
-/// Why a replica that was started takes no part. It stays up, so that its status can be asked, and is healed by an operator.
+/// The reason why a starting replica refuses to use its store, which an operator must then fix. A replica that is refused during
+/// the roll call keeps running, so that its status can be queried.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StartRefusal {
-    /// The store is empty, and this replica has promised something.
+    /// The store is empty, but this replica is known to have voted or stored entries before.
     #[error(
         "the store of replica {replica} was wiped: it is empty, and {witness} has seen more of it ({promised}). Bring it back as a \
          new member: `ollin cluster heal {replica}`"
     )]
     Wiped {
-        /// This replica.
         replica: ReplicaId,
-        /// Who saw it: the local anchor or a replica.
+        /// The source of the evidence, either the local anchor or another replica.
         witness: String,
-        /// What was promised.
+        /// The term and last entry that this replica is known to have stored.
         promised: String,
     },
-    /// The store is older than what this replica has promised.
+    /// The store lacks a vote or entries that this replica is known to have stored, for example after a restore from a backup.
     #[error(
         "the store of replica {replica} was rolled back: it is older than what {witness} has seen of it ({promised}; the store \
          has {found}). Stop it, lay the store aside (`ollin cluster discard --data-directory DIRECTORY --confirm {replica}`), start it, \
          and bring it back as a new member: `ollin cluster heal {replica}`"
     )]
     RolledBack {
-        /// This replica.
         replica: ReplicaId,
-        /// Who saw it: the local anchor or a replica.
+        /// The source of the evidence, either the local anchor or another replica.
         witness: String,
-        /// What was promised.
+        /// The term and last entry that this replica is known to have stored.
         promised: String,
-        /// What the store holds.
+        /// The term and last entry that the store holds now.
         found: String,
     },
-    /// The last process of this replica never had the store.
+    /// The replica's previous process never used this store. The store was swapped, or a copy of the machine ran in the meantime.
     #[error(
         "the store of replica {replica} is not the one that its last process left, says {witness}: an older one was put in its place, or a \
          copy of the machine ran. If the right one is there, start the replica with it. Otherwise stop it, lay the store aside \
@@ -70,27 +98,25 @@ pub enum StartRefusal {
          `ollin cluster heal {replica}`"
     )]
     Exchanged {
-        /// This replica.
         replica: ReplicaId,
-        /// Who knows of that process: the local anchor or a replica.
+        /// The source that knows of the previous process, either the local anchor or another replica.
         witness: String,
     },
-    /// The data directory is a copy of the one that this replica was started in.
+    /// The data directory was copied or moved since the replica first used it.
     #[error(
         "the data directory of replica {replica} was copied or moved: {difference}. If the original is gone for good, stop \
          this one, lay the store aside (`ollin cluster discard --data-directory DIRECTORY --confirm {replica}`), start it, and bring the \
          replica back as a new member: `ollin cluster heal {replica}`"
     )]
     Copied {
-        /// This replica.
         replica: ReplicaId,
-        /// What is not as it was.
+        /// A description of how the directory's location differs from its marker file.
         difference: String,
     },
 }
 
 impl StartRefusal {
-    /// Of a store that is not the one that the last process left.
+    /// Returns the refusal that follows from comparing the store with the anchor, or `None` if the anchor shows nothing wrong.
     pub(crate) fn of_anchor(replica: ReplicaId, continuity: &Continuity, store: &Promise) -> Option<Self> {
         let witness = "the anchor of this machine".to_owned();
         match continuity {
@@ -100,7 +126,8 @@ impl StartRefusal {
         }
     }
 
-    /// Of a store that lacks what its replica had promised.
+    /// Returns the refusal for a store that lacks the `promised` vote or entries. This is `Wiped` if the store is empty, and
+    /// `RolledBack` otherwise.
     pub(crate) fn of(replica: ReplicaId, witness: String, promised: &Promise, store: &Promise) -> Self {
         let promised = promised.to_string();
         if store.is_empty() {

@@ -1,7 +1,8 @@
-//! Tasks, time and randomness of a replica: tokio's and the system's, or those of the simulation that runs on this thread.
+//! Provides tasks, time and randomness. They come from tokio and the operating system, or from the simulation if one is running
+//! on this thread.
 //!
-//! Nothing in this crate asks tokio, the system's clock or a generator directly: a simulated run could not be repeated. `std`'s
-//! `Instant` serves both, read through [`now`].
+//! No other code in this crate uses tokio's tasks and timers, the system clock or a random generator directly, because a
+//! simulated run would then not be reproducible. Both modes use `std`'s `Instant`, read through [`now`].
 
 #[cfg(test)]
 mod discipline;
@@ -19,14 +20,14 @@ pub(crate) use timeout::{Elapsed, Timeout};
 #[cfg(any(test, feature = "simulation"))]
 use crate::simulation::World;
 
-/// Ends at its deadline.
+/// A future that completes at its deadline, on the real or the simulated clock.
 #[cfg(any(test, feature = "simulation"))]
 pub type Sleep = futures::future::Either<tokio::time::Sleep, crate::simulation::Sleep>;
-/// Ends at its deadline.
+/// A future that completes at its deadline.
 #[cfg(not(any(test, feature = "simulation")))]
 pub type Sleep = tokio::time::Sleep;
 
-/// The time of this process's monotonic clock.
+/// Returns the current time on the monotonic clock, or the simulated time in a simulation.
 pub fn now() -> Instant {
     #[cfg(any(test, feature = "simulation"))]
     if let Some(now) = World::time() {
@@ -35,7 +36,7 @@ pub fn now() -> Instant {
     Instant::now()
 }
 
-/// How long ago that was; zero if it is still to come.
+/// Returns the time elapsed since `since`, or zero if `since` is in the future.
 pub fn elapsed(since: Instant) -> Duration {
     now().saturating_duration_since(since)
 }
@@ -44,7 +45,7 @@ pub(crate) fn elapsed_ms(since: Instant) -> u64 {
     u64::try_from(elapsed(since).as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Runs a future on its own. It ends with the process, not with its handle.
+/// Spawns a future as a task. Dropping the handle does not cancel the task.
 pub(crate) fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future + Send + 'static,
@@ -72,22 +73,22 @@ pub(crate) fn sleep_until(deadline: Instant) -> Sleep {
 
 /// Waits for `duration`.
 pub fn sleep(duration: Duration) -> Sleep {
-    /// Longer than any process runs; what cannot be added to the clock is as long.
+    /// The cap on a sleep, longer than any process runs. It keeps the deadline from overflowing.
     const NEVER: Duration = Duration::from_secs(30 * 365 * 86_400);
     sleep_until(now() + duration.min(NEVER))
 }
 
-/// The future's output, if it is there within `duration`.
+/// Runs `future`, and fails with `Elapsed` if it does not complete within `duration`.
 pub(crate) fn timeout<F: Future>(duration: Duration, future: F) -> Timeout<F> {
     Timeout::new(future, sleep(duration))
 }
 
-/// The future's output, if it is there by `deadline`.
+/// Runs `future`, and fails with `Elapsed` if it does not complete by `deadline`.
 pub(crate) fn timeout_at<F: Future>(deadline: Instant, future: F) -> Timeout<F> {
     Timeout::new(future, sleep_until(deadline))
 }
 
-/// A random number that nobody can guess, or the simulation's next one.
+/// Returns an unpredictable random number, or the next seeded number in a simulation.
 pub(crate) fn random() -> u64 {
     #[cfg(any(test, feature = "simulation"))]
     if let Some(world) = World::current() {

@@ -1,8 +1,9 @@
-//! Several replicas in one thread, on a seeded clock: the executor, and a disk that forgets what was not synced.
+//! A deterministic simulation that runs several replicas on one thread. It provides a seeded executor, a simulated clock, and a
+//! disk that loses unsynced writes in a crash.
 //!
-//! A [`World`] runs tasks one at a time, in an order drawn from its seed, and its clock moves only when none can run. Every task
-//! belongs to a [`ProcessId`], from which the tasks that it starts inherit it: so a process can be killed or paused whole, as an
-//! operating system would. Nothing in it runs in parallel, and nothing reads the real clock.
+//! A [`World`] runs one task at a time, in an order drawn from its seed, and advances its clock only when no task can run. Every
+//! task belongs to a [`ProcessId`], which the tasks that it spawns inherit. A whole process can therefore be killed or paused, as
+//! an operating system would do. Nothing runs in parallel, and nothing reads the real clock.
 
 mod anchor;
 mod digest;

@@ -1,8 +1,13 @@
-//! What a replica keeps on disk: one RocksDB with log, vote and snapshot, in three column families.
+//! Stores a replica's log, vote and snapshot in one RocksDB database with three column families.
 //!
-//! Rules kept here (safety rule R5): a damaged write-ahead log is never cut short silently, write-ahead logs are tracked and not
-//! recycled, nothing resumes by itself after a background error, a failed sync ends the process, every value carries its own
-//! checksum, and the chain through the log is verified at every open.
+//! The store follows these rules (safety rule R5):
+//!
+//! - A damaged write-ahead log is never truncated silently.
+//! - Write-ahead log files are tracked and never recycled.
+//! - The database does not resume automatically after a background error.
+//! - A failed sync aborts the process.
+//! - Every value carries its own checksum.
+//! - The log's hash chain is verified each time the store is opened.
 
 mod database;
 mod disk;

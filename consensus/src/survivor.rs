@@ -1,14 +1,19 @@
-//! Going on from one replica when the quorum of a cluster is lost for good (safety rule R12): `ollin cluster recover --from-survivor`.
+//! Rebuilds a cluster from one surviving replica after its quorum is permanently lost (safety rule R12). This implements `ollin
+//! cluster recover --from-survivor`.
 //!
-//! Offline, on the survivor's directories. It becomes the only voter of a new cluster: with a new cluster id, so that nothing of the
-//! old one's reaches it; under a new Raft id, so that nothing that it promised there counts; with all that its log holds, committed
-//! or not, for either may have been signed. What the lost ones committed and it does not hold is harmless once nothing is granted in
-//! the slots that had begun: the only voter of a cluster has nobody who could vouch for its memory, so that its first start demands
-//! the closing ([`crate::recovery`]), by the clock and the L1 of that moment and not of this one.
+//! The command runs offline on the survivor's directories, and makes it the only voter of a new cluster:
 //!
-//! No replica can know whether the lost ones are gone for good, or a quorum that cannot be reached from here and still signs. So
-//! all members are asked: none of the lost voters may answer, nobody may know of later members than the survivor does, and none may
-//! have gone on already. For those that are silent an operator answers, by name.
+//! - A new cluster id keeps out messages from the old cluster.
+//! - A new Raft id means that its votes and acknowledgements in the old cluster no longer count.
+//! - Every entry in its log is kept, committed or not, because either kind may have been signed.
+//!
+//! The lost replicas may have committed entries that the survivor lacks. These are harmless once the slots that have begun are
+//! closed. A sole voter has no peer to confirm its store, so its first start demands that closing ([`crate::recovery`]), using
+//! the clock and the L1 head at that time.
+//!
+//! No replica can tell whether the others are gone for good, or form an unreachable quorum that is still signing. The command
+//! therefore queries all members. It fails if a lost voter responds, if any member knows of a later membership, or if any member
+//! has already been recovered. The operator must confirm each silent voter as lost, by name.
 
 mod error;
 mod log;
@@ -42,53 +47,57 @@ use crate::transport::{NoTestimony, testimony};
 pub use error::RecoverError;
 use log::Held;
 
-/// How long another voter has to answer.
+/// The timeout for another member to respond to the survivor's query.
 const WAIT: Duration = Duration::from_secs(2);
 const CLUSTER: &str = "cluster.json";
 
-/// What an operator takes upon itself.
+/// The facts that the operator confirms for a recovery from a survivor, because the command cannot check them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Confirmed {
-    /// These never run again with their old data directories.
+    /// The replicas that will never run again with their old data directories.
     pub lost: BTreeSet<ReplicaId>,
-    /// The store was not restored from a backup, although it lacks the last records of its audit files.
+    /// True if the operator confirms that the store was not restored from a backup, although it lacks the last records of the
+    /// audit files.
     pub audit_ahead: bool,
 }
 
-/// A cluster that was made from a survivor.
+/// A summary of the new cluster that was created from a survivor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovered {
-    /// The replica that went on.
+    /// The surviving replica.
     pub replica: ReplicaId,
-    /// The Raft id that it has now.
+    /// The survivor's new Raft id.
     pub raft_id: RaftId,
-    /// The new cluster's id, 32 hexadecimal digits.
+    /// The new cluster's id, as 32 hex digits.
     pub cluster_id: String,
-    /// That of the retired one.
+    /// The retired cluster's id, as 32 hex digits.
     pub retired: String,
-    /// The voters of the retired cluster that are no members any more.
+    /// The voters of the retired cluster that are not members of the new cluster.
     pub lost: Vec<ReplicaId>,
-    /// The last entry of its log.
+    /// The index of the last entry in the survivor's log.
     pub last_log: LogIndex,
-    /// How many entries it did not know to be committed. They count as committed from here on.
+    /// The number of entries that the survivor did not know to be committed. They now count as committed.
     pub uncommitted: u64,
-    /// The attesters as it knows them: a release or evidence that only the lost ones held is missing.
+    /// The attesters' states according to the survivor's log. Any release or evidence that only the lost replicas held is
+    /// missing.
     pub attesters: BTreeMap<Address, AttesterState>,
-    /// The highest slot that anything is bound in.
+    /// The highest slot with a bound duty.
     pub highest_slot: Option<Slot>,
-    /// The audit's head; it goes on from there.
+    /// The head of the audit chain, from which the new cluster continues.
     pub audit: AuditHead,
-    /// An earlier call had done it, and was cut off before the cluster file was written.
+    /// True if an earlier run had already converted the store, and was interrupted before it replaced `cluster.json`.
     pub already: bool,
 }
 
-/// Makes the stopped replica in `config`'s directories the only member of a new cluster. `confirmed` must name every other voter: they
-/// are no members of it, and an operator answers for it that they stay down. `audit`: the audit files that lie beside the store, which
-/// must lead to the audit in it. `cluster.json` gets the new id.
+/// Makes the stopped replica in `config`'s directories the only member of a new cluster, and writes the new cluster id to
+/// `cluster.json`.
+///
+/// `confirmed` must name every other voter. Those voters are left out of the new cluster, and the operator guarantees that they
+/// stay down. `audit` describes the audit files next to the store, which must be consistent with the audit chain in the store.
 ///
 /// # Errors
-/// [`RecoverError`]. After [`RecoverError::ClusterFile`], or [`RecoverError::Store`] of a write that failed, the store may be the new
-/// cluster's already: the same call finishes it. Nothing was changed by any other.
+/// [`RecoverError`]. After [`RecoverError::ClusterFile`], or a [`RecoverError::Store`] from a failed write, the store may already
+/// belong to the new cluster, and repeating the call finishes the recovery. No other error changes anything.
 pub async fn recover_from_survivor(
     config: &ConsensusConfig,
     confirmed: &Confirmed,
@@ -100,7 +109,7 @@ pub async fn recover_from_survivor(
     recover_with(config, Parts::of(config)?, confirmed, audit).await
 }
 
-/// The same over other disks and wires.
+/// Does the work of `recover_from_survivor` with the disk, network and anchor given in `parts`.
 pub(crate) async fn recover_with(
     config: &ConsensusConfig,
     parts: Parts,
@@ -125,7 +134,7 @@ pub(crate) async fn recover_with(
     let held = Held::read(&database, &index)?;
     let led = audit.map_or(Ok(()), |audit| audit.leads_to(&held.state.audit().page(0)));
     match led {
-        // What is missing lies in slots that the closing covers.
+        // The records missing from the store concern slots that will be closed at the first start.
         Err(AuditFault::Ahead { .. }) if confirmed.audit_ahead => {}
         Err(AuditFault::Ahead { found, log }) => return Err(RecoverError::AuditAhead { found, log }),
         led => led.map_err(|source| RecoverError::Audit { source })?,
@@ -139,7 +148,7 @@ pub(crate) async fn recover_with(
     Ok(recovered)
 }
 
-/// The replica that goes on, as its `cluster.json` says.
+/// The surviving replica and its `cluster.json` from before the recovery.
 struct Survivor<'a> {
     replica: ReplicaId,
     listed: [u8; 16],
@@ -148,19 +157,22 @@ struct Survivor<'a> {
 }
 
 impl Survivor<'_> {
-    /// An earlier call was cut off when all but the cluster file was written.
+    /// Completes an earlier recovery that converted the store but was interrupted before it replaced `cluster.json`. Returns
+    /// `None` if there is no such recovery.
     fn finish(&self, database: &Database) -> Result<Option<Recovered>, RecoverError> {
         let Some(identity) = database.said_identity()?.filter(|found| found.name == self.replica) else { return Ok(None) };
         if identity.cluster == self.listed {
             return Ok(None);
         }
         let held = Held::of(database)?;
-        // Nothing can have been started with the old file since: whoever joined the new cluster has other members.
+        // An interrupted recovery leaves the survivor as the only member, because it cannot have started with the old file. A
+        // replica that joined the new cluster later has other members too.
         let is_alone = held.membership.members.keys().eq([&identity.id]);
         if !is_alone || !held.state.lineage().has_retired(&self.listed) {
             return Ok(None);
         }
-        // It was written first, and knows the members of before.
+        // Prefer the new file that the earlier run wrote before it converted the store, because that file still lists the old
+        // members.
         let fresh = self.fresh();
         let cluster = hex::encode(identity.cluster);
         if !ClusterFile::load(&fresh).is_ok_and(|written| written.cluster_id == cluster) {
@@ -173,7 +185,7 @@ impl Survivor<'_> {
     fn identity(&self, database: &Database, config: &ConsensusConfig) -> Result<Identity, RecoverError> {
         let empty = || RecoverError::Empty { path: config.data_directory.clone() };
         let identity = database.identity(self.listed, self.replica)?.ok_or_else(empty)?;
-        // Of this cluster: a store without an identity may have been given another cluster's file.
+        // Compare the cluster id, because a store without an identity may have been started with another cluster's file.
         if let Some(retired) = database.retired()?.filter(|retired| retired.cluster == self.listed) {
             return Err(RecoverError::Retired { reason: retired.to_string() });
         }
@@ -204,7 +216,7 @@ impl Survivor<'_> {
             return Err(RecoverError::LostAnswer { answering: named(&membership, &answering) });
         }
         let cluster = new_cluster_id();
-        // Before anything is changed: a directory that cannot be written to is the likeliest thing to fail.
+        // Write the new cluster file before changing the store, because an unwritable directory is the likeliest failure.
         let fresh = self.write_file(&cluster, &membership)?;
         let begun = held.begin_anew(identity, cluster, own, store.term())?;
         database.begin_anew(&begun.identity, &begun.vote, &begun.entries)?;
@@ -212,7 +224,8 @@ impl Survivor<'_> {
         Ok(self.recovered(&begun.identity, &begun.held, others.into_iter().collect(), false))
     }
 
-    /// Only a replica that voted and holds keys can go on.
+    /// Checks that this replica can be the survivor, and returns its member record. It must be a full voter, and not the only
+    /// voter, of a cluster that was opened.
     fn require_voter(&self, held: &Held, id: RaftId) -> Result<Member, RecoverError> {
         let replica = self.replica;
         if held.state.guard().phase() != Phase::Open {
@@ -231,9 +244,9 @@ impl Survivor<'_> {
         Ok(member.clone())
     }
 
-    /// Asks all other members. Returns the voters that answer with a log of this cluster.
+    /// Queries all other members, and returns the voters that respond with a log of this cluster.
     ///
-    /// An answer that is not understood is one: whoever gives it may sign.
+    /// An unreadable response is an error, because the replica that sent it is running and may be signing.
     async fn ask_others(&self, held: &Held, own: RaftId, wire: &dyn Wire) -> Result<BTreeSet<RaftId>, RecoverError> {
         let others = held.membership.members.iter().filter(|(id, _)| **id != own);
         let asked = others.map(|(id, member)| async move { (*id, member.name, testimony(wire, member, WAIT).await) });
@@ -276,8 +289,8 @@ impl Survivor<'_> {
         self.path.with_extension("json.new")
     }
 
-    /// The cluster file with another id, beside the one in force. It lists those too that were members and that the survivor's own
-    /// file, made when it was added, does not know: their hosts are to be taken in again with it.
+    /// Writes a cluster file with the new cluster id next to the current file, and returns its path. It also lists members that
+    /// joined after the survivor's own file was made, so that their hosts can use it to rejoin.
     fn write_file(&self, cluster: &[u8; 16], membership: &MembershipRecord) -> Result<PathBuf, RecoverError> {
         let fresh = self.fresh();
         let file = ClusterFile { cluster_id: hex::encode(cluster), replicas: self.replicas(membership) };
@@ -292,7 +305,8 @@ impl Survivor<'_> {
         Ok(fresh)
     }
 
-    /// The members as the membership has them, and the others of the file that are not in their way.
+    /// Returns the replicas for the new cluster file. These are the current members, plus any replica of the old file whose
+    /// number, address and certificate no member uses.
     fn replicas(&self, membership: &MembershipRecord) -> Vec<ReplicaAddress> {
         let listed = membership.members.values().map(|Member { name, address, fingerprint, kind }| {
             let fingerprint = hex::encode(fingerprint);
@@ -317,14 +331,14 @@ impl Survivor<'_> {
     }
 }
 
-/// The other voters' names.
+/// Returns the replica numbers of the other voters.
 fn names(membership: &MembershipRecord, own: RaftId) -> BTreeSet<ReplicaId> {
     let own_name = membership.members.get(&own).map(|member| member.name);
     let voters = membership.configurations.iter().flatten().filter_map(|id| membership.members.get(id));
     voters.map(|member| member.name).filter(|name| Some(*name) != own_name).collect()
 }
 
-/// Whether `answering` and the replica itself are a majority of each configuration.
+/// Checks whether `answering` and this replica together form a majority of every voter configuration.
 fn is_quorum(membership: &MembershipRecord, answering: &BTreeSet<RaftId>, own: RaftId) -> bool {
     let present = |voters: &BTreeSet<RaftId>| voters.iter().filter(|id| **id == own || answering.contains(id)).count();
     membership.configurations.iter().all(|voters| present(voters) > voters.len() / 2)

@@ -1,8 +1,9 @@
-//! The log's frames, over the links of `ollin-link` (safety rule R24).
+//! Sends and serves the signing log's frames over the connections of `ollin-link` (safety rule R24).
 //!
-//! The CA's signature on a certificate opens the connection and nothing more. A frame is served only if the certificate's
-//! fingerprint is the one that the membership records for the replica that the frame names as its sender; a client accepts only
-//! the certificate that the membership records for the replica that it dials. What a member may ask for follows from its kind (`right`).
+//! A certificate signed by the cluster's CA is enough to open a connection, but no more. A frame is served only if the
+//! certificate's fingerprint matches the membership's record for the frame's sender. Likewise, a client accepts only the
+//! certificate that the membership records for the replica that it dials. A member's kind determines which requests it may make
+//! (see `Right`).
 
 mod book;
 mod client;

@@ -1,4 +1,4 @@
-//! Making the certificates of a new cluster. The CA's key stays with the operator, off the replicas.
+//! Creates a cluster's CA and its replicas' certificates. The CA's key stays with the operator and is never put on a replica.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -20,45 +20,33 @@ const PUBLIC: u32 = 0o644;
 const CA: &str = "ca.pem";
 const CLUSTER: &str = "cluster.json";
 
-/// Why certificates were not made.
+/// An error from creating certificates.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificatesError {
-    /// Something is there already; nothing is ever overwritten.
+    /// The file or directory already exists. Nothing is ever overwritten.
     #[error("{path} exists already")]
-    Exists {
-        /// The file or directory.
-        path: PathBuf,
-    },
+    Exists { path: PathBuf },
     /// A file or directory cannot be written.
     #[error("cannot write {path}")]
     Write {
-        /// The file or directory.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// A file of the cluster cannot be read.
+    /// One of the cluster's existing files cannot be read.
     #[error("cannot read {path}: it is written when the cluster's certificates are first made")]
     Read {
-        /// The file.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
     /// An address is not `host:port`.
     #[error("address of replica {replica} is {found:?}, expected host:port")]
-    Address {
-        /// Whose.
-        replica: ReplicaId,
-        /// What it is.
-        found: String,
-    },
-    /// The replicas cannot form a cluster.
+    Address { replica: ReplicaId, found: String },
+    /// The cluster file is unreadable or invalid, for example because two replicas share an address.
     #[error(transparent)]
     Cluster(#[from] ClusterFileError),
-    /// A certificate cannot be made.
+    /// Generating a key or signing a certificate failed.
     #[error("a certificate cannot be made")]
     Certificate(#[from] rcgen::Error),
 }
@@ -66,16 +54,16 @@ pub enum CertificatesError {
 /// A replica that needs a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewReplica {
-    /// Its name.
+    /// The replica's number, which identifies it in `cluster.json`.
     pub replica: ReplicaId,
-    /// Where the others reach it, `host:port`.
+    /// The address at which the other replicas reach it, as `host:port`.
     pub address: String,
-    /// What it is for.
+    /// The replica's kind, either full or witness.
     pub kind: MemberKind,
 }
 
 impl NewReplica {
-    /// One that holds keys.
+    /// Describes a full replica, which holds keys.
     pub const fn full(replica: ReplicaId, address: String) -> Self {
         Self { replica, address, kind: MemberKind::Full }
     }
@@ -88,11 +76,13 @@ impl NewReplica {
     }
 }
 
-/// Makes a CA and one certificate per replica below `out`: `ca-key.pem`, `ca.pem`, `cluster.json`, and `replica-ID/` with
-/// `cluster.json`, `ca.pem`, `cert.pem` and `key.pem`, which is what that replica gets. Keys are readable by their owner alone.
+/// Creates a CA and one certificate for each replica in the directory `out`.
+///
+/// Writes `ca-key.pem`, `ca.pem` and `cluster.json`. For each replica it also writes a directory `replica-ID/` with the files to
+/// install there (`cluster.json`, `ca.pem`, `cert.pem` and `key.pem`). Key files are readable only by their owner.
 ///
 /// # Errors
-/// [`CertificatesError`]; what was written before it stays, and must be removed by hand.
+/// [`CertificatesError`]. Files written before the error remain and must be removed by hand.
 pub fn create(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, CertificatesError> {
     let ca_key = KeyPair::generate()?;
     let authority = authority()?;
@@ -107,11 +97,11 @@ pub fn create(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
     Ok(cluster)
 }
 
-/// Makes certificates for more replicas of a cluster whose `ca-key.pem`, `ca.pem` and `cluster.json` are in `out`. The folders of the
-/// earlier replicas stay as they are: the members in the log take the place of their `cluster.json`.
+/// Creates certificates for additional replicas of the cluster whose `ca-key.pem`, `ca.pem` and `cluster.json` are in `out`. The
+/// existing replicas' directories are not updated, because those replicas take the membership from the log.
 ///
 /// # Errors
-/// [`CertificatesError`]; what was written before it stays, and must be removed by hand.
+/// [`CertificatesError`]. Files written before the error remain and must be removed by hand.
 pub fn extend(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, CertificatesError> {
     let mut cluster = ClusterFile::load(&out.join(CLUSTER))?;
     let (ca, ca_key) = (read(out, CA)?, KeyPair::from_pem(&read(out, "ca-key.pem")?)?);
@@ -124,8 +114,9 @@ pub fn extend(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
     Ok(cluster)
 }
 
-/// Writes `ports-cert.pem` and `ports-key.pem` into a replica's folder below `out`, for the ports that official nodes connect to. The
-/// certificate bears the replica's host and `names`. It is a server's only, and no member's: replicas know each other by fingerprint.
+/// Writes `ports-cert.pem` and `ports-key.pem` into a replica's directory under `out`, for the ports that official nodes connect
+/// to. The certificate is valid for the replica's host and for `names`. It is a server certificate only, and cannot be used to
+/// act as a member, because replicas identify each other by fingerprint.
 ///
 /// # Errors
 /// [`CertificatesError`].
@@ -144,7 +135,7 @@ pub fn for_ports(out: &Path, replica: &ReplicaAddress, names: &[String]) -> Resu
     write(&directory.join("ports-cert.pem"), PUBLIC, &certificate.pem())
 }
 
-/// A replica with its certificate and key, both PEM.
+/// A replica's number, certificate and private key, the last two in PEM format.
 type Leaf = (ReplicaId, String, String);
 
 /// Adds replicas to the cluster file and signs their certificates.

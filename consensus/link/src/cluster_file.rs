@@ -1,4 +1,4 @@
-//! `cluster.json`: who the replicas are before the log can say so.
+//! Reads and validates `cluster.json`, which lists the replicas until the log has a membership of its own.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,77 +8,66 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::{Member, MemberKind};
 
-/// The cluster as its certificates were made for it. Once the cluster exists, the membership in the log takes its place.
+/// The contents of `cluster.json`, written together with the cluster's certificates. Once the cluster exists, the membership in
+/// the log takes precedence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterFile {
-    /// 16 random bytes as 32 hexadecimal digits; frames of any other cluster are refused.
+    /// The cluster id, 16 random bytes as 32 hex digits. Frames with any other cluster id are refused.
     pub cluster_id: String,
-    /// Every replica, this one included.
+    /// All replicas of the cluster, including the local replica.
     pub replicas: Vec<ReplicaAddress>,
 }
 
-/// Where one replica listens and how it is recognised.
+/// One replica's entry in `cluster.json`, with its address and certificate fingerprint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicaAddress {
-    /// Its name: a number that stays with it. The Raft id of a first member equals it.
+    /// The replica's permanent number. A founding member also uses it as its first Raft id.
     pub id: ReplicaId,
-    /// `host:port`.
+    /// The address at which the other replicas reach it, as `host:port`.
     pub address: String,
-    /// SHA-256 of its certificate's DER, 64 hexadecimal digits.
+    /// The SHA-256 hash of the replica's DER-encoded certificate, as 64 hex digits.
     pub fingerprint: String,
-    /// What it is for; a full replica where the file does not say.
+    /// The replica's kind, either full or witness. The default is full.
     #[serde(default, skip_serializing_if = "is_full")]
     pub kind: MemberKind,
 }
 
-/// Why `cluster.json` was refused.
+/// An error from reading or validating `cluster.json`.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterFileError {
-    /// It could not be read.
+    /// The file cannot be read.
     #[error("cannot read {path}")]
     Read {
-        /// The file.
         path: String,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// It is not the JSON that was expected.
+    /// The file is not valid JSON, or does not have the expected fields.
     #[error("{path} is not a cluster file")]
     Json {
-        /// The file.
         path: String,
-        /// Where and why.
         #[source]
         source: serde_json::Error,
     },
-    /// The id is not 32 hexadecimal digits.
+    /// The cluster id is not 32 hex digits.
     #[error("cluster_id is {found:?}, expected 32 hexadecimal digits")]
-    ClusterId {
-        /// What it is.
-        found: String,
-    },
+    ClusterId { found: String },
     /// A fingerprint is not 64 hexadecimal digits.
     #[error("fingerprint of replica {replica} is {found:?}, expected 64 hexadecimal digits")]
-    Fingerprint {
-        /// Whose.
-        replica: ReplicaId,
-        /// What it is.
-        found: String,
-    },
-    /// It names no replica.
+    Fingerprint { replica: ReplicaId, found: String },
+    /// The file lists no replicas.
     #[error("it names no replica, expected at least one")]
     Empty,
-    /// Two replicas share what must be each one's own.
+    /// Two replicas have the same id, address or fingerprint.
     #[error("replica {replica} has the same {what} as replica {other}, which was listed before: give it one of its own")]
     Shared {
-        /// The later one.
+        /// The replica that is listed later.
         replica: ReplicaId,
-        /// The earlier one.
+        /// The replica that is listed earlier.
         other: ReplicaId,
-        /// What they share.
+        /// The name of the field that has the same value for both.
         what: &'static str,
     },
 }
@@ -94,7 +83,7 @@ impl ClusterFile {
         Self::parse(text.as_bytes(), name)
     }
 
-    /// Reads and checks the contents of the file at `path`.
+    /// Parses and validates the contents of a cluster file. `path` is used only in error messages.
     pub(crate) fn parse(text: &[u8], path: String) -> Result<Self, ClusterFileError> {
         let file: Self = serde_json::from_slice(text).map_err(|source| ClusterFileError::Json { path, source })?;
         file.cluster_id_bytes()?;
@@ -102,12 +91,12 @@ impl ClusterFile {
         Ok(file)
     }
 
-    /// The entry of one replica.
+    /// Returns the entry for replica `id`, if the file lists it.
     pub fn replica(&self, id: ReplicaId) -> Option<&ReplicaAddress> {
         self.replicas.iter().find(|replica| replica.id == id)
     }
 
-    /// The cluster's id.
+    /// Returns the cluster id, decoded from hex.
     ///
     /// # Errors
     /// [`ClusterFileError::ClusterId`].
@@ -118,10 +107,11 @@ impl ClusterFile {
         Ok(id)
     }
 
-    /// The replicas by name.
+    /// Validates the listed replicas and returns them by replica number.
     ///
     /// # Errors
-    /// [`ClusterFileError`]: they cannot form a cluster.
+    /// [`ClusterFileError`] if the list is empty, a fingerprint is malformed, or two replicas share an id, address or
+    /// fingerprint.
     pub fn members(&self) -> Result<BTreeMap<ReplicaId, Member>, ClusterFileError> {
         let mut members = BTreeMap::new();
         for replica in &self.replicas {

@@ -1,25 +1,26 @@
-//! A service's message on the wire: `cluster id ‖ service number ‖ message`.
+//! The wire format of a service's message, which is `cluster id ‖ service number ‖ message`.
 
 use bytes::Bytes;
 
-/// A message with its address.
+/// A service's message, with the cluster and the service that it is addressed to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envelope {
-    /// The sender's cluster: a certificate outlives the cluster that it was made for.
+    /// The sender's cluster id. The certificate alone does not identify the cluster, because a certificate can outlive the
+    /// cluster that it was made for.
     pub cluster: [u8; 16],
-    /// The number of the service.
+    /// The number of the service that should receive the message.
     pub service: u8,
-    /// What [`crate::Service::encode`] wrote.
+    /// The message, as encoded by [`crate::Service::encode`].
     pub message: Bytes,
 }
 
 impl Envelope {
-    /// Its bytes.
+    /// Encodes the envelope for sending.
     pub fn encode(&self) -> Bytes {
         [&self.cluster[..], &[self.service], &self.message].concat().into()
     }
 
-    /// `None` for too few bytes.
+    /// Decodes an envelope. Returns `None` if the input is too short for the cluster id and the service number.
     pub fn decode(bytes: &Bytes) -> Option<Self> {
         let (cluster, rest) = bytes.split_first_chunk()?;
         let (service, message) = rest.split_first()?;

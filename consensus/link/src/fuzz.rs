@@ -1,4 +1,4 @@
-//! Hostile cluster files and envelopes.
+//! Fuzz tests for parsing cluster files and envelopes.
 
 use bytes::Bytes;
 use ollin_fuzz::Fuzz;

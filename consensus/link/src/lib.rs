@@ -1,12 +1,22 @@
-//! The links between replicas: who they are, and how bytes get from one to another. Nothing here reads those bytes.
+//! Authenticated connections between the replicas of a cluster. This crate identifies replicas and carries bytes between them,
+//! without interpreting those bytes.
 //!
-//! - [`certificates`] and [`ClusterFile`] name the replicas.
-//! - A [`Wire`] carries bytes to a member and hands what arrives to a [`Handler`]. [`TlsWire`] is the real one: HTTP/2 over mutual TLS,
-//!   with the certificate pinned (safety rule R24), and a connection for each [`Lane`].
-//! - The signing log sends frames of its own. Every other room declares a [`Service`] with a number and a version, and its messages
-//!   travel in an [`Envelope`]: a new message changes that room's version and nothing else.
+//! [`certificates`] creates the cluster's CA, a certificate for each replica, and the [`ClusterFile`] that lists the replicas.
+//! The signing log sends its own frames. Any other crate declares a [`Service`] with a number and a version, so a new message
+//! changes only that service's version. `ollin-consensus` decides who is currently a member.
 //!
-//! Left to `ollin-consensus`: who is a member now.
+//! A service's request travels as follows:
+//!
+//! 1. The sending crate encodes it with [`Service::encode`]. `ollin-consensus` wraps it in an [`Envelope`] and addresses it to a
+//!    [`Member`] as an [`Outgoing`].
+//! 2. A [`Wire`] carries it to that member. The real implementation is [`TlsWire`], which uses HTTP/2 over mutual TLS with one
+//!    connection for each [`Lane`]. It accepts only the member's pinned certificate (safety rule R24).
+//! 3. The receiver's wire checks with its [`Handler`] that the sender's certificate is a member's, and only then reads the body
+//!    and passes it to the handler.
+//! 4. The handler calls [`Services::deliver`], which checks the service's [`Audience`] and queues the message as a [`Question`].
+//! 5. The receiving crate replies to the [`Question`], and the reply returns as the result of [`Wire::carry`].
+//!
+//! A frame of the signing log takes steps 2 and 3 too, and is then served by [`Handler::answer`].
 
 pub mod certificates;
 mod cluster_file;

@@ -1,16 +1,17 @@
-//! One end of a link.
+//! Describes a cluster member by its number, address, certificate fingerprint and kind.
 
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-/// What a member is for.
+/// The kind of a member, which determines whether it holds keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberKind {
-    /// Holds keys, and acts when it leads.
+    /// A full replica holds keys and performs duties when it leads.
     #[default]
     Full,
-    /// Votes and stores the log. It holds no key, grants nothing, and hands over leadership as soon as it has it (safety rule R11).
+    /// A witness votes and stores the log. It holds no keys, grants nothing, and hands leadership over as soon as it is elected
+    /// (safety rule R11).
     Witness,
 }
 
@@ -23,27 +24,27 @@ impl std::fmt::Display for MemberKind {
     }
 }
 
-/// How one member is reached and recognised. Its fields are part of the log's format.
+/// A cluster member, with the data needed to reach and authenticate it. These fields are part of the log's stored format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Its stable name.
+    /// The replica's permanent number, which stays the same when its Raft id changes.
     pub name: ReplicaId,
-    /// `host:port`.
+    /// The address at which the other replicas reach it, as `host:port`.
     pub address: String,
-    /// SHA-256 of its certificate's DER.
+    /// The SHA-256 hash of the member's DER-encoded certificate.
     pub fingerprint: [u8; 32],
-    /// What it is for.
+    /// The member's kind, either full or witness.
     pub kind: MemberKind,
 }
 
-/// openraft asks for one; no membership of ours holds it.
+/// A placeholder value that openraft requires. It never appears in a real membership.
 impl Default for Member {
     fn default() -> Self {
         Self { name: ReplicaId::new(0), address: String::new(), fingerprint: [0; 32], kind: MemberKind::Full }
     }
 }
 
-/// `host:port`, with a port that can be dialled.
+/// Checks whether `text` has the form `host:port`, with a non-empty host and a non-zero port.
 pub fn is_address(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
     !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port != 0)

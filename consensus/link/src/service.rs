@@ -1,4 +1,4 @@
-//! What one room of a replica tells the same room of another.
+//! Services, through which a crate exchanges messages with the same crate on other replicas.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,40 +12,41 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::member::{Member, MemberKind};
 
-/// A room's own protocol, declared by that room as a constant.
+/// The description of one crate's protocol between replicas. The crate declares it as a constant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Service {
-    /// Never used for another service; `docs/ARCHITECTURE.md` lists those that are taken.
+    /// The service's number, which is never reused for another service. `docs/ARCHITECTURE.md` lists the numbers in use.
     pub number: u8,
-    /// Of its messages. Whoever raises it goes on reading the one before, or replicas cannot be exchanged one by one.
+    /// The version of the service's message format. A release that raises it must still read the previous version, or replicas
+    /// cannot be upgraded one at a time.
     pub version: u8,
-    /// Who may ask.
+    /// The members that may send requests to this service.
     pub audience: Audience,
-    /// Questions that may wait; further ones are refused.
+    /// The maximum number of queued requests. Further requests are refused.
     pub queue: usize,
 }
 
-/// Who may ask a service (safety rule R24).
+/// The set of members that may send requests to a service (safety rule R24).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audience {
-    /// Witnesses too.
+    /// All members may send requests, including witnesses.
     Members,
-    /// Those that hold keys.
+    /// The service accepts requests only from full replicas, which hold keys.
     FullMembers,
 }
 
-/// Another replica's message, with the place for the answer. Dropped, it is refused.
+/// A request from another replica to a service, with a channel for the response. Dropping it refuses the request.
 #[derive(Debug)]
 pub struct Question {
-    /// Who asks, by its certificate.
+    /// The sending replica, as identified by its certificate.
     pub from: ReplicaId,
-    /// What it asks.
+    /// The encoded request.
     pub bytes: Bytes,
-    /// Answered once. It closes when the asker has given up.
+    /// The channel for the response. It closes if the sender stops waiting.
     pub reply: oneshot::Sender<Bytes>,
 }
 
-/// Who answers here, by service number. The lock is held for one look-up or update.
+/// The registry of the services running on this replica, by service number. The lock is held for one lookup or update.
 #[derive(Clone, Default)]
 pub struct Services(Arc<Mutex<BTreeMap<u8, Inbox>>>);
 
@@ -55,12 +56,12 @@ struct Inbox {
 }
 
 impl Service {
-    /// `version ‖ postcard`.
+    /// Encodes a message as the service's version byte followed by its postcard encoding.
     pub fn encode(&self, message: &impl Serialize) -> Bytes {
         postcard::to_extend(message, vec![self.version]).expect("every sequence has a known length").into()
     }
 
-    /// `None` for another version, and for all that [`Self::encode`] does not write.
+    /// Decodes a message written by [`Self::encode`]. Returns `None` for another version, malformed input or trailing bytes.
     pub fn decode<T: DeserializeOwned>(&self, bytes: &[u8]) -> Option<T> {
         match postcard::take_from_bytes(bytes.strip_prefix(&[self.version])?) {
             Ok((message, [])) => Some(message),
@@ -70,14 +71,16 @@ impl Service {
 }
 
 impl Services {
-    /// The questions to a service from now on; whoever opened it before gets no more.
+    /// Registers a service and returns the receiver for its requests. Any earlier receiver for the same service gets no further
+    /// requests.
     pub fn open(&self, service: Service) -> mpsc::Receiver<Question> {
         let (questions, opened) = mpsc::channel(service.queue);
         self.0.lock().insert(service.number, Inbox { audience: service.audience, questions });
         opened
     }
 
-    /// Hands a member's message to its service; `None` if that member may not ask, and where nobody answers.
+    /// Passes a member's request to a service and waits for the response. Returns `None` if the member is not permitted, the
+    /// service is not open, its queue is full, or it drops the request.
     pub async fn deliver(&self, from: &Member, service: u8, bytes: Bytes) -> Option<Bytes> {
         let (reply, answer) = oneshot::channel();
         let may_ask = |inbox: &&Inbox| inbox.audience == Audience::Members || from.kind == MemberKind::Full;

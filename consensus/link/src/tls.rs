@@ -1,4 +1,5 @@
-//! Certificates in use: the CA's signature and the membership's fingerprint, both.
+//! Builds the TLS configuration for connections between replicas. A peer's certificate must both be signed by the cluster's CA
+//! and match the fingerprint in the membership.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,44 +15,43 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme, version};
 use sha2::{Digest, Sha256};
 
-/// The protocol negotiated under TLS.
+/// The application protocol negotiated during the TLS handshake, which is HTTP/2.
 const ALPN: &[u8] = b"h2";
 
-/// Why certificates or key cannot be used.
+/// An error from loading or using a replica's certificates or key.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read as PEM.
     #[error("{file} holds no usable {what}")]
     Pem {
-        /// The file's name.
         file: &'static str,
-        /// What was looked for.
+        /// The expected content, either "certificate" or "private key".
         what: &'static str,
-        /// Why.
         #[source]
         source: rustls::pki_types::pem::Error,
     },
-    /// rustls refused them.
+    /// The certificates or the key were rejected by rustls.
     #[error("the replica's certificate and key cannot be used")]
     Rustls(#[from] rustls::Error),
-    /// The CA cannot be used as a root.
+    /// The CA certificate cannot be used as a trust root.
     #[error("ca.pem cannot be used as a root")]
     Root(#[from] rustls::server::VerifierBuilderError),
 }
 
-/// SHA-256 of a certificate's DER.
+/// The SHA-256 hash of a DER-encoded certificate.
 pub type Fingerprint = [u8; 32];
 
 pub(crate) fn fingerprint(certificate: &CertificateDer<'_>) -> Fingerprint {
     Sha256::digest(certificate).into()
 }
 
-/// The name in a replica's certificate. It binds the replica's name; the address may change.
+/// Returns the DNS name in a replica's certificate. It is derived from the replica's number, so the certificate stays valid when
+/// the address changes.
 pub fn server_name(replica: ReplicaId) -> String {
     format!("replica-{replica}.ollin.internal")
 }
 
-/// This replica's certificate and key, and the CA.
+/// This replica's certificate and private key, with the cluster's CA certificate.
 pub struct TlsIdentity {
     roots: Arc<RootCertStore>,
     certificate: CertificateDer<'static>,
@@ -74,7 +74,7 @@ impl TlsIdentity {
         Ok(Self { roots: Arc::new(roots), certificate: certificate("cert.pem")?, key, provider })
     }
 
-    /// Of its own certificate.
+    /// Returns the fingerprint of this replica's own certificate.
     pub fn fingerprint(&self) -> Fingerprint {
         fingerprint(&self.certificate)
     }
@@ -89,7 +89,8 @@ impl TlsIdentity {
         Ok(config)
     }
 
-    /// Accepts exactly one certificate: the CA's signature, the replica's name, and the fingerprint.
+    /// Builds a client configuration that accepts exactly one server certificate. It must be signed by the CA, match the dialled
+    /// replica's name, and have the fingerprint `pin`.
     pub fn client(&self, pin: Fingerprint) -> Result<ClientConfig, TlsError> {
         let roots = Arc::clone(&self.roots);
         let webpki = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&self.provider)).build()?;
@@ -102,7 +103,7 @@ impl TlsIdentity {
     }
 }
 
-/// The usual verification, and then the fingerprint.
+/// A server certificate verifier that runs the standard WebPKI checks and then requires the pinned fingerprint.
 #[derive(Debug)]
 struct PinnedVerifier {
     webpki: Arc<WebPkiServerVerifier>,

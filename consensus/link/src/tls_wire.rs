@@ -1,4 +1,5 @@
-//! HTTP/2 over mutual TLS. Pings, calls that are given up, and small requests that pass large ones come with HTTP/2.
+//! Implements `Wire` with HTTP/2 over mutual TLS. HTTP/2 provides keep-alive pings and request cancellation, and lets small
+//! requests overtake large requests.
 
 mod dialer;
 mod listener;
@@ -19,7 +20,7 @@ use dialer::Dialer;
 
 const WINDOW_BYTES: u32 = 4 << 20;
 
-/// The wire between real replicas.
+/// The production `Wire`, which connects replicas with HTTP/2 over mutual TLS.
 pub struct TlsWire {
     listen: SocketAddr,
     fingerprint: Fingerprint,
@@ -28,10 +29,10 @@ pub struct TlsWire {
 }
 
 impl TlsWire {
-    /// A wire that will listen at `listen` and shows the certificate in `tls`.
+    /// Creates a wire that will listen at `listen` and present the certificate in `tls`.
     ///
     /// # Errors
-    /// [`TlsError`] if certificate and key do not fit.
+    /// [`TlsError`] if the certificate and the key do not match.
     pub fn new(listen: SocketAddr, tls: TlsIdentity) -> Result<Self, TlsError> {
         let acceptor = TlsAcceptor::from(Arc::new(tls.server()?));
         Ok(Self { listen, fingerprint: tls.fingerprint(), acceptor, dialer: Dialer::new(tls) })

@@ -1,4 +1,4 @@
-//! How the bytes of frames get from one replica to another.
+//! The interface for carrying bytes between replicas, with its size limits and timeouts.
 
 use std::io;
 use std::sync::Arc;
@@ -11,123 +11,124 @@ use tokio_util::sync::CancellationToken;
 
 use crate::tls::Fingerprint;
 
-/// Bytes of a frame that is no snapshot. The largest command is a little over 4 MiB; an append takes no further entry after as much.
+/// The maximum size in bytes of a frame other than a snapshot. The largest command is a little over 4 MiB, and an append takes no
+/// more entries once it holds 4 MiB.
 pub(crate) const MAX_FRAME_BYTES: usize = 16 << 20;
-/// Bytes of a frame with a snapshot.
+/// The maximum size in bytes of a frame that carries a snapshot.
 pub(crate) const MAX_SNAPSHOT_BYTES: usize = 256 << 20;
-/// Bytes of an envelope with a question in it. An answer may be as long as a frame.
+/// The maximum size in bytes of an envelope that carries a request. The response may be as large as a frame.
 pub const MAX_ENVELOPE_BYTES: usize = 1 << 20;
-/// What the thinnest way carries in a second.
+/// The lowest network throughput that the timeouts allow for, in bytes per second.
 const LEAST_BYTES_PER_SECOND: usize = 128 << 10;
-/// The least that is allowed for. openraft allows an append a heartbeat interval, which neither a slow sync at the other end nor some MiB
-/// over a long way keep; heartbeats go over another connection and are not held up.
+/// The minimum timeout for a transfer. openraft gives an append only one heartbeat interval, which is too short for a slow sync
+/// at the receiver or for several MiB over a slow network. Heartbeats use a separate connection, so the longer timeout does not
+/// delay them.
 const LEAST_TIME: Duration = Duration::from_secs(2);
 
-/// How long so many bytes may be on their way. Given up sooner, they would only be sent again.
+/// Returns the timeout for transferring `bytes` bytes to another replica. A shorter timeout would only cause the same data to be
+/// sent again.
 pub fn way_time(bytes: usize) -> Duration {
     let carried = u64::try_from(bytes / LEAST_BYTES_PER_SECOND).unwrap_or(u64::MAX);
     LEAST_TIME.saturating_add(Duration::from_secs(carried))
 }
 
-/// Calls that may not wait for each other go over connections of their own.
+/// A class of traffic between replicas. Each lane has its own connection, so that one class cannot delay another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
-    /// Entries and votes.
+    /// This lane carries log entries and votes.
     Replication,
-    /// Signs of life.
+    /// This lane carries heartbeats and other small requests.
     Heartbeat,
-    /// Whole states.
+    /// This lane carries snapshots.
     Snapshot,
-    /// What is not the log's.
+    /// This lane carries the envelopes of services other than the signing log.
     Link,
-    /// What official nodes ask of a follower, on its way to the leader.
+    /// This lane carries official nodes' requests from a follower to the leader.
     Relay,
 }
 
-/// What is sent: a snapshot may be larger than any other frame.
+/// The kind of a request's body, which selects its size limit and its handler method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// An encoded frame.
+    /// The body is an encoded frame of the signing log.
     Frame,
-    /// An encoded frame with a snapshot in it.
+    /// The body is an encoded frame that carries a snapshot, which has a higher size limit.
     Snapshot,
-    /// Nothing: the sender asks what its certificate is to the receiver. Answered by [`Handler::testify`], whoever asks.
+    /// The body is empty, and the sender requests the membership status of its own certificate. [`Handler::testify`] serves this
+    /// even for non-members.
     Admission,
-    /// An [`crate::Envelope`]. Answered by [`Handler::deliver`].
+    /// The body is an [`crate::Envelope`], which [`Handler::deliver`] serves.
     Envelope,
 }
 
-/// An encoded frame on its way to a member.
+/// An encoded request with the member that it is addressed to.
 #[derive(Clone, Debug)]
 pub struct Outgoing {
-    /// The member's name, which its certificate bears.
+    /// The member's replica number, which must match the name in its certificate.
     pub name: ReplicaId,
-    /// Where it listens, `host:port`.
+    /// The member's address, as `host:port`.
     pub address: String,
-    /// SHA-256 of its certificate's DER: nobody else may be given the frame.
+    /// The SHA-256 hash of the member's DER-encoded certificate. The request is sent only to a server that presents this
+    /// certificate.
     pub fingerprint: [u8; 32],
-    /// The kept connection that it goes over; `None` for a connection of its own.
+    /// The lane whose pooled connection is used, or `None` to open a connection for this request alone.
     pub lane: Option<Lane>,
-    /// What it holds.
+    /// The kind of body in `frame`.
     pub route: Route,
-    /// The frame.
+    /// The encoded request body.
     pub frame: Bytes,
 }
 
-/// Why a request has no answer.
+/// An error from carrying a request to another replica.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// There is no connection, and none could be made: the frame did not leave.
+    /// No connection could be made, so the request was not sent.
     #[error("cannot be reached: {reason}")]
-    Unreachable {
-        /// Why.
-        reason: String,
-    },
-    /// The connection broke, or the answer is no frame: the frame may have arrived.
+    Unreachable { reason: String },
+    /// The connection broke or the response was unusable. The request may still have arrived.
     #[error("gave no usable answer: {reason}")]
-    Broken {
-        /// Why.
-        reason: String,
-    },
+    Broken { reason: String },
 }
 
-/// Serves arriving frames until it is stopped.
+/// A future that serves incoming requests until it is stopped.
 pub type Serving = BoxFuture<'static, ()>;
 
-/// Carries frames between this replica and the others. The caller sets deadlines: a future of [`Wire::carry`] may be dropped at
-/// any time, and its frame may arrive all the same.
+/// A transport that carries requests between this replica and the others. The caller is responsible for timeouts. It may drop the
+/// future from [`Wire::carry`] at any time, and the request may still arrive.
 pub trait Wire: Send + Sync + 'static {
-    /// SHA-256 of this replica's own certificate.
+    /// Returns the SHA-256 fingerprint of this replica's own certificate.
     fn fingerprint(&self) -> Fingerprint;
 
-    /// Carries a frame to a member, and its answer back.
+    /// Sends a request to a member and returns the response.
     fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>>;
 
-    /// Takes the address at which this replica listens. Once the returned future is polled, arriving frames are given to `handler`,
-    /// each with the fingerprint that its sender has proven to own; until `stop`.
+    /// Binds this replica's listening address and returns a future that serves it until `stop` is cancelled. Each request is
+    /// passed to `handler` with the fingerprint of its sender's authenticated certificate.
     fn listen(&self, handler: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>>;
 }
 
-/// Answers what arrives. `sender` is the certificate that the other end has proven to own.
+/// The server side of a `Wire`, which responds to incoming requests. In each method, `sender` is the fingerprint of the peer's
+/// authenticated certificate.
 pub trait Handler: Send + Sync + 'static {
-    /// Whether a connection may stay.
+    /// Checks whether `sender` is a current member. Connections from non-members are closed.
     fn is_member(&self, sender: &Fingerprint) -> bool;
 
-    /// Whether anything that `sender` sends need be read: only a member's.
+    /// Checks whether the body of a request from `sender` should be read. Only members are admitted.
     fn admits(&self, sender: &Fingerprint) -> bool;
 
-    /// A connection has ended, by whatever side. A leader keeps its connections: when one ends, its process may have.
+    /// Reports that a connection from `sender` has closed, from either side. A leader keeps its connections open, so this may
+    /// mean that its process has exited.
     fn connection_ended(&self, sender: &Fingerprint);
 
-    /// The answer to a sender that is not admitted because it is no member any more; `None` for any other stranger.
+    /// Returns the refusal to send to a former member that was not admitted, or `None` if `sender` was never a member.
     fn turn_away(&self, sender: &Fingerprint) -> Option<Bytes>;
 
-    /// What the certificate is to this replica, encoded.
+    /// Returns this replica's encoded report on the membership status of the `sender` certificate.
     fn testify(&self, sender: &Fingerprint) -> Bytes;
 
-    /// Answers a frame of the log. `None` if it is no frame.
+    /// Serves a frame of the signing log and returns the response, or `None` if the bytes are not a valid frame.
     fn answer<'a>(&'a self, sender: Fingerprint, frame: &'a [u8]) -> BoxFuture<'a, Option<Bytes>>;
 
-    /// Answers an envelope. `None` if it is refused.
+    /// Serves a service's envelope and returns the response, or `None` if it is refused.
     fn deliver<'a>(&'a self, sender: &'a Fingerprint, envelope: Bytes) -> BoxFuture<'a, Option<Bytes>>;
 }

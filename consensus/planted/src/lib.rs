@@ -1,29 +1,36 @@
-//! Planted faults: each switches off one rule, so that the bug museum (`chaos museum`) can show what catches it.
+//! Switches for planted faults. Each fault disables one rule, so that the bug museum (`chaos museum`) can show which test catches
+//! the resulting bug.
 //!
-//! Without the cargo feature `planted`, which no release has, [`planted`] is `false` at compile time and every switch vanishes. With
-//! it, `$OLLIN_PLANTED` names the one fault of the process.
+//! A fault takes effect as follows:
 //!
-//! `ollin-guard` has no switch: its faults are patches, in `chaos/patches`.
+//! 1. The museum runs a build with the cargo feature `planted`, and sets `$OLLIN_PLANTED` to the name of one [`Fault`].
+//! 2. The code that enforces a rule calls [`planted`] with that rule's fault.
+//! 3. The call returns true for the named fault only, so the code skips that rule, and a test is expected to fail.
+//!
+//! No release enables the feature. Without it, [`planted`] is `false` at compile time and the switches are optimized away.
+//!
+//! `ollin-guard` has no switches. Its faults are patches, in `chaos/patches`.
 
-/// Declares the faults: a sentence, a variant and a name each.
+/// Declares the `Fault` enum from a list of descriptions, variants and names. Each description is a one-line doc comment, which
+/// is also printed at run time and must match its row in `MUSEUM.md`.
 macro_rules! faults {
     ($(#[doc = $what:literal] $variant:ident = $name:literal,)*) => {
-        /// A rule that is broken on purpose.
+        /// A deliberate bug that disables one rule. Each variant's comment describes the wrong behaviour.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Fault {
             $(#[doc = $what] $variant,)*
         }
 
         impl Fault {
-            /// All of them.
+            /// The list of all faults.
             pub const ALL: &[Self] = &[$(Self::$variant,)*];
 
-            /// What `$OLLIN_PLANTED` calls it.
+            /// Returns the name that selects this fault in `$OLLIN_PLANTED`.
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name,)* }
             }
 
-            /// What the program does wrong under it.
+            /// Returns a description of the wrong behaviour that this fault causes.
             pub const fn what(self) -> &'static str {
                 match self { $(Self::$variant => $what.trim_ascii(),)* }
             }
@@ -306,16 +313,16 @@ faults! {
     EquivocationByArchive = "equivocation-by-archive",
 }
 
-/// Whether `fault` is planted in this process. Never, without the feature.
+/// Returns false, because no fault can be planted without the `planted` feature.
 #[cfg(not(feature = "planted"))]
 pub const fn planted(_fault: Fault) -> bool {
     false
 }
 
-/// Whether `fault` is planted in this process.
+/// Checks whether `fault` is planted in this process.
 ///
 /// # Panics
-/// If `$OLLIN_PLANTED` is set to a name that no fault bears: a run under it would prove nothing.
+/// If `$OLLIN_PLANTED` names no known fault. A run with a misspelled name would prove nothing.
 #[cfg(feature = "planted")]
 pub fn planted(fault: Fault) -> bool {
     environment::planted() == Some(fault)
@@ -327,7 +334,8 @@ mod environment {
 
     use super::Fault;
 
-    /// Read once: within a process nothing changes it.
+    /// Returns the fault named by `$OLLIN_PLANTED`. The variable is read only once, because the fault never changes within a
+    /// process.
     pub(super) fn planted() -> Option<Fault> {
         static PLANTED: OnceLock<Option<Fault>> = OnceLock::new();
         *PLANTED.get_or_init(|| {

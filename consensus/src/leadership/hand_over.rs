@@ -1,4 +1,5 @@
-//! Handing leadership over: by openraft's transfer, observed to its end, and repaired if the successor does not take it.
+//! Hands leadership over with openraft's leadership transfer, waits for the result, and forces an election if the successor does
+//! not take over.
 
 use std::time::Duration;
 
@@ -14,53 +15,47 @@ use crate::outcome::{LogError, who_leads};
 use crate::raft::{Raft, Vote, log_id};
 use crate::runtime;
 
-/// The least that one try may take.
+/// The minimum timeout for one hand-over attempt.
 const TRY: Duration = Duration::from_secs(1);
-/// How long an election after a failed try may take.
+/// The time to wait for a new leader to be elected after a failed hand-over.
 const REPAIR: Duration = Duration::from_secs(2);
 
-/// Another replica leads.
+/// The result of a successful hand-over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HandedOver {
-    /// Who.
+    /// The new leader.
     pub to: ReplicaId,
-    /// How long it took until this replica heard of it.
+    /// The time from the start of the hand-over until this replica saw the new leader.
     pub took: Duration,
 }
 
-/// The error of handing leadership over.
+/// An error from handing leadership over.
 pub type HandOverError = LogError<HandOverRefusal>;
 
-/// Why leadership did not go where it was to go.
+/// The reason why leadership was not handed over to the requested replica.
 #[derive(Debug, thiserror::Error)]
 pub enum HandOverRefusal {
-    /// The successor must be another voter.
-    #[error("replica {to} is no other voter of this cluster")]
-    NotAVoter {
-        /// Who was named.
-        to: ReplicaId,
-    },
-    /// A witness holds no keys: it may not lead.
+    /// The requested successor is not a voter, or is this replica itself.
+    #[error("replica {to} is not a voter of this cluster, or already leads it")]
+    NotAVoter { to: ReplicaId },
+    /// The requested successor is a witness, which holds no keys and may not lead.
     #[error("replica {to} is a witness: it holds no keys, and would only hand over again")]
-    Witness {
-        /// Who was named.
-        to: ReplicaId,
-    },
-    /// It did not take over. This replica has stepped down, and the voters elect whom they can: itself too.
+    Witness { to: ReplicaId },
+    /// The successor did not take over in time. This replica has stepped down to force an election, which it may win itself.
     #[error("replica {to} did not take over within {waited_ms} ms; an election was held, and {}", who_leads(*leader))]
     NotTaken {
-        /// Who was to lead.
+        /// The intended successor.
         to: ReplicaId,
-        /// How long was waited.
         waited_ms: u64,
-        /// Who leads after the election, if anybody is known to.
+        /// The leader after the election, if known.
         leader: Option<ReplicaId>,
     },
 }
 
 impl Leadership {
-    /// Hands over because of fitness: counted, so that the pause before the next such hand-over doubles. What an operator orders is
-    /// not counted, or it would keep leadership with a replica that fails a moment later.
+    /// Hands leadership over because of fitness, and records the time so that the pause before the next such hand-over doubles.
+    /// Hand-overs that an operator requests are not recorded, because the longer pause could keep leadership on a replica that
+    /// fails right afterwards.
     ///
     /// # Errors
     /// As for [`Self::hand_over`].
@@ -69,11 +64,11 @@ impl Leadership {
         self.hand_over(to).await
     }
 
-    /// Hands leadership over to `to` and waits, in bounded time, until another replica leads.
+    /// Hands leadership over to `to`, and waits a bounded time until another replica leads.
     ///
-    /// openraft's leader proposes nothing more, nor sends heartbeats, once it has been asked to transfer, and that for the rest of
-    /// its term. So a transfer that is not taken must end in an election, or the cluster would have a leader that cannot act: this
-    /// replica then steps down by casting its vote of the next term, and may win the election after that itself.
+    /// Once a transfer is triggered, openraft's leader stops proposing and sending heartbeats for the rest of its term. A failed
+    /// transfer must therefore end in an election, or the cluster would keep a leader that cannot act. To force one, this replica
+    /// steps down by casting its vote for the next term. It may win a later election itself.
     ///
     /// # Errors
     /// [`HandOverError`].
@@ -97,7 +92,8 @@ impl Leadership {
         self.inner.raft.trigger().transfer_leader(id).await.map_err(|error| halted(&error))?;
         let wait = TRY.max(self.inner.lease * 2);
         if let Some(leader) = self.another_leader(wait).await {
-            // Its own role follows a moment later: whoever asks for it after this is not to be told that it still acts.
+            // This replica's published role is updated a moment later. Wait for that, so that callers do not see it as the active
+            // leader after this returns.
             let mut role = self.inner.role.clone();
             let stood_down = role.wait_for(|role| role.active_term().is_none());
             drop(runtime::timeout(TRY, stood_down).await);
@@ -113,7 +109,8 @@ impl Leadership {
         Err(HandOverRefusal::NotTaken { to, waited_ms: runtime::elapsed_ms(started), leader }.into())
     }
 
-    /// The full voter to hand over to: one that answers, then the preferred one, then by place in the log. `None` if there is no other.
+    /// Returns the best other full voter to hand over to, or `None` if there is none. Candidates are compared by whether they
+    /// respond, then by the configured ranking, then by how far their log lags.
     pub fn best_successor(&self) -> Option<ReplicaId> {
         let own = self.inner.shared.me.raft_id;
         let others =
@@ -123,12 +120,14 @@ impl Leadership {
             .map(|member| member.id)
     }
 
-    /// Ends this replica's leadership of that term without a successor: it casts its vote of the next term for `other`, as it could if that one
-    /// had asked, and so becomes a follower. `other` gains nothing from it that it could not have asked for: a vote request of it
-    /// is still judged by its log.
+    /// Gives up this replica's leadership of `term` without a successor. The replica becomes a follower by voting for `other` in
+    /// the next term, as if `other` had requested the vote.
+    ///
+    /// This gives `other` no advantage, because its real vote requests are still checked against its log.
     async fn step_down(&self, other: RaftId, term: u64) {
         let metrics = self.metrics();
-        // In another term it was elected again, and may propose.
+        // There is nothing to do if this replica no longer leads. If it leads in another term, it was re-elected and can propose
+        // again.
         if metrics.current_leader != Some(self.inner.shared.me.raft_id) || metrics.current_term != term {
             return;
         }
@@ -138,7 +137,7 @@ impl Leadership {
         match runtime::timeout(TRY, self.inner.raft.vote(request)).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => tracing::error!(%error, "raft has stopped"),
-            Err(_) => tracing::warn!("stepping down waits for the disk"),
+            Err(_) => tracing::warn!("stepping down is delayed by the disk"),
         }
     }
 

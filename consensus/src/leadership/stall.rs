@@ -1,4 +1,4 @@
-//! A leader whose disk hangs gives its leadership to one whose disk does not.
+//! Hands leadership over to another replica when the leader's disk hangs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use tokio_util::sync::CancellationToken;
 use super::Leadership;
 use crate::runtime;
 
-/// Pause before another try.
+/// The delay before retrying the hand-over while the disk is still stalled.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// Hands over whenever the watchdog finds the disk stalled while this replica leads; until `stop`.
+/// Hands over whenever the watchdog reports a stalled disk while this replica leads. Runs until `stop` is cancelled.
 pub(crate) async fn hand_over_when_stalled(leadership: Arc<Leadership>, stop: CancellationToken) {
     let mut stalled = leadership.inner.stalled.subscribe();
     loop {
@@ -24,7 +24,7 @@ pub(crate) async fn hand_over_when_stalled(leadership: Arc<Leadership>, stop: Ca
             && let Some(to) = leadership.best_successor()
             && let Err(error) = leadership.hand_over_by_fitness(to).await
         {
-            tracing::error!(%error, "leadership stays with a replica whose disk does not answer");
+            tracing::error!(%error, "hand-over failed: this replica still leads although its disk is stalled");
         }
         tokio::select! {
             biased;

@@ -1,13 +1,13 @@
-//! A leader whose process ended: its kernel says so at once, long before a timer.
+//! Detects that the leader's process has exited, and starts an election without waiting for the election timeout.
 //!
-//! When a process dies its connections break, and its port refuses new ones. A follower that sees both ends the leader's lease for
-//! itself and asks the others, by pre-vote, whether they would vote. Whoever has not seen the same refuses, so that a single
-//! broken way does not depose a leader; and the leader itself, if it lives and hears a quorum, refuses too.
+//! When a process dies, its connections break and its port refuses new connections. A follower that sees both signs expires the
+//! leader's lease locally and starts a pre-vote. Followers that have not seen the same signs refuse the pre-vote, so one broken
+//! connection cannot depose a leader. A live leader that is in contact with a quorum refuses too.
 //!
-//! This weakens no rule. Who may be elected, and that there is one leader in a term, is decided by votes and logs and never by
-//! time; openraft's lease only keeps voters loyal to a leader that they hear. Our grants need a commit in the term that the
-//! claim names, so a leader deposed by a wrong hint can grant nothing more (`SigningLog::claim`), and what it was granted before
-//! is in the log of its successor. A wrong hint costs an election.
+//! This weakens no safety rule. Votes and logs, never time, decide who can be elected and that each term has one leader. The
+//! lease in openraft only stops voters from abandoning a leader that they are in contact with. A grant needs a commit in the term
+//! that its claim names (`SigningLog::claim`), so a wrongly deposed leader can grant nothing more, and its earlier grants are in
+//! its successor's log. A false alarm costs only an election.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,23 +23,25 @@ use crate::raft::{Raft, log_id};
 use crate::runtime;
 use crate::transport::CallError;
 
-/// How long the leader's address has to show that somebody is there.
+/// The timeout for the probe that checks whether a process still listens at the leader's address.
 const DIAL_BACK: Duration = Duration::from_millis(300);
-/// Quick rounds of pre-votes after a hint.
+/// The number of quick pre-vote rounds after the leader is found to have exited.
 const ROUNDS: u32 = 8;
-/// The least between two rounds, and between two campaigners.
+/// The minimum interval between quick pre-vote rounds. It also sets the delay between the campaigns of different voters.
 const ROUND: Duration = Duration::from_millis(25);
-/// Between the rounds after those, as long as the lease would have lasted.
+/// The base interval between the slow pre-vote rounds, which follow the quick rounds for as long as the leader's lease would have
+/// lasted.
 const SLOW_ROUND: Duration = Duration::from_secs(1);
 
-/// Campaigns early when the leader's process is seen to have ended.
+/// A task that campaigns early when it detects that the leader's process has exited.
 pub(crate) struct Suspicion {
     pub(crate) leadership: Arc<Leadership>,
     pub(crate) stop: CancellationToken,
 }
 
 impl Suspicion {
-    /// Looks at each member whose connection is `broken`, until `stop`.
+    /// Checks each member that `broken` reports as disconnected, and campaigns if it was the leader and has exited. Runs until
+    /// `stop` is cancelled.
     pub(crate) async fn run(self, mut broken: mpsc::Receiver<RaftId>) {
         loop {
             tokio::select! {
@@ -64,7 +66,8 @@ impl Suspicion {
         if metrics.current_leader != Some(member) || member == own || !metrics.vote.committed || !voters.contains(&own) {
             return;
         }
-        // A refusal is its kernel's word that nobody listens; silence may be the way there, and an answer is the leader's own.
+        // Only a refused connection shows that no process is listening. A timeout may be a network problem, and a response means
+        // that the leader is alive.
         let Err(CallError::Unreachable { reason, .. }) = client.hello(member, DIAL_BACK).await else { return };
         tracing::warn!(
             leader = shared.name(member).map(|name| name.get()),
@@ -80,13 +83,14 @@ impl Suspicion {
         let round_trip = voters.iter().filter_map(|id| shared.contacts.round_trip(*id)).max().unwrap_or_default();
         let round = ROUND.max(round_trip * 2);
         let last = shared.chain.read().last_position().map(|last| log_id(last.term, last.index));
-        // Addressed to the one that is gone: here it only ends the lease, and nobody campaigns by it.
+        // This transfer request names the dead leader as its target. Its only effect is to expire the lease locally, without
+        // starting a campaign.
         let lease_over = TransferLeaderRequest::new(seen.vote, leader, last);
         if let Err(error) = raft.handle_transfer_leader(lease_over).await {
             tracing::error!(%error, "raft has stopped");
             return;
         }
-        // One after the other, the best first: two that campaign at once can each win half of the votes.
+        // Voters campaign one after another, best first, because two simultaneous candidates can split the vote.
         let before = self.place(&voters);
         runtime::sleep(round * before * 2).await;
         for _ in 0..ROUNDS {
@@ -102,8 +106,11 @@ impl Suspicion {
         self.stop.run_until_cancelled(self.persist(seen, SLOW_ROUND + round * ROUNDS * before)).await;
     }
 
-    /// On a busy host the quick rounds overtake their answers, or two campaigners split the votes. Short timers mend that at once; long ones
-    /// would leave the cluster without a leader.
+    /// Keeps campaigning every `pause` until a new leader is elected or the old lease would have expired.
+    ///
+    /// The quick rounds can fail on a busy host, where a round starts before the previous responses arrive, or when two
+    /// candidates split the vote. Short election timeouts recover from that quickly, but long timeouts would leave the cluster
+    /// without a leader.
     async fn persist(&self, seen: &RaftMetrics<Raft>, pause: Duration) {
         let Levers { raft, stalled, lease, .. } = &self.leadership.inner;
         let started = runtime::now();
@@ -116,7 +123,8 @@ impl Suspicion {
         }
     }
 
-    /// How many voters should campaign before this replica: preferred ones, and of equals those with smaller ids.
+    /// Returns the number of voters that should campaign before this replica. These are the better-ranked voters, and equally
+    /// ranked voters with smaller Raft ids.
     fn place(&self, voters: &[RaftId]) -> u32 {
         let shared = &self.leadership.inner.shared;
         let rank = |id| (shared.name(id).map_or(usize::MAX, |name| self.leadership.rank(name)), id);

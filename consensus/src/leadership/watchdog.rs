@@ -1,4 +1,5 @@
-//! A log that does not reach the disk: noticed by a thread of its own, for everything else may hang with it.
+//! Detects writes and syncs of the log that hang. The check runs on a dedicated thread, because a hung disk may block every other
+//! task.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -10,15 +11,18 @@ use tokio_util::sync::CancellationToken;
 use crate::runtime;
 use crate::store::{Fatal, SyncClock};
 
-/// A write or sync that takes longer stops this replica's grants, and its leadership.
+/// The duration after which an unfinished write or sync makes this replica stop granting and give up leadership.
 const STALLED: Duration = Duration::from_secs(1);
-/// And longer: the process ends. Its supervisor starts another one, and the kernel says what became of the disk.
+/// The duration after which an unfinished write or sync aborts the process. The supervisor then restarts it, and the new process
+/// learns the disk's real state from the kernel.
 const LOST: Duration = Duration::from_secs(10);
 const LOOK: Duration = Duration::from_millis(50);
-/// No more than this counts between two looks: a process that was stopped, or whose machine was, has not waited for its disk.
+/// The most time between two polls that counts as waiting for the disk. A longer gap means that the process or its machine was
+/// suspended, which is not the disk's fault.
 const BETWEEN_LOOKS: Duration = Duration::from_millis(500);
 
-/// What it means that the oldest unfinished write or sync has this age, and was waited for so long.
+/// The health of the disk, judged by the age of the oldest unfinished write or sync and by how long the running process has
+/// waited for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
     Well,
@@ -36,18 +40,20 @@ fn verdict(age: Duration, waited: Duration) -> Verdict {
     }
 }
 
-/// How long a process that runs has waited, `gap` after it had waited for `before`.
+/// Returns the total time spent waiting for the disk, given the total `before` at the previous poll and the `gap` since then. The
+/// gap is capped so that a suspension does not count, and the total never exceeds the operation's `age`.
 fn waited(before: Duration, gap: Duration, age: Duration) -> Duration {
     age.min(before + gap.min(BETWEEN_LOOKS))
 }
 
-/// The last look.
+/// The time of the watchdog's previous poll, and how long the process had waited for the disk by then.
 struct Look {
     at: Instant,
     waited: Duration,
 }
 
-/// Looks at the log's writes and syncs.
+/// A watchdog that polls the log's unfinished writes and syncs, reports a stalled disk, and aborts the process if the stall lasts
+/// too long.
 pub(crate) struct Watchdog {
     pub(crate) clock: SyncClock,
     pub(crate) stalled: watch::Sender<bool>,
@@ -56,7 +62,8 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Starts looking, until `stop`: on a thread of its own, or in the returned task where the simulation has no threads.
+    /// Starts polling until `stop` is cancelled. Polling runs on a dedicated thread, or in the returned future if `in_task` is
+    /// set, because the simulation has no threads.
     pub(crate) fn start(self, in_task: bool) -> std::io::Result<BoxFuture<'static, ()>> {
         let mut last = Look { at: runtime::now(), waited: Duration::ZERO };
         if in_task {
@@ -79,7 +86,7 @@ impl Watchdog {
         Ok(Box::pin(std::future::ready(())))
     }
 
-    /// One look; whether to go on.
+    /// Checks the disk once and updates the `stalled` flag. Returns false if the disk is considered lost and polling should stop.
     fn look(&self, last: &mut Look) -> bool {
         let (now, age) = (runtime::now(), self.clock.age().unwrap_or_default());
         *last = Look { at: now, waited: waited(last.waited, now.saturating_duration_since(last.at), age) };
@@ -91,12 +98,12 @@ impl Watchdog {
         });
         let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         match verdict {
-            Verdict::Well if changed => tracing::warn!("the log reaches the disk again: this replica may grant"),
+            Verdict::Well if changed => tracing::warn!("log writes complete again: this replica may resume granting"),
             Verdict::Stalled if changed => {
                 metrics::counter!("ollin_log_sync_stalls_total").increment(1);
                 tracing::error!(
                     age_ms,
-                    "a write or sync of the log does not end: this replica grants nothing and gives up leadership"
+                    "a write or sync of the log is hanging: this replica grants nothing and gives up leadership"
                 );
             }
             Verdict::Lost => {

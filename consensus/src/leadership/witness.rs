@@ -1,4 +1,4 @@
-//! A witness that was elected gives leadership to a full replica (safety rule R11).
+//! Hands leadership over to a full replica whenever a witness is elected (safety rule R11).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,12 +10,14 @@ use super::Leadership;
 use crate::membership::MemberKind;
 use crate::runtime;
 
-/// Pause before another look while it leads: its successor may still lack entries.
+/// The interval at which a witness that leads checks whether its successor has caught up.
 const AGAIN: Duration = Duration::from_millis(20);
 
-/// Hands over whenever this replica leads as a witness, by the membership or as `listed` in its cluster file; until `stop`.
+/// Hands over whenever this replica leads and is a witness, according to either the membership or its cluster file (`listed`).
+/// Runs until `stop` is cancelled.
 pub(crate) async fn hand_over_as_witness(leadership: Arc<Leadership>, listed: MemberKind, stop: CancellationToken) {
-    // They change with the leader and the members only, unlike the whole of them, which comes with every heartbeat.
+    // Watch the server metrics, which change only with the leader or the membership. The full metrics change with every
+    // heartbeat.
     let mut metrics = leadership.inner.raft.server_metrics();
     let own = leadership.inner.shared.me.raft_id;
     loop {
@@ -25,14 +27,14 @@ pub(crate) async fn hand_over_as_witness(leadership: Arc<Leadership>, listed: Me
             let is_witness = listed == MemberKind::Witness || member.is_some_and(|member| member.kind == MemberKind::Witness);
             is_witness && metrics.current_leader == Some(own)
         };
-        // Not before the successor holds what this replica holds: that is what it was elected for.
+        // Wait until the successor has all of this replica's entries. Passing them on is the reason why a witness gets elected.
         if leads
             && let Some(to) = leadership.best_successor()
             && leadership.members().iter().any(|peer| peer.id == to && peer.lag == Some(0))
         {
             tracing::info!(%to, "a witness was elected: it hands over");
             if let Err(error) = leadership.hand_over(to).await {
-                tracing::warn!(%error, "a witness still leads");
+                tracing::warn!(%error, "hand-over failed: this witness still leads");
             }
         }
         tokio::select! {

@@ -1,8 +1,12 @@
-//! The local anchor: the last promise, and who takes part, in memory that a process's end leaves alone and a machine's end does not.
+//! The local anchor, a record in memory that survives a process restart but not a reboot. It holds the replica's last durable
+//! vote and log position, and the process that is active under each Raft id.
 //!
-//! Written after each sync and before anything is acknowledged. A store that this process was the last to have, and that holds what the
-//! anchor says, is the one that was left; if it holds less it was rolled back. One that the process never had was put in its place, however
-//! much it holds. Without an anchor of this boot of the machine, or with an older one than the store, nothing is known.
+//! The anchor is written after each sync, before anything is acknowledged. At startup it is compared with the store:
+//!
+//! - If the anchor's writer was the store's last user and the store holds everything in the anchor, the store is intact.
+//! - If the store holds less than the anchor, it was rolled back.
+//! - If the anchor's writer never used the store, the store was swapped, however much it holds.
+//! - If there is no anchor from the current boot, or the anchor is older than the store's last user, nothing can be concluded.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -20,48 +24,53 @@ use crate::incarnation::RaftId;
 use crate::sealed;
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
-/// Bytes in front of a record: its length.
+/// The size of the length prefix in front of an anchor record.
 const LENGTH_BYTES: usize = 4;
-/// The kernel copies what lies in one page as a whole: no kill tears it.
+/// The largest anchor that is overwritten in place. The kernel copies a write within one page as a whole, so killing the process
+/// cannot tear it.
 const PAGE_BYTES: usize = 4096;
 
-/// Where a promise is kept while the machine lives.
+/// Storage for the anchor, which records a replica's last durable vote and log position. It survives a process restart but not a
+/// reboot.
 pub trait Anchor: std::fmt::Debug + Send + Sync {
-    /// The last word of this Raft id that was written since the machine started; `None` if there is none that can be believed.
+    /// Returns the last record written for this Raft id since the machine booted, or `None` if there is no valid record.
     fn read(&self, raft_id: RaftId) -> Option<LastWord>;
 
-    /// Replaces it, at once and as a whole.
+    /// Replaces the record atomically.
     ///
     /// # Errors
-    /// The old one may still be there, or a part of the new one.
+    /// If the write fails. The old record, or a part of the new record, may remain.
     fn write(&self, raft_id: RaftId, word: &LastWord) -> io::Result<()>;
 
-    /// Removes it: until one is written again nothing proves continuity.
+    /// Removes the record. Until a new record is written, a restarted replica cannot prove locally that its store is intact.
     ///
     /// # Errors
-    /// It may still be there.
+    /// If the removal fails. The record may still exist.
     fn remove(&self) -> io::Result<()>;
 }
 
-/// What a process leaves to the next one on its machine.
+/// The contents of the anchor, which a process leaves for the next process on the same machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastWord {
     pub(crate) promise: Promise,
-    /// The processes that may have been the last to have the store, by their boot nonces: the one that writes this, and, until the store
-    /// surely names it, the one before.
+    /// The boot nonces of the processes that may have been the store's last user. These are the process that writes this record
+    /// and, until its nonce is durable in the store, its predecessor.
     pub(crate) left_by: Vec<u64>,
-    /// Who takes part under each Raft id, as far as it knew.
+    /// The current and earlier processes under each Raft id, as far as the writing process knew.
     pub(crate) successions: Successions,
 }
 
-/// Where the anchor of one store lies: a length, and the sealed record. What follows is of a longer one before.
+/// The file that holds one store's anchor, as a length prefix and a checksummed record. Any bytes after that are left over from
+/// an earlier, longer record.
 ///
-/// Everybody who waits for a sync waits for it, too: written over, it takes neither a new file nor a new name.
+/// The file is overwritten in place, because every log sync also waits for this write and creating and renaming a file would be
+/// slower.
 #[derive(Debug)]
 pub(crate) struct AnchorFile {
     path: PathBuf,
     scratch: PathBuf,
-    /// The file that this process has put there. Without a name it is the anchor no more: another process has put its own there.
+    /// The open anchor file that this process created. If it has been unlinked, for example because another process replaced it,
+    /// the next write creates a new file.
     file: Mutex<Option<File>>,
     pub(super) machine_boot: String,
 }
@@ -73,21 +82,21 @@ struct Record {
     word: LastWord,
 }
 
-/// What the anchor says of a store.
+/// The result of comparing a store with the anchor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Continuity {
-    /// The store is the one that the last process left, with this word.
+    /// The store is the one that the previous process left, as this anchor record proves.
     Proven(LastWord),
-    /// The store is older than the anchor, or another one.
+    /// The store lacks the vote or the last entry that the anchor recorded. It was rolled back or is a different store.
     Broken(Promise),
-    /// The store holds what the anchor says, and the last process never had it.
+    /// The store holds everything that the anchor recorded, but the previous process never used it.
     Exchanged,
-    /// There is no anchor of this boot of the machine, or it says nothing of this store.
+    /// There is no anchor from the machine's current boot, or the anchor is stale and proves nothing about this store.
     Unknown,
 }
 
-/// Where anchors are kept if no other place is set: below `/dev/shm`, a directory for each user. `None`, with a warning, where that
-/// is not memory-backed.
+/// Returns the default directory for anchors, a per-user directory under `/dev/shm`. Logs a warning and returns `None` if
+/// `/dev/shm` is not memory-backed.
 pub fn default_anchor_directory() -> Option<PathBuf> {
     const MEMORY: &str = "/dev/shm";
     if !memory_backed(Path::new(MEMORY)).unwrap_or(false) {
@@ -99,13 +108,13 @@ pub fn default_anchor_directory() -> Option<PathBuf> {
     Some(Path::new(MEMORY).join(format!("ollin-{}", nix::unistd::geteuid())))
 }
 
-/// Whether `directory` is in a file system that forgets when the machine stops.
+/// Checks whether `directory` is on a tmpfs, whose contents are lost at a reboot.
 pub(crate) fn memory_backed(directory: &Path) -> io::Result<bool> {
     Ok(statfs(directory)?.filesystem_type() == TMPFS_MAGIC)
 }
 
 impl AnchorFile {
-    /// The anchor `name` in a memory-backed directory.
+    /// Creates a handle for the anchor file `name` in a memory-backed directory.
     pub(crate) fn new(directory: &Path, name: &str) -> io::Result<Self> {
         let machine_boot = fs::read_to_string(BOOT_ID)?.trim().to_owned();
         let at = |ending: &str| directory.join(format!("{name}.{ending}"));
@@ -116,7 +125,8 @@ impl AnchorFile {
         sealed::seal(&Record { machine_boot: self.machine_boot.clone(), raft_id, word: word.clone() })
     }
 
-    /// Damaged bytes, or those of an earlier boot of the machine, say nothing.
+    /// Decodes an anchor record. Returns `None` if it is damaged, belongs to another Raft id, or was written before the last
+    /// reboot.
     pub(super) fn decode(&self, raft_id: RaftId, bytes: &[u8]) -> Option<LastWord> {
         let record: Record = sealed::open(bytes).ok()?;
         ((record.machine_boot == self.machine_boot || planted(Fault::AnchorOfEarlierBoot)) && record.raft_id == raft_id)
@@ -156,7 +166,8 @@ impl Anchor for AnchorFile {
     }
 }
 
-/// The record at the head of a file; what follows is left of a longer one.
+/// Returns the length-prefixed record at the start of an anchor file. Trailing bytes are left over from an earlier, longer record
+/// and are ignored.
 pub(super) fn record(file: &[u8]) -> Option<&[u8]> {
     let (length, rest) = file.split_first_chunk::<LENGTH_BYTES>()?;
     rest.get(..usize::try_from(u32::from_be_bytes(*length)).ok()?)
@@ -166,7 +177,8 @@ pub(super) fn record(file: &[u8]) -> Option<&[u8]> {
 pub(crate) fn continuity(anchor: Option<&LastWord>, descent: &Descent, store: &Promise, log: &ChainIndex) -> Continuity {
     let Some(word) = anchor else { return Continuity::Unknown };
     let is_last = descent.last().is_some_and(|last| word.left_by.contains(&last)) || planted(Fault::ExchangeBelieved);
-    // A later process had no anchor, or one elsewhere. And who had promised nothing may have had an empty directory by mistake.
+    // The anchor is stale if a later process used the store with no anchor, or with an anchor elsewhere. It is also ignored if
+    // its writer had stored nothing, because that process may have been started on an empty directory by mistake.
     let is_stale = !is_last && (word.promise.is_empty() || word.left_by.iter().any(|boot| descent.has(*boot)));
     if is_stale {
         return Continuity::Unknown;
@@ -177,10 +189,10 @@ pub(crate) fn continuity(anchor: Option<&LastWord>, descent: &Descent, store: &P
     if is_last { Continuity::Proven(word.clone()) } else { Continuity::Exchanged }
 }
 
-/// Writes an anchor, or removes the old one.
+/// Writes the anchor, or removes the old anchor if the write fails.
 ///
 /// # Errors
-/// If it can neither be written nor removed: a stale one would prove what is not so.
+/// If the anchor can be neither written nor removed. A stale anchor could make a rolled-back store look intact.
 pub(crate) fn replace(anchor: &dyn Anchor, raft_id: RaftId, word: &LastWord) -> io::Result<()> {
     anchor.write(raft_id, word).or_else(|error| {
         tracing::warn!(%error, "the anchor cannot be written: after a restart all other replicas will be asked");
@@ -188,7 +200,8 @@ pub(crate) fn replace(anchor: &dyn Anchor, raft_id: RaftId, word: &LastWord) -> 
     })
 }
 
-/// The log may be longer than at the anchor, which is written after the sync, and purged beyond it; the entry itself must be there.
+/// Checks whether the store still holds the vote and the last entry that the anchor recorded. The log may be longer, because the
+/// anchor is written after the sync. The anchor's entry must be in the log unless the log was purged past it.
 fn continues(store: &Promise, log: &ChainIndex, anchor: &Promise) -> bool {
     let Some(last) = anchor.last else {
         return !store.forgets(anchor);
@@ -258,7 +271,8 @@ mod tests {
 
     #[test]
     fn a_store_that_the_last_process_never_had_was_put_in_place_however_much_it_holds() {
-        // A cluster that is created anew begins at nothing: any store of the one before holds that much.
+        // A re-created cluster starts with an empty log, so any store of the previous cluster holds at least as much as the
+        // anchor.
         let (created_anew, of_before) = (word(promise(1, 1, None)), held(&log(9)));
         let compare = |word: &LastWord, processes: &[u64]| continuity(Some(word), &had_by(processes), &of_before, &log(9));
         assert_eq!(compare(&created_anew, &[3, PROCESS]), Continuity::Proven(created_anew.clone()));
@@ -291,7 +305,7 @@ mod tests {
             anchor.write(RaftId::new(1), &word).unwrap();
             assert_eq!(AnchorFile::new(directory.path(), "1").unwrap().read(RaftId::new(1)), Some(word));
         }
-        // As after a write that failed in the middle.
+        // Remove the anchor, as happens after a write that failed partway.
         anchor.remove().unwrap();
         assert_eq!(anchor.read(RaftId::new(1)), None);
         anchor.write(RaftId::new(1), &word(held(&log(2)))).unwrap();

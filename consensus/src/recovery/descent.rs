@@ -1,13 +1,14 @@
-//! Which processes a store has been of (safety rules R6, R8).
+//! Records which processes have used a store (safety rules R6, R8).
 //!
-//! A promise does not tell a store from an older one that holds more: that of a cluster which was created before, say. The processes do.
+//! The vote and the log position cannot reveal a swap for an older store that holds more, such as the store of an earlier
+//! cluster. The list of processes that used the store does reveal it.
 
 use serde::{Deserialize, Serialize};
 
-/// So many are remembered. One joins with each start of which others may have heard.
+/// The maximum number of boot nonces kept. Each start that other replicas may have seen adds one.
 const REMEMBERED: usize = 4096;
 
-/// The processes that have taken part with a store, by their boot nonces, newest last.
+/// The boot nonces of the processes that have been active in the cluster with this store, newest last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Descent(Vec<u64>);
 
@@ -18,7 +19,8 @@ impl Descent {
         self.0.push(boot);
     }
 
-    /// Nobody has: what is heard of its Raft id is of another store.
+    /// Returns true if no process has been active with this store. Anything that other replicas know about its Raft id then
+    /// concerns another store.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -1,4 +1,5 @@
-//! Hostile anchors and markers, and what others say of who takes part. The checksum is made right, as in `crate::fuzz`.
+//! Fuzz tests for anchor records, marker files and the boot histories that other replicas report. Inputs are given a valid
+//! checksum, as in `crate::fuzz`.
 
 use ollin_fuzz::Fuzz;
 
@@ -11,12 +12,12 @@ use crate::incarnation::RaftId;
 use crate::raft::VoteRecord;
 use crate::sealed;
 
-/// What stands behind version and checksum.
+/// Returns the bytes of a checksummed record that follow its version and checksum.
 fn body(sealed: &[u8]) -> Vec<u8> {
     sealed[with_checksum(&[]).len()..].to_vec()
 }
 
-/// As it is written: the process that takes part, and those before it.
+/// Builds a boot history from its encoded form, with `boot` as the current process and `gone` as its predecessors.
 fn succession(boot: u64, gone: &[u64]) -> Succession {
     sealed::from_bytes(&sealed::to_bytes(&(boot, gone))).unwrap()
 }
@@ -25,7 +26,7 @@ fn succession(boot: u64, gone: &[u64]) -> Succession {
 fn an_anchor_proves_the_promise_that_it_holds_and_no_other() {
     let directory = tempfile::tempdir().unwrap();
     let mut anchor = AnchorFile::new(directory.path(), "1").unwrap();
-    // Kept inputs are for any machine.
+    // Use a fixed boot id so that saved fuzz inputs work on any machine.
     anchor.machine_boot = "boot".to_owned();
     let vote = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
     let last = Position { term: 3, index: 9, chain: Chain::from_bytes([8; 32]) };
@@ -69,10 +70,11 @@ fn a_marker_is_of_one_directory() {
     });
 }
 
-/// Inputs are what one replica after the other says of a Raft id, whether or not it can be so.
+/// Checks that the current process of a Raft id is never also listed as replaced. Each input is a sequence of boot histories from
+/// other replicas, which may contradict each other.
 #[test]
 fn whatever_is_said_of_a_raft_id_the_process_that_takes_part_is_not_gone() {
-    /// Nonces of ten bytes and the length, for the processes that are remembered and the present one.
+    /// The largest encoded boot history, with 64 earlier nonces and the current nonce at ten bytes each, plus a length byte.
     const MOST_BYTES: usize = 65 * 10 + 1;
     let many: Vec<u64> = (100..164).collect();
     let told = [succession(1, &[]), succession(2, &[1]), succession(3, &[1, 2]), succession(2, &[1, 2]), succession(9, &many)];

@@ -1,4 +1,4 @@
-//! The marker that tells a data directory from a copy of it (safety rule R8).
+//! The marker file, which detects that a data directory was copied or moved (safety rule R8).
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -12,18 +12,19 @@ use crate::sealed;
 
 const FILE: &str = "replica.marker";
 
-/// Where a directory was when it was first used.
+/// The location of a data directory (machine, file system and inode) when it was first used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Marker {
-    /// `/etc/machine-id`; empty where there is none, as in most containers.
+    /// The contents of `/etc/machine-id`. Empty if that file is missing, as in most containers.
     machine: String,
-    /// 0 where the file system has no id of its own.
+    /// The file system's id, or 0 if it has no stable id.
     file_system: u64,
     inode: u64,
 }
 
 impl Marker {
-    /// Compares the directory with its marker, or marks it if it has none. `Ok(Some(..))` says what is not as it was.
+    /// Compares the directory's location with its marker file, and creates the marker if there is none. Returns a description of
+    /// the difference if the directory was copied or moved.
     pub(crate) fn check(directory: &Path) -> io::Result<Option<String>> {
         let path = directory.join(FILE);
         let here = Self::of(directory)?;
@@ -42,7 +43,7 @@ impl Marker {
         }
     }
 
-    /// What is not as the stored marker says.
+    /// Compares this location with the `stored` marker, and returns a description of the difference if there is any.
     pub(super) fn compare(&self, stored: &[u8]) -> io::Result<Option<String>> {
         let marked = sealed::open::<Self>(stored);
         let marked = marked.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("{FILE}: {error}")))?;
@@ -67,7 +68,8 @@ impl Marker {
     }
 }
 
-/// XFS and F2FS give the number of their device for an id, and that may be another one after a restart of the machine: 0 then.
+/// Returns the file system's id, or 0 if the id is only the device number. XFS and F2FS report the device number, which can
+/// change at a reboot.
 fn own_id(id: u64, device: u64) -> u64 {
     if id == device { 0 } else { id }
 }

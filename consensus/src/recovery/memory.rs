@@ -1,4 +1,4 @@
-//! How far a replica's memory can be relied on, and who demands a closing.
+//! Tracks a replica's recovery status, and the open demands to close slots because a replica may have lost data.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -11,37 +11,42 @@ use serde::{Deserialize, Serialize};
 
 use crate::incarnation::Incarnation;
 
-/// How far a process's memory can be relied on. In every frame.
+/// The recovery status of a process, which shows whether it can be trusted to still hold its votes and log entries. Every frame
+/// carries the sender's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Memory {
-    /// It was started and does not know yet what it has forgotten: it neither votes nor acknowledges.
+    /// The process has started and does not yet know whether it lost data. It neither votes nor acknowledges entries.
     Recovering,
-    /// It takes part, but the cluster as a whole may have forgotten something: a closing is demanded.
+    /// The process is active in Raft, but the cluster may have lost entries. The slots that have begun must be closed before any
+    /// new grant.
     Doubtful,
-    /// It remembers whatever it has promised, or what it forgot was closed.
+    /// The process holds every vote and entry that it acknowledged, or the slots that a loss could affect have been closed.
     Whole,
 }
 
-/// The demands for a closing that this process has heard and no applied closing has settled: the
-/// processes that doubt. They travel in every frame, and are adopted before Raft sees it: whoever counts on a doubtful vote or
-/// acknowledgement, or follows a doubtful leader, carries the doubt on.
+/// The open demands to close the slots that have begun, each identified by the doubtful process that made it. A demand stays open
+/// until a `Close` entry that names it is applied.
+///
+/// Every frame carries the sender's demands, and the receiver adopts them before Raft sees the frame. Any replica that counts a
+/// doubtful vote or acknowledgement, or follows a doubtful leader, therefore becomes doubtful too.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Demands {
     ledger: Arc<Mutex<Ledger>>,
-    /// The latest slot that any process here or beyond the frames knows to have begun. Whoever closes goes by it too: a machine that stood
-    /// still may have a clock and an L1 head of the past.
+    /// The latest slot that this process or any peer knows to have begun. The leader takes it into account when closing slots,
+    /// because a machine that was suspended may have an outdated clock and L1 head.
     begun: Arc<AtomicU64>,
 }
 
 #[derive(Debug, Default)]
 struct Ledger {
     open: BTreeSet<Incarnation>,
-    /// What the state says is settled. A replica that applies nothing any more goes on naming it.
+    /// The demands that the applied state lists as settled. They are not adopted again, although a replica that has stopped
+    /// applying entries keeps sending them.
     settled: VecDeque<Incarnation>,
 }
 
 impl Demands {
-    /// Whether any of them was new, and is not settled.
+    /// Adds the demands that are not already settled. Returns true if any of them was new.
     pub(crate) fn adopt(&self, demands: &[Incarnation]) -> bool {
         let Ledger { open, settled } = &mut *self.ledger.lock();
         let before = open.len();
@@ -49,17 +54,17 @@ impl Demands {
         open.len() != before
     }
 
-    /// A slot has begun.
+    /// Records that `slot` has begun.
     pub(crate) fn saw(&self, slot: Slot) {
         self.begun.fetch_max(slot.get(), Ordering::Relaxed);
     }
 
-    /// The latest slot that has begun, for a frame and for a closing.
+    /// Returns the latest slot known to have begun. It is sent in frames and used when closing slots.
     pub(crate) fn begun(&self) -> Slot {
         Slot::new(self.begun.load(Ordering::Relaxed))
     }
 
-    /// Forgets what is settled. Whether that was any.
+    /// Removes the `settled` demands. Returns true if any of them was still open.
     pub(crate) fn settle(&self, settled: &VecDeque<Incarnation>) -> bool {
         let mut ledger = self.ledger.lock();
         if ledger.settled != *settled {
@@ -74,14 +79,14 @@ impl Demands {
         self.ledger.lock().open.is_empty()
     }
 
-    /// The demands that no closing has settled.
+    /// Returns the known demands that are not in `settled`.
     pub(crate) fn open(&self, settled: &VecDeque<Incarnation>) -> Vec<Incarnation> {
         let ledger = self.ledger.lock();
         let open = ledger.open.iter().filter(|demand| !settled.contains(demand) && !planted(Fault::DemandsForgotten));
         open.copied().collect()
     }
 
-    /// All that are known, for a frame.
+    /// Returns all known open demands, to be sent in a frame.
     pub(crate) fn all(&self) -> Vec<Incarnation> {
         self.ledger.lock().open.iter().copied().collect()
     }

@@ -1,4 +1,4 @@
-//! What a replica has made durable, as far as others may rely on it.
+//! The vote and log position that a replica has made durable, and that other replicas may rely on.
 
 use std::fmt;
 
@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::chain::{Place, Position};
 use crate::raft::VoteRecord;
 
-/// What a replica has promised: no older vote, and the log up to `last`.
+/// A replica's durable vote and last log entry. Other replicas rely on it never returning to an older vote and keeping its log up
+/// to `last`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Promise {
     pub(crate) vote: Option<VoteRecord>,
@@ -15,7 +16,7 @@ pub struct Promise {
 }
 
 impl Promise {
-    /// Neither a vote nor an entry: as good as a store that was never used.
+    /// Returns true if there is neither a vote nor an entry, as in a store that was never used.
     pub(crate) fn is_empty(&self) -> bool {
         self.vote.is_none() && self.last.is_none()
     }
@@ -24,28 +25,29 @@ impl Promise {
         self.vote.map_or(0, |vote| vote.term)
     }
 
-    /// Term and index of the last entry.
+    /// Returns the term and index of the last entry.
     pub(crate) fn place(&self) -> Option<Place> {
         self.last.map(|last| (last.term, last.index))
     }
 
-    /// Whether a store that holds `self` surely holds what `earlier` had promised under the same Raft id. Where `forgets` errs to
-    /// "no", so does this.
+    /// Checks whether `self` certainly includes the `earlier` durable state of the same Raft id. Returns false in the uncertain
+    /// cases, where `forgets` also returns false.
     #[cfg(any(test, feature = "simulation"))]
     pub fn keeps(&self, earlier: &Self) -> bool {
         !self.forgets(earlier) && self.place() >= earlier.place()
     }
 
-    /// Whether a store that holds `self` has forgotten `earlier`, which the same replica had promised.
+    /// Checks whether `self` has lost a vote or an entry compared with the `earlier` durable state of the same replica.
     ///
-    /// Errs to "no": a log may rightly be shorter after a later term has cut it, so lengths count only within one term.
+    /// Returns false when uncertain. A leader of a later term may legitimately truncate the log, so log lengths are compared only
+    /// within one term.
     pub(crate) fn forgets(&self, earlier: &Self) -> bool {
         if self.term() != earlier.term() {
             return self.term() < earlier.term();
         }
         if let (Some(own), Some(before)) = (self.vote, earlier.vote)
             && own.voted_for != before.voted_for
-            // A vote gives way to the leader that was elected in its term.
+            // A vote for a candidate may legitimately be replaced by a vote for the elected leader of the same term.
             && (before.committed || !own.committed)
         {
             return true;

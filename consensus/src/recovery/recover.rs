@@ -1,4 +1,5 @@
-//! The recovery of this process: what it has promised, and how far it may be relied on.
+//! The recovery state of this process, including its durable vote and log position, its anchor, and whether it may vote and
+//! campaign.
 
 #[cfg(test)]
 mod tests;
@@ -23,14 +24,17 @@ use crate::incarnation::{Incarnation, RaftId};
 use crate::raft::{Raft, Vote, log_id};
 use crate::runtime;
 
-/// How long a vote or an acknowledgement of the process before may be on its way to a voter that was not heard.
+/// The longest time that a vote or acknowledgement from the previous process is assumed to stay in flight to a voter that has not
+/// answered the roll call.
 pub(crate) const LINGER: Duration = Duration::from_secs(2);
-/// How long a candidate with a shorter log is remembered: it tries again sooner.
+/// The time for which a vote request from a candidate with a shorter log keeps this replica campaigning. Such a candidate retries
+/// within this time.
 const OUTRANKED: Duration = Duration::from_secs(2);
-/// A vote for this id is a vote for nobody: ids of replicas start at 1.
+/// The Raft id used to cast a vote for nobody. Real ids start at 1.
 const NOBODY: RaftId = RaftId::new(0);
 
-/// Shared by store, transport, role and status. Each lock is held for one look-up or one write to memory, never across an await.
+/// A handle to this process's recovery state, shared by the store, the transport, the role loop and status reporting. Each lock
+/// is held for one lookup or one write to memory, never across an await.
 #[derive(Clone, Debug)]
 pub(crate) struct Recovery {
     inner: Arc<Inner>,
@@ -39,22 +43,23 @@ pub(crate) struct Recovery {
 #[derive(Debug)]
 struct Inner {
     memory: watch::Sender<Memory>,
-    /// What is durable here.
+    /// This replica's durable vote and last log entry.
     own: watch::Sender<Promise>,
     anchor: Mutex<Option<Anchored>>,
-    /// Until the own log has come this far, it neither campaigns nor votes for a shorter one.
+    /// The log position that this replica must reach after a roll call. Until then it neither campaigns nor votes for a candidate
+    /// whose log ends earlier.
     target: Mutex<Option<Place>>,
     missing: Mutex<BTreeSet<RaftId>>,
-    /// The members that the roll call has heard of: some may be newer than this replica's log.
+    /// The names of the members seen during the roll call, by Raft id. Some may have joined after this replica's last log entry.
     names: Mutex<BTreeMap<RaftId, ReplicaId>>,
     excused: watch::Sender<BTreeSet<RaftId>>,
     campaigns: Mutex<Campaigns>,
     demands: Demands,
-    /// Who takes part under each Raft id.
+    /// The current process under each Raft id, with its predecessors and the durable state that it last reported.
     heard: Mutex<BTreeMap<RaftId, Heard>>,
 }
 
-/// The anchor of this process.
+/// The anchor that this process writes, with the Raft id and boot nonce to write into it.
 #[derive(Debug)]
 struct Anchored {
     anchor: Box<dyn Anchor>,
@@ -62,42 +67,48 @@ struct Anchored {
     boot: u64,
 }
 
-/// What a frame says of its sender.
+/// The recovery information that a frame carries about its sender.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Said<'a> {
     pub(crate) raft_id: RaftId,
     pub(crate) boot: u64,
-    /// It does not only ask: what it says counts from here on.
+    /// True if the sender is active in the cluster or announces that it will be. False if it is only querying, in which case the
+    /// other fields are ignored.
     pub(crate) takes_part: bool,
     pub(crate) demands: &'a [Incarnation],
     pub(crate) begun: Slot,
     pub(crate) promise: &'a Promise,
 }
 
-/// Whether this replica campaigns: if it may, as far as its memory goes, and is wanted to.
+/// The conditions under which this replica campaigns. Recovery must permit it, and the leader policy must want it.
 #[derive(Clone, Copy, Debug)]
 struct Campaigns {
     may: bool,
-    /// `None`: nobody has said yet.
+    /// The leader policy's choice on whether to campaign, or `None` if it has not decided yet.
     wanted: Option<bool>,
-    /// When a candidate with a shorter log last asked for this replica's vote.
+    /// The time of the last vote request from a candidate with a shorter log than this replica's.
     outranked: Option<Instant>,
 }
 
 impl Campaigns {
-    /// Who is not wanted to leaves elections to better replicas; but one whose log is shorter does not get this vote, nor, it may be, that of
-    /// a voter that waits for these very entries (safety rule R6): of three voters it cannot win then.
+    /// Returns true if this replica should campaign.
+    ///
+    /// A replica that the leader policy holds back normally leaves elections to fitter replicas. It still campaigns if a
+    /// candidate with a shorter log recently requested its vote. That candidate gets neither this vote nor the vote of a
+    /// recovering replica that waits for the same entries (safety rule R6), so it cannot win among three voters.
     fn enabled(&self) -> bool {
         let is_needed = || self.outranked.is_some_and(|at| runtime::elapsed(at) < OUTRANKED);
         self.may && self.wanted.is_some_and(|wanted| wanted || is_needed())
     }
 }
 
-/// Over any state machine: the store reports to the recovery, not the other way round.
+/// The Raft handle, generic over the state machine so that this module does not depend on the store. The store depends on this
+/// module.
 type RaftHandle<Machine> = openraft::Raft<Raft, Machine>;
 
 impl Recovery {
-    /// A process that starts with `own` on its disk, and knows nothing yet.
+    /// Creates the state of a newly started process, which begins as recovering. `own` is the vote and last entry found on its
+    /// disk.
     pub(crate) fn new(own: Promise) -> Self {
         let inner = Inner {
             memory: watch::Sender::new(if planted(Fault::NoRollCall) { Memory::Whole } else { Memory::Recovering }),
@@ -114,12 +125,14 @@ impl Recovery {
         Self { inner: Arc::new(inner) }
     }
 
-    /// Keeps the anchor of this Raft id from here on. The store bears the mark of this process, `boot`.
+    /// Starts maintaining `anchor` for this Raft id. `boot` is this process's boot nonce, which identifies it as the store's
+    /// user.
     pub(crate) fn anchored(&self, anchor: Box<dyn Anchor>, raft_id: RaftId, boot: u64) {
         *self.inner.anchor.lock() = Some(Anchored { anchor, raft_id, boot });
     }
 
-    /// The anchor shows that this process continues the one before, and knows what that one knew of the others.
+    /// Marks the store as intact because the anchor proved it. Takes over `known`, the members' boot histories that the previous
+    /// process left in the anchor.
     pub(crate) fn continues(&self, known: &Successions) {
         if !planted(Fault::SuccessionForgotten) {
             self.learn(known);
@@ -127,7 +140,7 @@ impl Recovery {
         self.inner.memory.send_replace(Memory::Whole);
     }
 
-    /// For tests of what comes after.
+    /// Creates a state that has already finished recovery, for tests.
     #[cfg(test)]
     pub(crate) fn whole(own: Promise) -> Self {
         let recovery = Self::new(own);
@@ -135,7 +148,8 @@ impl Recovery {
         recovery
     }
 
-    /// Its own memory, and what it has heard of others': while a demand is open that it knows of, its own word is not sure either.
+    /// Returns this process's recovery status. A process with an intact store still reports `Doubtful` while it knows of any open
+    /// demand to close slots.
     pub(crate) fn memory(&self) -> Memory {
         let own = *self.inner.memory.borrow();
         if own == Memory::Whole && !self.inner.demands.is_empty() && !planted(Fault::DoubtHidden) {
@@ -149,7 +163,7 @@ impl Recovery {
         self.inner.memory.subscribe()
     }
 
-    /// What is durable here.
+    /// Returns this replica's durable vote and last log entry.
     pub(crate) fn promise(&self) -> Promise {
         *self.inner.own.borrow()
     }
@@ -158,7 +172,7 @@ impl Recovery {
         &self.inner.demands
     }
 
-    /// Whom the roll call waits for.
+    /// Returns the replicas that recovery is waiting for, by Raft id.
     pub(crate) fn missing(&self) -> BTreeMap<RaftId, ReplicaId> {
         let (missing, mut names) = (self.inner.missing.lock().clone(), self.inner.names.lock().clone());
         names.retain(|id, _| missing.contains(id));
@@ -173,7 +187,7 @@ impl Recovery {
         self.inner.names.lock().extend(names);
     }
 
-    /// Until this replica's log has come so far, it votes for no shorter one.
+    /// Sets the log position that a candidate must have reached to get this replica's vote. `None` lifts the restriction.
     pub(crate) fn set_target(&self, target: Option<Place>) {
         *self.inner.target.lock() = target;
     }
@@ -182,31 +196,36 @@ impl Recovery {
         self.inner.own.subscribe()
     }
 
-    /// Those whom an operator has declared to be down.
+    /// Returns the set of replicas that an operator has declared to be down.
     pub(crate) fn excused(&self) -> &watch::Sender<BTreeSet<RaftId>> {
         &self.inner.excused
     }
 
-    /// This process takes part, and demands a closing for what it may have forgotten.
+    /// Marks this process as doubtful. It becomes active in Raft, but demands that the slots that have begun be closed, because
+    /// it may have lost entries.
     pub(crate) fn doubt(&self, own: Incarnation) {
         self.inner.demands.adopt(&[own]);
         self.inner.memory.send_replace(Memory::Doubtful);
     }
 
-    /// An operator says that `raft_id` is down: it is no longer waited for, and a closing is demanded.
+    /// Records an operator's declaration that `raft_id` is down. Recovery stops waiting for that replica and demands that the
+    /// slots that have begun be closed.
     pub(crate) fn excuse(&self, raft_id: RaftId) {
         self.inner.excused.send_if_modified(|excused| excused.insert(raft_id));
     }
 
-    /// Notes what a frame says of its sender. Before Raft sees the frame.
+    /// Records the sender's boot nonce, durable state and demands from an incoming frame. Must be called before Raft sees the
+    /// frame.
     ///
     /// # Errors
-    /// If the anchor cannot be removed: a demand that was heard must survive a restart.
+    /// If the anchor cannot be removed. Removing it forces a roll call at the next start, so that a restart does not lose an
+    /// adopted demand.
     pub(crate) fn note(&self, said: &Said<'_>) -> io::Result<Noted> {
         if !said.takes_part {
             return Ok(Noted::Heard);
         }
-        // In one step: between a look and a note another frame could make the sender one that is gone, or its successor.
+        // Check and update under one lock. Otherwise a concurrent frame could change which process is current for this Raft id in
+        // between.
         let (noted, is_another) = {
             let mut heard = self.inner.heard.lock();
             let before = heard.get(&said.raft_id).map(Heard::boot);
@@ -216,7 +235,8 @@ impl Recovery {
         if noted == Noted::Superseded {
             return Ok(noted);
         }
-        // Before the demand: whoever sees that goes by it.
+        // Record the slot before adopting the demands, so that a task that sees a new demand also sees the slot that must be
+        // closed.
         self.inner.demands.saw(said.begun);
         let doubts = !planted(Fault::DoubtNotAdopted) && self.inner.demands.adopt(said.demands);
         if is_another || doubts {
@@ -225,15 +245,16 @@ impl Recovery {
         Ok(noted)
     }
 
-    /// Demands a closing for something else than the memory of a process.
+    /// Adds a demand to close the slots that have begun, for a reason other than a process's possible data loss.
     ///
     /// # Errors
-    /// If the anchor cannot be removed: the demand must survive a restart.
+    /// If the anchor cannot be removed. Removing it forces a roll call at the next start, so that a restart does not lose the
+    /// demand.
     pub(crate) fn demand(&self, demand: Incarnation) -> io::Result<()> {
         if self.inner.demands.adopt(&[demand]) { self.anchor() } else { Ok(()) }
     }
 
-    /// Takes over what others know of who takes part.
+    /// Merges the members' boot histories, as another process has seen them, into this process's own.
     fn learn(&self, seen: &Successions) {
         let mut heard = self.inner.heard.lock();
         for (id, succession) in seen {
@@ -241,13 +262,13 @@ impl Recovery {
         }
     }
 
-    /// Who takes part under each Raft id, as far as this process knows.
+    /// Returns the current and earlier processes under each Raft id, as far as this process knows.
     fn successions(&self) -> Successions {
         self.inner.heard.lock().iter().map(|(id, heard)| (*id, heard.succession().clone())).collect()
     }
 
-    /// Takes over what those that answer a roll call know of who takes part. One that stood still while another process took its place
-    /// does not speak for its replica.
+    /// Merges the boot histories from the roll call responses, then drops each response whose sender has been replaced. Such a
+    /// process was suspended while another process took over its Raft id, so its response does not represent its replica.
     pub(crate) fn hear_out(&self, answers: &mut BTreeMap<RaftId, Seen>) {
         if planted(Fault::SuccessionNotTold) {
             return;
@@ -259,7 +280,7 @@ impl Recovery {
         answers.retain(|id, answer| !heard.get(id).is_some_and(|heard| heard.is_gone(answer.boot)));
     }
 
-    /// Forgets the demands that a closing has settled.
+    /// Removes the demands that an applied `Close` entry has settled, and updates the anchor.
     ///
     /// # Errors
     /// If the anchor can neither be written nor removed.
@@ -267,41 +288,43 @@ impl Recovery {
         if self.inner.demands.settle(settled) { self.anchor() } else { Ok(()) }
     }
 
-    /// What `raft_id` was heard to have promised, in the life of this process.
+    /// Returns the last durable state that `raft_id` has reported since this process started.
     pub(crate) fn heard_of(&self, raft_id: RaftId) -> Option<Promise> {
         self.inner.heard.lock().get(&raft_id).and_then(Heard::promise)
     }
 
-    /// Whether the process `boot` is the last one that was heard under a Raft id.
+    /// Checks whether `boot` is the boot nonce of the latest process seen under `raft_id`.
     #[cfg(test)]
     pub(crate) fn has_heard(&self, raft_id: RaftId, boot: u64) -> bool {
         self.inner.heard.lock().get(&raft_id).is_some_and(|heard| heard.boot() == boot)
     }
 
-    /// Whether this replica's memory lets it campaign at all.
+    /// Returns true if recovery has progressed far enough for this replica to campaign.
     pub(crate) fn may_campaign(&self) -> bool {
         self.inner.campaigns.lock().may
     }
 
-    /// Whether it may, and has been told whether to: what leads needs more than a log.
+    /// Returns true if recovery permits campaigning and the leader policy has made a decision, for or against. The decision is
+    /// required because a leader needs more than the signing log to be running.
     pub(crate) fn could_lead(&self) -> bool {
         let campaigns = self.inner.campaigns.lock();
         campaigns.may && campaigns.wanted.is_some()
     }
 
-    /// It does not campaign until [`Self::set_campaigns`] says that it is to.
+    /// Keeps this replica from campaigning until [`Self::set_campaigns`] is called.
     pub(crate) fn stand_back(&self) {
         self.inner.campaigns.lock().wanted = None;
     }
 
-    /// Whether it is wanted to; it does only once it may.
+    /// Sets whether the leader policy wants this replica to campaign. It campaigns only once recovery also permits it.
     pub(crate) fn set_campaigns(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, wanted: bool) {
         let mut campaigns = self.inner.campaigns.lock();
         campaigns.wanted = Some(wanted);
         raft.runtime_config().elect(campaigns.enabled());
     }
 
-    /// A candidate whose last entry is `last` asks for this replica's vote.
+    /// Handles a vote request from a candidate whose log ends at `last`. If that log is shorter than this replica's, campaigning
+    /// is enabled even if the leader policy has turned it off.
     pub(crate) fn hear_candidate(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, last: Option<Place>) {
         if last < self.promise().place() {
             let mut campaigns = self.inner.campaigns.lock();
@@ -319,21 +342,22 @@ impl Recovery {
         self.anchor()
     }
 
-    /// Writes or removes the anchor, as what is known now demands.
+    /// Writes the anchor, or removes it if recovery is unfinished or a demand is open.
     fn anchor(&self) -> io::Result<()> {
         let anchor = self.inner.anchor.lock();
         self.write(anchor.as_ref(), &self.promise())
     }
 
-    /// Whether a candidate with this last entry may be voted for.
+    /// Checks whether recovery allows a vote for a candidate whose log ends at `last`.
     pub(crate) fn admits(&self, last: Option<Place>) -> bool {
         self.inner.target.lock().is_none_or(|target| last >= Some(target) || planted(Fault::ShortLogVotedFor))
     }
 
-    /// The store has made `promise` durable. Called before anything that rests on it is acknowledged.
+    /// Records that the store has made `promise` durable, and updates the anchor. Must be called before anything that depends on
+    /// this sync is acknowledged.
     ///
     /// # Errors
-    /// If the anchor can neither be written nor removed: a stale one would prove what is not so.
+    /// If the anchor can be neither written nor removed. A stale anchor could make a rolled-back store look intact.
     pub(crate) fn synced(&self, promise: Promise) -> io::Result<()> {
         let anchor = self.inner.anchor.lock();
         self.inner.own.send_replace(promise);
@@ -342,8 +366,8 @@ impl Recovery {
 
     fn write(&self, anchored: Option<&Anchored>, promise: &Promise) -> io::Result<()> {
         let Some(Anchored { anchor, raft_id, boot }) = anchored else { return Ok(()) };
-        // What is owed after a roll call, the awaited entry and open demands, must survive a plain restart: without an anchor the
-        // roll is called again.
+        // A restart must not skip catching up after a roll call, nor lose an open demand. Removing the anchor makes the next
+        // process repeat the roll call.
         if (self.memory() != Memory::Whole || !self.may_campaign()) && !planted(Fault::AnchorWhileOwed) {
             return anchor.remove();
         }
@@ -351,8 +375,8 @@ impl Recovery {
         replace(anchor.as_ref(), *raft_id, &word)
     }
 
-    /// What this process holds is not all that was promised under its Raft id. No anchor proves it from here on, so that the next start
-    /// calls the roll.
+    /// Puts this process back into recovery, because its store lacks something that was acknowledged under its Raft id. The
+    /// anchor is removed, so the next start performs a roll call.
     ///
     /// # Errors
     /// If the anchor cannot be removed.
@@ -361,7 +385,8 @@ impl Recovery {
         self.anchor()
     }
 
-    /// Votes for nobody in `term`, durably: the process before may have voted in it.
+    /// Raises this replica's term to `term` by durably voting for nobody. The previous process may already have voted in that
+    /// term.
     pub(crate) async fn raise_vote(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, term: u64) -> Result<(), String> {
         let promise = self.promise();
         if promise.term() >= term || planted(Fault::TermNotRaised) {
@@ -373,7 +398,7 @@ impl Recovery {
         let durable = own.wait_for(|promise| promise.term() >= term);
         match runtime::timeout(LINGER, durable).await {
             Ok(_) => Ok(()),
-            Err(_) => Err(format!("the term cannot be raised to {term}: raft says {answer}")),
+            Err(_) => Err(format!("the term cannot be raised to {term}: raft responded with {answer}")),
         }
     }
 
@@ -383,7 +408,7 @@ impl Recovery {
     }
 }
 
-/// Answers another replica's roll call.
+/// Builds this replica's response to a roll call from the replica `to`.
 pub(crate) fn seen(recovery: &Recovery, boot: u64, to: RaftId, membership: StoredMembership) -> Seen {
     Seen {
         boot,

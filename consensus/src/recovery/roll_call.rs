@@ -1,4 +1,4 @@
-//! What a started process may conclude from what the other voters have seen. No clock and no IO.
+//! Decides from the other voters' roll call responses whether a restarted replica may rejoin. The logic uses no clock and no IO.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,78 +11,81 @@ use crate::chain::Place;
 use crate::entry::StoredMembership;
 use crate::incarnation::{Label, RaftId};
 
-/// No replica that was not heard has come so many terms further: with four elections a second that takes three days.
+/// The number of terms to skip when rejoining without some voters, chosen so that no absent voter can have reached a higher term.
+/// At four elections a second, that would take three days.
 const BEYOND_THE_UNHEARD: u64 = 1 << 20;
 
-/// What one replica answers to another's roll call.
+/// One replica's response to another replica's roll call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Seen {
-    /// The process that answers.
+    /// The boot nonce of the responding process.
     pub(crate) boot: u64,
-    /// How far its own memory can be relied on.
+    /// The responder's own recovery status.
     pub(crate) memory: Memory,
-    /// Its own promise, as its disk holds it.
+    /// The responder's own durable vote and last log entry.
     pub(crate) promise: Promise,
-    /// The last promise that it has heard of the caller, in the life of its process.
+    /// The last durable state that the caller's Raft id has reported to the responder since the responder started.
     pub(crate) heard_of_you: Option<Promise>,
-    /// Who takes part under each Raft id.
+    /// The current and earlier processes under each Raft id, as far as the responder knows.
     pub(crate) successions: Successions,
-    /// The latest membership in its log.
+    /// The latest membership in the responder's log.
     pub(crate) membership: StoredMembership,
 }
 
-/// Everything that the conclusion rests on.
+/// The inputs from which a restarted replica decides whether it may rejoin.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RollCall<'a> {
-    /// The caller's Raft id.
+    /// The Raft id of the replica that performs the roll call.
     pub(crate) own: RaftId,
-    /// Its name, by which an operator knows it.
+    /// The calling replica's number in `cluster.json`, used in messages to the operator.
     pub(crate) name: ReplicaId,
-    /// What its store holds.
+    /// The vote and last entry in the calling replica's store.
     pub(crate) promise: &'a Promise,
-    /// The processes that have taken part with it.
+    /// The boot nonces of the processes that have used the calling replica's store.
     pub(crate) descent: &'a Descent,
-    /// The membership that its store holds; the cluster file's members where there is none.
+    /// The membership in the calling replica's store, or the cluster file's members if the store has none.
     pub(crate) membership: &'a StoredMembership,
-    /// Whoever has answered since the process started, with the last answer.
+    /// The latest response from each replica that has responded since this process started.
     pub(crate) answers: &'a BTreeMap<RaftId, Seen>,
-    /// Whom an operator has declared to be down.
+    /// The replicas that an operator has declared to be down.
     pub(crate) excused: &'a BTreeSet<RaftId>,
 }
 
-/// The conclusion.
+/// The outcome of a roll call, given the responses so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// Not enough have answered; these have not.
+    /// Too few voters have responded. `missing` lists the voters that are still awaited.
     Waiting { missing: BTreeSet<RaftId> },
-    /// The replica must not take part.
+    /// The replica must not rejoin with this store.
     Refused(StartRefusal),
-    /// It may take part, under these terms.
+    /// The replica may rejoin under these conditions.
     Ready(Terms),
 }
 
-/// Under which terms a replica takes part again.
+/// The conditions under which a replica rejoins after a roll call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Terms {
-    /// It votes for nobody in this term, nor in an earlier one.
+    /// The term to which the replica raises its vote. It votes for no candidate in this term or an earlier term.
     pub(crate) term: u64,
-    /// Where the others' logs end, by Raft id: it neither campaigns nor votes for a shorter log until its own has come as far.
+    /// The end of each other voter's log, by Raft id. Until its own log reaches these positions, the replica neither campaigns
+    /// nor votes for a shorter log.
     pub(crate) awaited: BTreeMap<RaftId, Place>,
-    /// A closing is demanded.
+    /// True if data loss cannot be ruled out, so the slots that have begun must be closed.
     pub(crate) doubtful: bool,
-    /// Voters that have not answered. A vote or an acknowledgement of the process before may still be on its way to them.
+    /// The voters that have not responded. A vote or acknowledgement from this replica's previous process may still be in flight
+    /// to them.
     pub(crate) unheard: BTreeSet<RaftId>,
 }
 
 impl Terms {
-    /// Whose logs hold more than one that ends at `place`, and where they end.
+    /// Returns the voters whose logs end after `place`, with the end of each log.
     pub(crate) fn ahead_of(&self, place: Option<Place>) -> BTreeMap<RaftId, Place> {
         self.awaited.iter().filter(|(_, end)| Some(**end) > place).map(|(id, end)| (*id, *end)).collect()
     }
 }
 
 impl RollCall<'_> {
-    /// Concludes from what was heard so far.
+    /// Decides from the responses so far whether the replica must wait, must halt, or may rejoin.
     pub(crate) fn conclude(&self) -> Standing {
         if let Some(refusal) = self.refusal() {
             return Standing::Refused(refusal);
@@ -98,13 +101,13 @@ impl RollCall<'_> {
             return Standing::Waiting { missing: unheard.difference(self.excused).copied().collect() };
         }
         let heard = || voters.iter().filter_map(|id| self.answers.get(id));
-        // A store that was never used, among others that never were: the cluster is yet to be created.
+        // If this store and all the other voters' stores are unused, the cluster has not been created yet.
         let unused = unheard.is_empty() && self.promise.is_empty() && heard().all(|answer| answer.promise.is_empty());
         let excused = planted(Fault::ExcusedWithoutDoubt) && unheard.is_subset(self.excused);
-        // The only voter of a cluster has nobody who could vouch for its memory; so has a survivor (safety rule R12).
+        // The only voter of a cluster has no peer that could confirm its store. The same holds for a survivor (safety rule R12).
         let alone = voters.is_empty() && !planted(Fault::RecoveredWithoutClosing);
-        // A voter without a log has lost it, even if it has voted since; or this one is of a cluster that the others know nothing of. Then
-        // none has heard a process that had it.
+        // Two signs make this store suspect. A voter without a log has lost that log, even if it has voted since. And if no voter
+        // knows of a process that used this store, the store may belong to a cluster that they know nothing about.
         let unlike = heard().any(|answer| answer.promise.last.is_none()) && !planted(Fault::UnusedVoterBelieved);
         let unknown = !voters.is_empty()
             && !heard().any(|answer| self.names_us(answer) == Some(true))
@@ -113,13 +116,15 @@ impl RollCall<'_> {
         let sure =
             !alone && !is_strange && (unheard.is_empty() || excused) && heard().all(|answer| answer.memory == Memory::Whole);
         let promises = || self.answers.values().map(|answer| &answer.promise).chain([self.promise]);
-        // What is committed, a voter holds that was heard. A learner may hold more than any voter ever will: its leader died with the rest.
+        // Wait only for voters' logs, since every committed entry is held by a voter that responded. A learner may hold entries
+        // that no voter will ever get, if the leader that sent them has died.
         let of_voters = |id: &RaftId| voters.contains(id) || planted(Fault::LearnerAwaited);
         let held = self.answers.iter().filter(|(id, _)| of_voters(id)).map(|(id, answer)| (*id, &answer.promise));
         let awaited = held.filter_map(|(id, promise)| Some((id, promise.place()?)));
-        // Who was not heard may hold entries that the others have forgotten, and closed over. It comes back one day: its log must not be the
-        // later one then, however often it has stood for election since.
-        // An unused store makes none of it: openraft would take its cluster for founded. And where the others remember all, nothing is forgotten.
+        // A voter that did not respond may hold entries that the others have lost and whose slots they then close. Skip far ahead
+        // in terms so that its log is not the more recent one when it returns, however often it has campaigned.
+        // Do not skip with an unused store, because openraft would then treat the cluster as created. There is also no need to
+        // skip if the other voters have lost nothing.
         let votes = configurations.iter().any(|voters| voters.contains(&self.own));
         let forgets = !unheard.is_disjoint(self.excused) || heard().any(|answer| answer.memory != Memory::Whole);
         let is_given_up = !unheard.is_empty() && self.latest().set_by.is_some() && votes && forgets;
@@ -132,7 +137,8 @@ impl RollCall<'_> {
         })
     }
 
-    /// Another replica has seen a promise that the store does not hold, or a process that it never had.
+    /// Returns a refusal if another replica has seen a vote or entry that this store lacks, or knows of a last process that never
+    /// used this store.
     fn refusal(&self) -> Option<StartRefusal> {
         let replica = self.name;
         let named = |id: RaftId| {
@@ -145,7 +151,7 @@ impl RollCall<'_> {
         };
         let is_unused = self.promise.is_empty() && self.descent.is_empty();
         let exchanged = |(from, answer): (&RaftId, &Seen)| {
-            // What is said over an unused store is of a time before the cluster.
+            // If either store is unused, the reported process dates from before the cluster was created and is ignored.
             let counts = !is_unused && !answer.promise.is_empty() && !planted(Fault::LastProcessIgnored);
             let is_other = counts && self.names_us(answer) == Some(false);
             is_other.then(|| StartRefusal::Exchanged { replica, witness: named(*from).to_string() })
@@ -153,12 +159,14 @@ impl RollCall<'_> {
         self.answers.iter().find_map(rolled_back).or_else(|| self.answers.iter().find_map(exchanged))
     }
 
-    /// Whether the process that another one knows under our Raft id has had this store; `None` if it knows none.
+    /// Checks whether the process that the responder last saw under our Raft id has used this store. Returns `None` if the
+    /// responder knows of no such process.
     fn names_us(&self, answer: &Seen) -> Option<bool> {
         answer.successions.get(&self.own).map(|succession| self.descent.has(succession.boot()))
     }
 
-    /// The voters of every configuration in force, as whoever knows the latest membership knows them.
+    /// Returns the voter sets of the latest membership known to this replica or any responder. There are two sets during a joint
+    /// change.
     fn configurations(&self) -> &[BTreeSet<RaftId>] {
         &self.latest().membership.configurations
     }
@@ -168,13 +176,15 @@ impl RollCall<'_> {
         known.max_by_key(|membership| membership.set_by).unwrap_or(self.membership)
     }
 
-    /// A store that was never used, under an id that somebody who knows the cluster does not know as a voter.
+    /// Checks whether a responder knows of an existing cluster in which our Raft id is not a voter. With an unused store, this
+    /// means that the replica is a new member.
     fn is_newcomer(&self) -> bool {
         let formed = self.answers.values().any(|answer| answer.membership.set_by.is_some());
         formed && !self.configurations().iter().any(|configuration| configuration.contains(&self.own))
     }
 
-    /// Of the *other* voters, so many that every quorum that this replica may have belonged to has one of them.
+    /// Checks whether enough *other* voters have responded or been declared down. Every quorum that this replica may have
+    /// belonged to must contain at least one of them.
     fn is_enough(&self, configuration: &BTreeSet<RaftId>) -> bool {
         let quorum = configuration.len() / 2 + 1;
         let others = configuration.iter().filter(|id| **id != self.own);

@@ -1,8 +1,8 @@
-//! Who takes part under each Raft id, and whose place it has taken (safety rule R8).
+//! Tracks which process is active under each Raft id, and which processes it replaced (safety rule R8).
 //!
-//! A process that was stopped for a while does not know that a copy of its machine has taken part under its Raft id meanwhile, and
-//! nothing on its own disk tells. The others do: a process that was recovering announces itself to them before it takes part, each
-//! remembers it with its anchor, and tells whoever calls the roll.
+//! While a process is suspended, a copy of its machine may run under the same Raft id. Nothing on the suspended process's own
+//! disk shows this, so the other replicas must detect it. A recovering process announces itself to them before it becomes active.
+//! Each of them records the process in its anchor and reports it in later roll calls.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,34 +12,34 @@ use serde::{Deserialize, Serialize};
 use super::{Promise, Said};
 use crate::incarnation::RaftId;
 
-/// So many processes of a Raft id are remembered after their end.
+/// The maximum number of replaced processes remembered for each Raft id.
 const GONE: usize = 64;
 
-/// The process that takes part under a Raft id, and those before it, newest last; by their boot nonces.
+/// The boot nonces of the process that is active under a Raft id and of its predecessors, newest last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Succession {
     boot: u64,
     gone: VecDeque<u64>,
 }
 
-/// By Raft id.
+/// The boot history of each member, by Raft id.
 pub type Successions = BTreeMap<RaftId, Succession>;
 
-/// What was heard of the process that takes part under a Raft id.
+/// The local record of the process that is active under a Raft id, with its predecessors and its durable state.
 #[derive(Debug)]
 pub(super) struct Heard {
     succession: Succession,
-    /// What it said last that it had promised; `None` if only others were heard of it.
+    /// The durable state that the process last reported, or `None` if the process is known only from other processes' reports.
     promise: Option<Promise>,
 }
 
-/// What became of a frame's word about its sender.
+/// The result of checking a frame's sender against the process known under its Raft id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Noted {
-    /// It counts.
+    /// The sender is accepted, and the frame may be processed.
     Heard,
-    /// Another process has taken the sender's place: it was stopped for a while, and a copy of its machine took part under its Raft id
-    /// meanwhile. What that one has promised, the sender does not know.
+    /// The sender has been replaced. A copy of its machine ran under the same Raft id while it was suspended, and the sender does
+    /// not know what that copy voted for or acknowledged.
     Superseded,
 }
 
@@ -48,7 +48,7 @@ impl Succession {
         Self { boot, gone: VecDeque::new() }
     }
 
-    /// The process that takes part.
+    /// Returns the boot nonce of the current process.
     pub(super) fn boot(&self) -> u64 {
         self.boot
     }
@@ -63,7 +63,8 @@ impl Succession {
         self.gone.drain(..surplus);
     }
 
-    /// Takes over what another replica has seen. Two processes of which neither replica knows the order stay as they are.
+    /// Merges in the history that another replica has seen. The current process changes only if `seen` shows that it was
+    /// replaced. If neither history orders the two current processes, the local one stays current.
     fn learn(&mut self, seen: &Self) {
         if seen.boot != self.boot && seen.gone.contains(&self.boot) && !self.gone.contains(&seen.boot) {
             self.pass_to(seen.boot);
@@ -82,7 +83,7 @@ impl Heard {
         Self { succession: Succession::new(said.boot), promise: Some(*said.promise) }
     }
 
-    /// What others have seen, or an earlier process here.
+    /// Creates a record from a history that was reported by another replica or left by this replica's previous process.
     pub(super) fn of(seen: &Succession) -> Self {
         let mut heard = Self { succession: Succession::new(seen.boot), promise: None };
         heard.learn(seen);
@@ -107,7 +108,8 @@ impl Heard {
 
     pub(super) fn hear(&mut self, said: &Said<'_>) -> Noted {
         if self.boot() == said.boot {
-            // Of two frames the later one may come first: a process that lives forgets nothing.
+            // Frames can arrive out of order. A running process never loses durable state, so keep the more advanced of the two
+            // reports.
             self.promise = self.promise.filter(|promised| said.promise.forgets(promised)).or(Some(*said.promise));
             return Noted::Heard;
         }
@@ -119,7 +121,8 @@ impl Heard {
         Noted::Heard
     }
 
-    /// A process that ended never comes back; one that was not heard before the present one lacks what that one has promised.
+    /// Checks whether the sender is an outdated process. It is outdated if it is listed as replaced, or if it lacks durable state
+    /// that the current process has reported.
     fn has_passed(&self, said: &Said<'_>) -> bool {
         self.is_gone(said.boot) || self.promise.is_some_and(|promised| said.promise.forgets(&promised))
     }
@@ -131,7 +134,7 @@ impl Heard {
 
 #[cfg(test)]
 impl Succession {
-    /// One of whose predecessors nothing is known.
+    /// Creates a history with `boot` as the current process and no known predecessors.
     pub(super) fn of(boot: u64) -> Self {
         Self::new(boot)
     }

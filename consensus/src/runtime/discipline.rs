@@ -1,9 +1,9 @@
-//! A test over this crate's own text: time, tasks, randomness and the order of things come from the runtime only, or a simulated run
-//! could not be repeated from its seed.
+//! A test that scans this crate's source for nondeterminism. Time, tasks and randomness must come from the `runtime` module, and
+//! iteration order must be fixed. Otherwise a simulated run could not be reproduced from its seed.
 
 use std::path::{Path, PathBuf};
 
-/// What must not be written, and what takes its place.
+/// The banned source patterns, each with its replacement.
 const BANNED: [(&str, &str); 11] = [
     ("Instant::now", "runtime::now"),
     ("SystemTime::now", "an argument: only the edge of a process reads the wall clock"),
@@ -18,7 +18,7 @@ const BANNED: [(&str, &str); 11] = [
     ("DefaultHasher", "an order that every run has"),
 ];
 
-/// Where the real world is let in, and why it may be.
+/// The paths that may use real time, tasks and randomness, each with the reason.
 const EXEMPT: [(&str, &str); 6] = [
     ("runtime.rs", "is the runtime"),
     ("runtime/", "is the runtime"),
@@ -28,12 +28,12 @@ const EXEMPT: [(&str, &str); 6] = [
     ("discard.rs", "names a directory, for an operator"),
 ];
 
-/// Lines that read openraft's own clock, which is the runtime's.
+/// The allowed source lines that look like violations but read openraft's clock, which already comes from the `runtime` module.
 const OF_OPENRAFT: [&str; 1] = ["acknowledged.elapsed() < self.lease"];
 
-/// Every line of `text` that breaks the discipline, with its number.
+/// Returns a message, with the line number, for each banned pattern in `text`.
 fn faults(text: &str) -> Vec<String> {
-    // Tests at the end of a file may use what they like.
+    // The test module at the end of a file is exempt.
     let text = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
     let mut faults = Vec::new();

@@ -1,10 +1,10 @@
-//! Waiting for the end of a task.
+//! A join handle that works for both tokio tasks and simulated tasks.
 
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// A task's end. Dropping it lets the task run on.
+/// A future that resolves to a task's output. Dropping it does not cancel the task.
 #[derive(Debug)]
 pub(crate) enum JoinHandle<T> {
     Tokio(tokio::task::JoinHandle<T>),
@@ -12,7 +12,7 @@ pub(crate) enum JoinHandle<T> {
     Simulated(crate::simulation::Joined<T>),
 }
 
-/// A task that ended without an output.
+/// An error from a task that panicked or was cancelled.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum JoinError {
     #[error(transparent)]

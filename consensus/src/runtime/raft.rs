@@ -1,4 +1,4 @@
-//! The same for openraft.
+//! Adapts the `runtime` module to openraft, so that Raft's tasks, timers and randomness can be simulated too.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -10,15 +10,15 @@ use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioRuntime, Tokio
 
 use super::{Elapsed, JoinError, JoinHandle, Sleep, Timeout};
 
-/// What openraft runs on. Its channels are tokio's, which need no runtime.
+/// The async runtime given to openraft. It uses tokio's channels, which also work without a tokio runtime.
 #[derive(Debug)]
 pub(crate) struct Runtime(TokioRuntime);
 
-/// A time of [`super::now`].
+/// An instant from [`super::now`], wrapped for openraft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RaftInstant(Instant);
 
-/// Numbers of [`super::random`].
+/// A random number generator for openraft that draws from [`super::random`].
 pub(crate) struct RaftRandom;
 
 impl openraft::AsyncRuntime for Runtime {

@@ -1,4 +1,4 @@
-//! A future with a deadline.
+//! A timeout for futures that works on both the real and the simulated clock.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use pin_project_lite::pin_project;
 use super::Sleep;
 
 pin_project! {
-    /// A future that is given up at a deadline.
+    /// A future that fails with `Elapsed` if the inner future does not complete by a deadline.
     pub(crate) struct Timeout<F> {
         #[pin]
         future: F,
@@ -18,7 +18,7 @@ pin_project! {
     }
 }
 
-/// The deadline passed first.
+/// The error returned when a future does not complete by its deadline.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the deadline has passed")]
 pub(crate) struct Elapsed;

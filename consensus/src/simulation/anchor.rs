@@ -1,4 +1,4 @@
-//! A machine's memory, as far as the local anchor needs it: it outlives a process, and not the machine's end.
+//! A simulated anchor, which survives a process restart but not a reboot of the simulated machine.
 
 use std::io;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use crate::incarnation::RaftId;
 use crate::recovery::{Anchor, LastWord, Promise};
 
-/// The anchor of one machine. Clones are the same one.
+/// The anchor of one simulated machine. Clones share the same record.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryAnchor {
     kept: Arc<Mutex<Kept>>,
@@ -17,20 +17,20 @@ pub struct MemoryAnchor {
 
 #[derive(Debug, Default)]
 struct Kept {
-    /// How often the machine has started.
+    /// The number of times the simulated machine has rebooted.
     boot: u64,
-    /// In which of these lives it was written, of which Raft id, and what. It stays where the machine's memory does not: the boot
-    /// alone must tell that it says nothing any more.
+    /// The anchor record, with the boot count and Raft id under which it was written. Unlike real memory it is kept across a
+    /// reboot, so that the boot count alone must invalidate it.
     record: Option<(u64, RaftId, LastWord)>,
 }
 
 impl MemoryAnchor {
-    /// The machine starts anew.
+    /// Simulates a reboot, which invalidates the current record.
     pub fn reboot(&self) {
         self.kept.lock().boot += 1;
     }
 
-    /// What it says in this life of the machine was promised; `None` if it says nothing.
+    /// Returns the durable state in the anchor, or `None` if there is no record from the current boot.
     pub fn promise(&self) -> Option<Promise> {
         let kept = self.kept.lock();
         kept.record.as_ref().filter(|(boot, _, _)| *boot == kept.boot).map(|(_, _, word)| word.promise)

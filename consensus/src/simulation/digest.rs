@@ -1,17 +1,17 @@
-//! What a replica's log has led to, in a few bytes.
+//! A short digest of a replica's applied state, for comparing replicas in the simulation.
 
 use sha2::{Digest, Sha256};
 
 use crate::state::State;
 
-/// A replica's state after an entry. Two replicas that have applied the same history hold the same state.
+/// A digest of a replica's state after it applied an entry. Replicas that applied the same history have equal digests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StateDigest {
-    /// The last applied entry.
+    /// The index of the last applied entry.
     pub index: u64,
-    /// The hash of everything in the log up to it (safety rule R2).
+    /// The hash chain over all log entries up to `index` (safety rule R2).
     pub chain: [u8; 32],
-    /// A hash of everything that it has led to.
+    /// The SHA-256 hash of the encoded state.
     pub state: [u8; 32],
 }
 

@@ -1,4 +1,4 @@
-//! A disk in memory that forgets what was not synced.
+//! An in-memory disk that loses unsynced writes in a simulated crash.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -13,22 +13,22 @@ use super::world::World;
 use crate::recovery::{Descent, Promise};
 use crate::store::{Batch, Change, Database, Disk, DiskError, Record, Table};
 
-/// What a disk holds. Cloning shares it until one of the two changes.
+/// The contents of a simulated disk at one moment. Clones share their data until one of them changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Image {
     tables: BTreeMap<Table, Arc<BTreeMap<Bytes, Bytes>>>,
 }
 
-/// How long a simulated sync takes.
+/// The range of durations for a simulated sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncTimes {
-    /// At least.
+    /// The shortest duration of a sync.
     pub least: Duration,
-    /// At most.
+    /// The longest duration of a sync.
     pub most: Duration,
 }
 
-/// A disk in memory. Clones are the same disk.
+/// A simulated disk in memory. Clones share the same disk.
 #[derive(Clone)]
 pub struct MemoryDisk {
     name: String,
@@ -36,13 +36,13 @@ pub struct MemoryDisk {
 }
 
 struct Inner {
-    /// With everything that was written.
+    /// The contents that reads see, including unsynced writes.
     seen: Image,
-    /// With everything that was synced.
+    /// The contents as of the last sync, which survive a crash.
     durable: Image,
-    /// What was written and not synced, oldest first.
+    /// The batches that were written but not yet synced, oldest first.
     unsynced: VecDeque<Batch>,
-    /// How many batches have ever become durable.
+    /// The total number of batches that have become durable.
     synced: u64,
     times: SyncTimes,
     failure: Option<String>,
@@ -60,18 +60,18 @@ impl Image {
         }
     }
 
-    /// What a replica that starts on it has promised to others, by its vote and its last entry; `None` if it would refuse to.
+    /// Returns the vote and last entry that a replica would find on this image, or `None` if the store cannot be opened.
     pub fn promise(&self) -> Option<Promise> {
         let (database, log) = Database::open(Box::new(MemoryDisk::of("read", self.clone()))).ok()?;
         Some(Promise { vote: database.vote().ok()?, last: log.last_promised() })
     }
 
-    /// The process that has taken part with it last.
+    /// Returns the boot nonce of the last process that was active with this store.
     pub fn last_process(&self) -> Option<u64> {
         self.descent().last()
     }
 
-    /// Whether a process has taken part with it.
+    /// Checks whether the process with this boot nonce has been active with this store.
     pub fn was_of(&self, process: u64) -> bool {
         self.descent().has(process)
     }
@@ -81,19 +81,19 @@ impl Image {
         opened.ok().and_then(|(database, _)| database.descent().ok()).unwrap_or_default()
     }
 
-    /// One table's records.
+    /// Returns the records of one table.
     pub fn table(&self, table: Table) -> Arc<BTreeMap<Bytes, Bytes>> {
         self.tables.get(&table).cloned().unwrap_or_default()
     }
 }
 
 impl MemoryDisk {
-    /// An empty disk whose syncs take no time.
+    /// Creates an empty disk whose syncs take no time.
     pub fn new(name: impl Into<String>) -> Self {
         Self::of(name, Image::default())
     }
 
-    /// A disk that holds `image`, all of it durable.
+    /// Creates a disk that holds `image`, with all of it durable.
     pub fn of(name: impl Into<String>, image: Image) -> Self {
         let inner = Inner {
             seen: image.clone(),
@@ -106,28 +106,28 @@ impl MemoryDisk {
         Self { name: name.into(), inner: Arc::new(Mutex::new(inner)) }
     }
 
-    /// How long syncs take from now on; each draws from the world's seed.
+    /// Sets the range of durations for later syncs. Each sync draws its duration from the simulation's seeded generator.
     pub fn set_sync_times(&self, times: SyncTimes) {
         self.inner.lock().times = times;
     }
 
-    /// Every further read, write and sync fails.
+    /// Makes every later read, write and sync fail, until the next `crash`.
     pub fn fail(&self, reason: impl Into<String>) {
         self.inner.lock().failure = Some(reason.into());
     }
 
-    /// Whether it was made to fail.
+    /// Returns true if `fail` has made this disk fail.
     pub fn is_failing(&self) -> bool {
         self.inner.lock().failure.is_some()
     }
 
-    /// How many batches a crash could lose now.
+    /// Returns the number of unsynced batches, which a crash could lose.
     pub fn unsynced(&self) -> usize {
         self.inner.lock().unsynced.len()
     }
 
-    /// Loses what was not synced, save the first `kept` batches, as a crash of the machine does. The process that used the disk
-    /// must be dead.
+    /// Simulates a machine crash, which loses all unsynced batches except the first `kept`. The process that used the disk must
+    /// already be dead.
     pub fn crash(&self, kept: usize) {
         let mut inner = self.inner.lock();
         let kept = kept.min(inner.unsynced.len());
@@ -137,14 +137,14 @@ impl MemoryDisk {
         inner.failure = None;
     }
 
-    /// What is durable: what a backup of the disk would hold.
+    /// Returns the durable contents, as a backup of the disk would hold them.
     pub fn image(&self) -> Image {
         self.inner.lock().durable.clone()
     }
 }
 
 impl Inner {
-    /// The oldest `count` unsynced batches become durable.
+    /// Makes the oldest `count` unsynced batches durable.
     fn settle(&mut self, count: usize) {
         for batch in self.unsynced.drain(..count) {
             self.durable.make(&batch);
@@ -203,7 +203,7 @@ impl Disk for MemoryDisk {
         Ok(())
     }
 
-    /// What is written while it runs is not part of it.
+    /// Starts a sync that takes simulated time. Batches written while it runs are not made durable by it.
     fn sync_in_task(&self) -> Option<BoxFuture<'_, Result<(), DiskError>>> {
         let world = World::current()?;
         let (times, goal) = {

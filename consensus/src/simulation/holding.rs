@@ -1,4 +1,4 @@
-//! What a replica's files hold, read as its start reads them.
+//! Lets tests inspect a stopped replica's files, reading them in the same way as a starting replica does.
 
 use std::collections::BTreeMap;
 
@@ -16,42 +16,42 @@ use crate::state::State;
 use crate::store::{Database, StoreError};
 use crate::transport::{answered, asked};
 
-/// What a replica would start with.
+/// A summary of the state that a replica would find in its files at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Holding {
-    /// Whether the local anchor proves that these are the files that the last process left. Otherwise a process that starts on them
-    /// is recovering.
+    /// True if the local anchor proves that these are the files that the last process left. Otherwise a process that starts on
+    /// them begins in recovery.
     pub proven: bool,
-    /// The term of its vote.
+    /// The term of the stored vote.
     pub term: u64,
-    /// For whom, where no leader of that term is known.
+    /// The Raft id that the replica voted for, or `None` if it has not voted or already knows the leader of that term.
     pub candidate: Option<u64>,
-    /// Term and index of its last entry.
+    /// The term and index of the last log entry.
     pub last: Option<(u64, u64)>,
-    /// Chain after the last entry.
+    /// The value of the hash chain at the last log entry.
     pub chain: Option<[u8; 32]>,
-    /// Bytes of its snapshot; 0 without one.
+    /// The size of the snapshot in bytes, or 0 if there is none.
     pub snapshot_bytes: usize,
-    /// Every duty that its snapshot and log bind, and to which root.
+    /// Every duty that the snapshot or the log binds, with its signing root.
     pub duties: BTreeMap<Duty, SigningRoot>,
 }
 
-/// What others may rely on once a frame has left.
+/// The vote and log position that a frame reports. Other replicas may rely on both once the frame has been sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Word {
-    /// Term and candidate of the vote that it gives.
+    /// The term and candidate of the vote that the frame carries, if any.
     pub vote: Option<(u64, u64)>,
-    /// Index of the last entry that its sender has made durable, by its own word.
+    /// The index of the last entry that the sender reports as durable.
     pub last: Option<u64>,
 }
 
 impl Word {
-    /// Reads it from an encoded request.
+    /// Extracts the vote and log position from an encoded request frame.
     pub fn asked(frame: &[u8]) -> Option<Self> {
         asked(frame).map(Self::of)
     }
 
-    /// Reads it from an encoded answer.
+    /// Extracts the vote and log position from an encoded response frame.
     pub fn answered(frame: &[u8]) -> Option<Self> {
         answered(frame).map(Self::of)
     }
@@ -61,18 +61,16 @@ impl Word {
     }
 }
 
-/// Why files were not read.
+/// An error from reading a stopped replica's files.
 #[derive(Debug, thiserror::Error)]
 pub enum HoldingError {
-    /// A replica that starts on them says so.
+    /// The files cannot be opened. A replica that starts on them fails with the same error.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The log and the snapshot do not fit together: a replica that starts on them halts.
+    /// The log does not match the snapshot. A replica that starts on these files halts.
     #[error("entry {index} cannot be applied")]
     Apply {
-        /// Which.
         index: u64,
-        /// Why.
         #[source]
         source: crate::state::ApplyError,
     },
@@ -82,7 +80,7 @@ impl Holding {
     /// Reads the files of a replica that is not running.
     ///
     /// # Errors
-    /// [`HoldingError`]: such files are refused.
+    /// [`HoldingError`] if a replica would refuse these files.
     pub fn read(config: &ConsensusConfig, cluster: &ClusterFile) -> Result<Self, HoldingError> {
         let Opened { disk, anchor } = Opened::new(config, cluster)?;
         let (database, log) = Database::open(Box::new(disk)).map_err(OpenError::from)?;
@@ -113,7 +111,7 @@ impl Holding {
     }
 }
 
-/// Snapshot and log, all of it applied.
+/// Returns the state after applying every log entry, committed or not, on top of the snapshot.
 fn state(database: &Database, snapshot: Option<Bytes>) -> Result<State, HoldingError> {
     let mut state = match snapshot {
         Some(bytes) => {

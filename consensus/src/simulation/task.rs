@@ -1,4 +1,4 @@
-//! One task of the simulation.
+//! The tasks of the simulation, and the queue of tasks that are ready to run.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -12,37 +12,37 @@ use tokio::sync::oneshot;
 
 use super::world::ProcessId;
 
-/// Ids of tasks that can run, sorted: the world draws from them, and the order in which a channel wakes its waiters, which tokio
-/// draws from a generator of its own, makes no difference.
+/// The ids of the tasks that are ready to run, from which the simulation draws the next task. They are kept sorted so that the
+/// wake-up order has no effect, because tokio's channels randomize that order with their own generator.
 #[derive(Clone, Default)]
 pub(super) struct Ready {
     ids: Arc<Mutex<Vec<usize>>>,
 }
 
-/// A future on its way.
+/// A spawned future, with the simulated process that it belongs to.
 pub(super) struct Task {
     pub(super) process: ProcessId,
     future: BoxFuture<'static, ()>,
     wake: Arc<TaskWake>,
-    /// Of `wake`.
+    /// The `Waker` built from `wake`.
     waker: Waker,
 }
 
-/// Puts a task among the ready ones, once.
+/// A waker that adds its task to the ready queue, unless the task is already queued.
 struct TaskWake {
     id: usize,
     queued: AtomicBool,
     ready: Ready,
 }
 
-/// The end of a task: its output, or `None` if it panicked or was killed.
+/// A future that resolves to a simulated task's output, or to `None` if the task panicked or was killed.
 #[derive(Debug)]
 pub struct Joined<T> {
     output: oneshot::Receiver<T>,
 }
 
 impl Ready {
-    /// Adds a task. One that waits there already stays there once.
+    /// Adds a task to the queue, unless it is already there.
     pub(super) fn add(&self, id: usize) {
         let mut ids = self.ids.lock();
         if let Err(place) = ids.binary_search(&id) {
@@ -50,7 +50,7 @@ impl Ready {
         }
     }
 
-    /// Takes the one that `draw` chooses by its place, given how many there are.
+    /// Removes and returns one ready task. `draw` receives the number of ready tasks and returns the position to take.
     pub(super) fn take(&self, draw: impl FnOnce(usize) -> usize) -> Option<usize> {
         let mut ids = self.ids.lock();
         match ids.len() {
@@ -62,7 +62,7 @@ impl Ready {
 }
 
 impl Task {
-    /// A task that is ready to run, and its end.
+    /// Creates a task, queues it as ready, and returns it with its join handle.
     pub(super) fn new<F>(id: usize, process: ProcessId, ready: &Ready, future: F) -> (Self, Joined<F::Output>)
     where
         F: Future + Send + 'static,
@@ -70,7 +70,7 @@ impl Task {
     {
         let (done, output) = oneshot::channel();
         let future = Box::pin(async move {
-            // Nobody has to wait for it.
+            // The join handle may have been dropped, so a failed send is ignored.
             drop(done.send(future.await));
         });
         let wake = Arc::new(TaskWake { id, queued: AtomicBool::new(false), ready: ready.clone() });

@@ -1,4 +1,4 @@
-//! Deadlines on the simulated clock.
+//! The simulated clock and its timers.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -10,7 +10,8 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-/// Who waits for which time; equal times in the order in which they were asked for.
+/// The simulated clock and the tasks that are sleeping on it. Timers with equal deadlines fire in the order in which they were
+/// registered.
 #[derive(Clone, Debug)]
 pub(super) struct Timers {
     inner: Arc<Mutex<Inner>>,
@@ -23,7 +24,7 @@ struct Inner {
     waiting: BTreeMap<(Instant, u64), Waker>,
 }
 
-/// Ends at its deadline on the simulated clock.
+/// A future that completes at its deadline on the simulated clock.
 #[derive(Debug)]
 pub struct Sleep {
     deadline: Instant,
@@ -44,7 +45,8 @@ impl Timers {
         Sleep { deadline, timers: self.clone(), registered: None }
     }
 
-    /// Moves the clock to the next deadline that is not after `limit`, or to `limit`, and wakes who waited. False at `limit`.
+    /// Advances the clock to the next deadline and wakes the tasks that wait for it. If no deadline is at or before `limit`,
+    /// advances to `limit` and returns false.
     pub(super) fn advance(&self, limit: Instant) -> bool {
         let mut woken = Vec::new();
         {

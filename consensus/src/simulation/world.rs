@@ -1,4 +1,4 @@
-//! The executor: one thread, a seeded order, a clock that moves when nothing else can.
+//! The simulation's single-threaded executor. It runs tasks in a seeded order and advances the clock only when no task is ready.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,20 +14,20 @@ use rand::{Rng, RngCore, SeedableRng};
 use super::task::{Joined, Ready, Task};
 use super::timer::{Sleep, Timers};
 
-/// So many polls without the clock moving are taken for a loop without end.
+/// The maximum number of polls without the clock advancing. More polls are reported as a livelock.
 const POLLS_AT_ONE_TIME: u64 = 200_000;
-/// So many tasks are taken for some that start each other without end.
+/// The maximum number of live tasks. More are reported as a livelock, in which tasks spawn each other endlessly.
 const TASKS: usize = 20_000;
 
 thread_local! {
     static CURRENT: RefCell<Option<World>> = const { RefCell::new(None) };
 }
 
-/// One process of the simulation: what is killed, paused and resumed as one. Never reused.
+/// The id of a simulated process, a group of tasks that are killed, paused and resumed together. Ids are never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProcessId(u64);
 
-/// A simulation. Clones are the same one; it stays on its thread.
+/// A handle to one simulation. Clones share the same simulation, which cannot leave its thread.
 #[derive(Clone)]
 pub struct World {
     inner: Rc<Inner>,
@@ -37,13 +37,13 @@ struct Inner {
     started: Instant,
     timers: Timers,
     ready: Ready,
-    /// By id. `None` while it runs, and once it has ended.
+    /// The tasks, indexed by id. An element is `None` while its task is being polled and after the task has ended.
     tasks: RefCell<Vec<Option<Task>>>,
-    /// How many have not ended.
+    /// The number of tasks that have not ended.
     living: Cell<usize>,
-    /// Ready tasks of paused processes.
+    /// The paused processes, each with its tasks that became ready during the pause.
     paused: RefCell<BTreeMap<ProcessId, Vec<usize>>>,
-    /// Processes that asked to be killed from within.
+    /// The processes that called `abort_current`. They are killed after the current poll.
     doomed: RefCell<Vec<ProcessId>>,
     dead: RefCell<BTreeSet<ProcessId>>,
     panics: RefCell<Vec<ProcessId>>,
@@ -52,25 +52,25 @@ struct Inner {
     next: Cell<u64>,
 }
 
-/// Tasks that have no end.
+/// An error from a simulation whose tasks would run forever.
 #[derive(Debug, thiserror::Error)]
 pub enum Livelock {
-    /// They kept waking each other while the clock stood still.
+    /// Tasks kept waking each other without the clock advancing.
     #[error("{POLLS_AT_ONE_TIME} polls at one time, {at_ms} ms after the start")]
     Polls {
-        /// When.
+        /// The simulated time of detection, in milliseconds since the start.
         at_ms: u128,
     },
-    /// They start more and more others.
+    /// Tasks kept spawning more tasks until the limit was exceeded.
     #[error("more than {TASKS} tasks, {at_ms} ms after the start")]
     Tasks {
-        /// When.
+        /// The simulated time of detection, in milliseconds since the start.
         at_ms: u128,
     },
 }
 
 impl World {
-    /// An empty world. Its whole course follows from `seed` and from what is spawned in it.
+    /// Creates an empty simulation. The whole run is determined by `seed` and by the tasks that are spawned.
     pub fn new(seed: u64) -> Self {
         let started = Instant::now();
         let inner = Inner {
@@ -90,57 +90,57 @@ impl World {
         Self { inner: Rc::new(inner) }
     }
 
-    /// The world that runs on this thread.
+    /// Returns the simulation that is running on this thread, if any.
     pub fn current() -> Option<Self> {
         CURRENT.with_borrow(Option::clone)
     }
 
-    /// The simulated time, if a world runs on this thread.
+    /// Returns the simulated time, if a simulation is running on this thread.
     pub(crate) fn time() -> Option<Instant> {
         CURRENT.with_borrow(|world| world.as_ref().map(Self::now))
     }
 
-    /// The simulated time, as this process's clock shows it.
+    /// Returns the current simulated time.
     pub fn now(&self) -> Instant {
         self.inner.timers.now()
     }
 
-    /// Time since the world began.
+    /// Returns the simulated time elapsed since the simulation was created.
     pub fn elapsed(&self) -> Duration {
         self.now().saturating_duration_since(self.inner.started)
     }
 
-    /// The next random number.
+    /// Returns the next number from the seeded generator.
     pub fn random(&self) -> u64 {
         self.inner.random.borrow_mut().next_u64()
     }
 
-    /// A number in `0..bound`, or 0.
+    /// Returns a random number in `0..bound`, or 0 if `bound` is 0.
     pub fn below(&self, bound: u64) -> u64 {
         if bound == 0 { 0 } else { self.inner.random.borrow_mut().random_range(0..bound) }
     }
 
-    /// Ends at `deadline`.
+    /// Returns a future that completes at `deadline` on the simulated clock.
     pub fn sleep_until(&self, deadline: Instant) -> Sleep {
         self.inner.timers.sleep_until(deadline)
     }
 
-    /// Ends after `duration`.
+    /// Returns a future that completes after `duration` of simulated time.
     pub fn sleep(&self, duration: Duration) -> Sleep {
         self.sleep_until(self.now() + duration)
     }
 
-    /// A new process, without tasks.
+    /// Creates a simulated process with no tasks.
     pub fn process(&self) -> ProcessId {
         ProcessId(self.number())
     }
 
-    /// The process whose task runs now; the world's own outside of tasks.
+    /// Returns the process of the running task. Outside any task, returns the simulation's own root process.
     pub fn current_process(&self) -> ProcessId {
         self.inner.current.get()
     }
 
-    /// Starts a task of the current process.
+    /// Spawns a task in the current process.
     pub fn spawn<F>(&self, future: F) -> Joined<F::Output>
     where
         F: Future + Send + 'static,
@@ -149,7 +149,7 @@ impl World {
         self.spawn_in(self.current_process(), future)
     }
 
-    /// Starts a task of a process. In a dead one it never runs.
+    /// Spawns a task in `process`. If that process is dead, the task never runs.
     pub fn spawn_in<F>(&self, process: ProcessId, future: F) -> Joined<F::Output>
     where
         F: Future + Send + 'static,
@@ -164,7 +164,8 @@ impl World {
         joined
     }
 
-    /// Ends a process: its tasks are dropped where they wait. What it did not hand to others is gone.
+    /// Kills a process by dropping its tasks at their current await points. Any state that it has not shared outside the process
+    /// is lost.
     pub fn kill(&self, process: ProcessId) {
         self.inner.dead.borrow_mut().insert(process);
         self.inner.paused.borrow_mut().remove(&process);
@@ -176,38 +177,38 @@ impl World {
         self.inner.current.set(before);
     }
 
-    /// Kills the current process as soon as its task waits or ends: what `abort` is to a real one.
+    /// Kills the current process as soon as the running task yields or ends. This simulates `abort`.
     pub fn abort_current(&self) {
         self.inner.doomed.borrow_mut().push(self.current_process());
     }
 
-    /// Whether a process was killed, or killed itself.
+    /// Checks whether a process was killed or has aborted.
     pub fn is_dead(&self, process: ProcessId) -> bool {
         self.inner.dead.borrow().contains(&process)
     }
 
-    /// Whether a process has no task left.
+    /// Checks whether a process has no tasks left.
     pub fn is_idle(&self, process: ProcessId) -> bool {
         !self.inner.tasks.borrow().iter().flatten().any(|task| task.process == process)
     }
 
-    /// Runs no task of the process until it is resumed; the clock goes on.
+    /// Suspends all tasks of the process until it is resumed. The clock keeps advancing.
     pub fn pause(&self, process: ProcessId) {
         self.inner.paused.borrow_mut().entry(process).or_default();
     }
 
-    /// Lets a paused process go on.
+    /// Resumes a paused process.
     pub fn resume(&self, process: ProcessId) {
         let held = self.inner.paused.borrow_mut().remove(&process).unwrap_or_default();
         held.into_iter().for_each(|id| self.inner.ready.add(id));
     }
 
-    /// Processes in which a task has panicked since the last call.
+    /// Returns the processes in which a task has panicked since the last call.
     pub fn take_panics(&self) -> Vec<ProcessId> {
         std::mem::take(&mut self.inner.panics.borrow_mut())
     }
 
-    /// Runs until `elapsed` has passed since the beginning.
+    /// Runs the simulation until `elapsed` of simulated time has passed since its creation.
     ///
     /// # Errors
     /// [`Livelock`].
@@ -219,7 +220,7 @@ impl World {
         result
     }
 
-    /// Runs `f` as if in a task of the world itself.
+    /// Runs `f` with this simulation set as the current one, so that `runtime` functions use it.
     pub fn enter<R>(&self, f: impl FnOnce() -> R) -> R {
         let before = CURRENT.replace(Some(self.clone()));
         let result = f();
@@ -246,7 +247,7 @@ impl World {
         }
     }
 
-    /// One of the ready tasks, any of them.
+    /// Removes a randomly chosen task from the ready queue and returns its id.
     fn pick(&self) -> Option<usize> {
         self.inner.ready.take(|count| self.inner.random.borrow_mut().random_range(0..count))
     }
@@ -286,7 +287,7 @@ impl World {
 }
 
 impl Drop for Inner {
-    /// Tasks hold wakers, handles and each other: they end before the rest of the world does.
+    /// Drops the tasks before the rest of the simulation, because they hold wakers, handles and references to each other.
     fn drop(&mut self) {
         let tasks = std::mem::take(&mut *self.tasks.borrow_mut());
         drop(tasks);
@@ -302,7 +303,7 @@ mod tests {
     use super::*;
     use crate::runtime;
 
-    /// Starts two of its kind after a millisecond.
+    /// Returns a task that spawns two copies of itself after a millisecond.
     fn breed() -> futures::future::BoxFuture<'static, ()> {
         Box::pin(async {
             runtime::sleep(Duration::from_millis(1)).await;
@@ -320,7 +321,7 @@ mod tests {
         assert!(matches!(error, Livelock::Tasks { at_ms: 14..=16 }), "{error}");
     }
 
-    /// Three tasks write down when they ran, over a minute of simulated time.
+    /// Runs three tasks for a minute of simulated time, and returns a trace of when each task ran.
     fn story(seed: u64) -> Vec<(u64, u128)> {
         let world = World::new(seed);
         let told = Arc::new(Mutex::new(Vec::new()));

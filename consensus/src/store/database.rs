@@ -1,4 +1,4 @@
-//! The database itself: opening with verification, reading and writing of values.
+//! Opens and verifies a replica's database, and reads and writes the values in it.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -29,47 +29,50 @@ const DESCENT: &str = "descent";
 const RETIRED: &str = "retired";
 const SNAPSHOT: &str = "snapshot";
 
-/// The one database of a replica. Dropping the last handle closes its disk.
+/// A replica's Raft database. Dropping the last handle closes the disk.
 pub(crate) struct Database {
     disk: Box<dyn Disk>,
     clock: SyncClock,
-    /// Dropped last: whoever waits for the end of the database sees it closed.
+    /// A channel that signals that the database has closed. This field is dropped last, so the disk is already closed when
+    /// waiters wake.
     _closed: watch::Sender<()>,
 }
 
-/// Whose store it is. A store without one has never taken part.
+/// The cluster, replica and Raft id that a store belongs to. A store without an identity has never been part of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
     pub(crate) cluster: [u8; 16],
-    /// The replica's stable name.
+    /// The replica's number in `cluster.json`, which stays the same when its Raft id changes.
     pub(crate) name: ReplicaId,
-    /// Its Raft id.
+    /// The Raft id that this store uses.
     pub(crate) id: RaftId,
-    /// By which the log knows the store that took the id; `None` for an id of the cluster's creation.
+    /// The token by which the log identifies the store that took the Raft id. `None` for an id assigned when the cluster was
+    /// created.
     pub(crate) token: Option<EnlistToken>,
-    /// Whether the id is its own. Until the log has said so it may be another store's.
+    /// True once the store is known to own the Raft id. Until the log confirms this, another store may have taken the id.
     pub(crate) enlisted: bool,
 }
 
 impl Database {
-    /// Opens the store, or makes a new one, and verifies every entry of the log and the chain through them.
+    /// Opens the store, which may be empty, and verifies every log entry and the hash chain.
     pub(crate) fn open(disk: Box<dyn Disk>) -> Result<(Self, ChainIndex), StoreError> {
         let database = Self { disk, clock: SyncClock::default(), _closed: watch::Sender::new(()) };
         let index = database.verify()?;
         Ok((database, index))
     }
 
-    /// Resolves once the database is closed: `changed` fails then.
+    /// Returns a receiver whose `changed` fails once the database has closed.
     pub(crate) fn closed(&self) -> watch::Receiver<()> {
         self._closed.subscribe()
     }
 
-    /// What the disk takes its time for.
+    /// Returns the tracker that times this database's writes and syncs.
     pub(crate) fn clock(&self) -> &SyncClock {
         &self.clock
     }
 
-    /// What the store holds, made durable first: what was written by the process before may not have been.
+    /// Syncs the store, then returns its vote and last entry. The sync is needed because the previous process may have left
+    /// unsynced writes.
     pub(crate) async fn promise(&self, log: &ChainIndex) -> Result<Promise, StoreError> {
         match self.flush_in_task() {
             Some(flushed) => flushed.await?,
@@ -78,7 +81,7 @@ impl Database {
         Ok(Promise { vote: self.value(VOTE)?, last: log.last_promised() })
     }
 
-    /// Whose store it is, if it has taken part; one of another replica or cluster is refused.
+    /// Returns the store's identity, if it has one. Fails if the store belongs to another replica or cluster.
     pub(crate) fn identity(&self, cluster: [u8; 16], name: ReplicaId) -> Result<Option<Identity>, StoreError> {
         match self.value::<Identity>(IDENTITY)? {
             Some(found) if (found.cluster, found.name) != (cluster, name) && !planted(Fault::StoreOfOther) => {
@@ -93,13 +96,13 @@ impl Database {
         }
     }
 
-    /// Whose store it is, if it can be opened and says so.
+    /// Returns the replica that the store belongs to, or `None` if the store cannot be opened or has no identity.
     pub(crate) fn owner(disk: Box<dyn Disk>) -> Option<ReplicaId> {
         let (database, _) = Self::open(disk).ok()?;
         database.value::<Identity>(IDENTITY).ok()?.map(|identity| identity.name)
     }
 
-    /// Makes it this replica's store, durably.
+    /// Durably writes the store's identity.
     pub(crate) fn adopt(&self, identity: &Identity) -> Result<(), StoreError> {
         let mut batch = Batch::default();
         self.put_value(&mut batch, IDENTITY, identity);
@@ -107,24 +110,24 @@ impl Database {
         self.flush()
     }
 
-    /// The processes that have taken part with it.
+    /// Returns the boot nonces of the processes that have been active with this store.
     pub(crate) fn descent(&self) -> Result<Descent, StoreError> {
         Ok(self.value(DESCENT)?.unwrap_or_default())
     }
 
-    /// Names a further one. Durable after the next sync.
+    /// Writes the list of processes that have used this store. It becomes durable with the next sync.
     pub(crate) fn write_descent(&self, descent: &Descent) -> Result<(), StoreError> {
         let mut batch = Batch::default();
         self.put_value(&mut batch, DESCENT, descent);
         self.write(batch)
     }
 
-    /// The end of the cluster that this store is of, if it was heard of.
+    /// Returns the record that this store's cluster was retired, if the replica has learned of that.
     pub(crate) fn retired(&self) -> Result<Option<Retired>, StoreError> {
         self.value(RETIRED)
     }
 
-    /// Notes it, durably.
+    /// Durably records that this store's cluster was retired.
     pub(crate) fn retire(&self, retired: &Retired) -> Result<(), StoreError> {
         let mut batch = Batch::default();
         self.put_value(&mut batch, RETIRED, retired);
@@ -132,8 +135,8 @@ impl Database {
         self.flush()
     }
 
-    /// Makes it the store of a new cluster's only member: `entries`, which continue the log, are its last ones and committed. All of
-    /// it or nothing, durably.
+    /// Converts the store into that of a new cluster's only member, in one atomic and durable write. `entries` are appended to
+    /// the log and marked as committed.
     pub(crate) fn begin_anew(
         &self,
         identity: &Identity,
@@ -152,7 +155,7 @@ impl Database {
         self.flush()
     }
 
-    /// The latest membership that it holds, in the log or the snapshot.
+    /// Returns the latest membership in the log, or else the membership in the snapshot.
     pub(crate) fn membership(&self) -> Result<Option<StoredMembership>, StoreError> {
         let mut latest = None;
         for stored in self.entries(0) {
@@ -169,18 +172,18 @@ impl Database {
         Ok(Some(state.membership().clone()))
     }
 
-    /// Whose store it is, as it says itself.
+    /// Returns the stored identity without checking it against the expected replica and cluster.
     pub(crate) fn said_identity(&self) -> Result<Option<Identity>, StoreError> {
         self.value(IDENTITY)
     }
 
-    /// The state of the stored snapshot; an empty one if there is none.
+    /// Returns the state in the stored snapshot, or an empty state if there is no snapshot.
     pub(crate) fn snapshot_state(&self) -> Result<State, StoreError> {
         let Some(snapshot) = self.snapshot()? else { return Ok(State::default()) };
         State::decode(&snapshot).map_err(|source| StoreError::Snapshot { source: Box::new(source) })
     }
 
-    /// The last entry that is known here to be committed: term and index.
+    /// Returns the term and index of the last entry that this replica knows to be committed.
     pub(crate) fn committed(&self) -> Result<Option<Place>, StoreError> {
         Ok(self.value::<Option<Place>>(COMMITTED)?.flatten())
     }
@@ -202,7 +205,7 @@ impl Database {
         Ok(index)
     }
 
-    /// The entries from `first` on, each with its own chain verified. One consistent view, whatever is written meanwhile.
+    /// Iterates over the entries from index `first`, verifying each entry's hash. Concurrent writes do not affect the iterator.
     pub(crate) fn entries(&self, first: u64) -> impl Iterator<Item = Result<StoredEntry, StoreError>> {
         self.disk.scan(Table::Log, &first.to_be_bytes()).map(|record| {
             let (key, record) = record.map_err(|source| self.failed("read", source))?;
@@ -212,7 +215,7 @@ impl Database {
         })
     }
 
-    /// The vote as it was last written.
+    /// Returns the last written vote.
     #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn vote(&self) -> Result<Option<VoteRecord>, StoreError> {
         self.value(VOTE)
@@ -235,7 +238,8 @@ impl Database {
         batch.put(Table::Meta, name, sealed::seal(value));
     }
 
-    /// The stored snapshot: an encoded [`crate::state::State`], which carries its own checksum, place and members.
+    /// Returns the stored snapshot. It is an encoded [`crate::state::State`], which includes its own checksum, log position and
+    /// membership.
     pub(crate) fn snapshot(&self) -> Result<Option<Bytes>, StoreError> {
         self.disk.get(Table::State, SNAPSHOT.as_bytes()).map_err(|source| self.failed("read", source))
     }
@@ -244,9 +248,10 @@ impl Database {
         batch.put(Table::State, SNAPSHOT, bytes.clone());
     }
 
-    /// Writes a batch: readable at once, durable after the next [`Database::flush`].
+    /// Writes a batch. It is readable at once, and durable after the next [`Database::flush`].
     pub(super) fn write(&self, batch: Batch) -> Result<(), StoreError> {
-        // A batch that fills RocksDB's buffer goes to the kernel at once, and may not come back.
+        // The watchdog must see writes too. A batch that fills RocksDB's buffer goes to the kernel at once, and that call may
+        // hang.
         let _under_way = self.clock.begin();
         self.disk.write(batch).map_err(|source| self.failed("write to", source))
     }
@@ -256,7 +261,7 @@ impl Database {
         self.disk.sync().map_err(|source| self.failed("sync", source))
     }
 
-    /// The same on a disk whose sync takes simulated time.
+    /// Returns a future that syncs a simulated disk, or `None` for a real disk.
     pub(crate) fn flush_in_task(&self) -> Option<BoxFuture<'_, Result<(), StoreError>>> {
         let sync = self.disk.sync_in_task()?;
         Some(Box::pin(async move { sync.await.map_err(|source| self.failed("sync", source)) }))
@@ -266,7 +271,7 @@ impl Database {
         StoreError::Disk { action, place: self.disk.place(), source }
     }
 
-    /// For tests that damage the store.
+    /// Returns the underlying disk, for tests that corrupt the store.
     #[cfg(test)]
     pub(super) fn disk(&self) -> &dyn Disk {
         self.disk.as_ref()

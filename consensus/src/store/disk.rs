@@ -1,4 +1,4 @@
-//! What the store asks of a disk, and no more: ordered tables, batches, a sync.
+//! The minimal interface that the store needs from a disk, consisting of ordered tables, atomic batches and a sync.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -6,64 +6,61 @@ use futures::future::BoxFuture;
 /// A table of a replica's store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Table {
-    /// Entries of the log, by index as eight big-endian bytes.
+    /// The table of log entries, keyed by index as eight big-endian bytes.
     Log,
-    /// Vote, committed position, purge position, identity.
+    /// The table of single values, such as the vote, the commit position, the purge position and the store's identity.
     Meta,
-    /// The snapshot.
+    /// The table that holds the snapshot.
     State,
 }
 
-/// One change of a table.
+/// A single write or deletion in a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// The key has this value from now on.
+    /// The key is set to the value.
     Put {
-        /// In this table.
+        /// The table to write to.
         table: Table,
-        /// The key.
+        /// The key to set.
         key: Bytes,
-        /// The value.
+        /// The new value.
         value: Bytes,
     },
-    /// The key is gone.
+    /// The key is removed.
     Delete {
-        /// From this table.
+        /// The table to delete from.
         table: Table,
-        /// The key.
+        /// The key to remove.
         key: Bytes,
     },
 }
 
-/// Changes that are made together or not at all.
+/// A list of changes that are applied atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
-    /// In the order in which they are made.
+    /// The changes, in the order in which they are applied.
     pub changes: Vec<Change>,
 }
 
-/// Why a disk did not do what it was asked for. Always fatal for the replica.
+/// An error from a disk operation. It is always fatal for the replica.
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
-    /// RocksDB refused.
+    /// RocksDB returned an error.
     #[error(transparent)]
     RocksDb(#[from] rocksdb::Error),
-    /// RocksDB was not asked: it would hang on what its files hold.
+    /// The database files are corrupt in a way that would make RocksDB hang, so they were not opened.
     #[error("{reason}")]
     Damaged {
-        /// What is wrong with them.
+        /// A description of the corruption.
         reason: String,
     },
-    /// Another disk refused.
+    /// An operation outside RocksDB failed, such as a directory sync or a call to a simulated disk.
     #[error("{reason}")]
-    Failed {
-        /// Why.
-        reason: String,
-    },
+    Failed { reason: String },
 }
 
 impl DiskError {
-    /// Whether the disk works, and what it holds is damaged.
+    /// Returns true if the stored data is corrupt, as opposed to the disk failing.
     pub(crate) fn is_damage(&self) -> bool {
         match self {
             Self::RocksDb(error) => error.kind() == rocksdb::ErrorKind::Corruption,
@@ -76,34 +73,37 @@ impl DiskError {
 /// A key and its value.
 pub type Record = (Bytes, Bytes);
 
-/// Where a replica's store lives. Writes are seen at once by every reader; after a crash a disk holds everything that was written
-/// before the last completed sync, and of what was written after it the first batches or none, each of them whole.
+/// The storage behind a replica's store. Every reader sees a write immediately.
+///
+/// After a crash, the disk holds everything written before the last completed sync. Of the later batches it holds a prefix, which
+/// may be empty, and never a partial batch.
 pub trait Disk: Send + Sync + 'static {
-    /// Names the disk in messages.
+    /// Returns the disk's name or path, for use in error messages.
     fn place(&self) -> String;
 
-    /// The value of a key.
+    /// Returns the value of a key, or `None` if the key is absent.
     ///
     /// # Errors
     /// [`DiskError`].
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, DiskError>;
 
-    /// The records from `first` on, in the order of their keys: one consistent view, whatever is written meanwhile.
+    /// Iterates over the records from key `first`, in key order. Concurrent writes do not affect the iterator.
     fn scan(&self, table: Table, first: &[u8]) -> Box<dyn Iterator<Item = Result<Record, DiskError>> + '_>;
 
-    /// Makes a batch of changes.
+    /// Applies a batch of changes atomically.
     ///
     /// # Errors
     /// [`DiskError`].
     fn write(&self, batch: Batch) -> Result<(), DiskError>;
 
-    /// Returns once everything written so far is durable. Blocks.
+    /// Blocks until everything written so far is durable.
     ///
     /// # Errors
     /// [`DiskError`].
     fn sync(&self) -> Result<(), DiskError>;
 
-    /// The same as a future, of a disk whose sync takes simulated time. `None`: a sync blocks, and gets a thread of its own.
+    /// Returns a future that performs a sync in simulated time. A real disk returns `None`, and its blocking `sync` runs on a
+    /// dedicated thread.
     fn sync_in_task(&self) -> Option<BoxFuture<'_, Result<(), DiskError>>> {
         None
     }

@@ -1,4 +1,5 @@
-//! What a sync makes durable: read before it, told to the recovery after it and before anybody who waits is released.
+//! Tracks the vote and log position that each sync makes durable. They are captured before the sync, and reported to `Recovery`
+//! after it, before any waiter is released.
 
 use std::io;
 use std::sync::Arc;
@@ -9,11 +10,12 @@ use crate::chain::ChainIndex;
 use crate::raft::VoteRecord;
 use crate::recovery::{Promise, Recovery};
 
-/// Clones share everything.
+/// A tracker of the written vote and log position, which reports them to `Recovery` once they are durable. Clones share the same
+/// state.
 #[derive(Clone, Debug)]
 pub(crate) struct Durable {
     chain: Arc<RwLock<ChainIndex>>,
-    /// The vote as it was last written.
+    /// The last written vote, which may not be durable yet.
     vote: Arc<RwLock<Option<VoteRecord>>>,
     recovery: Recovery,
 }
@@ -28,23 +30,25 @@ impl Durable {
         *self.vote.write() = Some(vote);
     }
 
-    /// What a sync that starts now will have made durable when it is done.
+    /// Returns the vote and last entry that a sync starting now will make durable.
     pub(super) fn written(&self) -> Promise {
         Promise { vote: *self.vote.read(), last: self.chain.read().last_promised() }
     }
 
-    /// A sync is done that started at `written`.
+    /// Reports a completed sync to `Recovery`. `written` is the state that was captured before the sync began.
     pub(super) fn synced(&self, written: Promise) -> io::Result<()> {
-        // Held until the anchor is written: it must not name an entry that is cut meanwhile.
+        // Hold the lock until the anchor is written, so that the anchor never names an entry that was truncated in the meantime.
         let chain = self.chain.read();
         let is_kept =
             written.last.is_some_and(|last| chain.at(last.index) == Some(last)) || written.last == chain.last_promised();
-        // What was cut or purged meanwhile is not said to be durable, nor what was written in its place: the next sync makes it so.
+        // If the last entry was truncated or purged during the sync, keep the previous durable position. The entries that
+        // replaced it become durable only with the next sync.
         let last = if is_kept { written.last } else { self.recovery.promise().last };
         self.recovery.synced(Promise { last, ..written })
     }
 
-    /// The log is about to be cut, by whoever holds the lock of `chain`: the anchor may not be ahead of the disk at any moment.
+    /// Lowers the durable position before the log is truncated from index `first_gone`, so that the anchor is never ahead of the
+    /// disk. The caller must hold the lock on `chain`.
     pub(super) fn cut(&self, chain: &ChainIndex, first_gone: u64) -> io::Result<()> {
         let durable = self.recovery.promise();
         if durable.last.is_none_or(|last| last.index < first_gone) {

@@ -1,70 +1,60 @@
-//! Why a replica's store was not opened.
+//! Errors from opening and using a replica's store.
 
 use super::disk::DiskError;
 use crate::entry::EntryError;
 use crate::sealed::SealError;
 use crate::state::StateBytesError;
 
-/// Why a replica's store was not opened. Never worked around: a doubtful store does not vote.
+/// An error from opening or using a replica's store. It is never worked around, because a replica with an untrustworthy store
+/// must not vote.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The disk refused.
+    /// A disk operation failed.
     #[error("cannot {action} the store in {place}")]
     Disk {
-        /// What was tried.
+        /// The operation that failed, such as "read" or "sync".
         action: &'static str,
-        /// The directory.
+        /// The store's directory.
         place: String,
-        /// Why.
         #[source]
         source: DiskError,
     },
     /// A stored value is damaged.
     #[error("stored {name} is damaged")]
     Value {
-        /// Which.
+        /// The key of the damaged value.
         name: &'static str,
-        /// How.
         #[source]
         source: SealError,
     },
     /// An entry of the log is damaged.
     #[error("entry {index} of the log is damaged")]
     Entry {
-        /// Which.
         index: u64,
-        /// How.
         #[source]
         source: EntryError,
     },
-    /// An entry does not continue the one before it.
+    /// An entry's hash chain does not continue from the previous entry.
     #[error("entry {index} of the log does not continue the entry before it")]
-    Broken {
-        /// Which.
-        index: u64,
-    },
-    /// An entry is missing.
-    #[error("the log goes on with entry {found}, expected {expected}")]
+    Broken { index: u64 },
+    /// The log has a gap in its indexes.
+    #[error("the log has a gap: found entry {found}, expected {expected}")]
     Hole {
-        /// The missing entry.
+        /// The index of the missing entry.
         expected: u64,
-        /// What comes instead.
+        /// The index that was found instead.
         found: u64,
     },
-    /// A key of the log is no index.
+    /// A key in the log table is not an eight-byte index.
     #[error("a key of the log has {bytes} bytes, expected 8")]
-    Key {
-        /// Its length.
-        bytes: usize,
-    },
+    Key { bytes: usize },
     /// The snapshot is damaged.
     #[error("the stored snapshot is damaged")]
     Snapshot {
-        /// How.
         #[source]
         source: Box<StateBytesError>,
     },
-    /// The store is closed already.
+    /// The store has already been closed.
     #[error("the store is closed")]
     Closed,
     /// The directory belongs to another replica or cluster.
@@ -73,20 +63,20 @@ pub enum StoreError {
         if found_cluster == cluster { exchanged(*replica) } else { of_other_cluster(*found_replica, *replica) }
     )]
     OtherReplica {
-        /// Whose store it is.
+        /// The replica that the store belongs to.
         found_replica: u64,
-        /// Of which cluster.
+        /// The cluster that the store belongs to.
         found_cluster: String,
-        /// Who asks.
+        /// The replica that tried to open the store.
         replica: u64,
-        /// Of which cluster.
+        /// The cluster of the replica that tried to open the store.
         cluster: String,
     },
 }
 
 impl StoreError {
-    /// Whether what is stored is damaged, so that no other start will open it either. What another version of the program has written is
-    /// whole: that version opens it.
+    /// Returns true if the stored data is corrupt, so that no restart will open it. Data written by another version of the binary
+    /// does not count as corrupt, because that version can open it.
     pub(crate) fn is_damage(&self) -> bool {
         match self {
             Self::Value { source: SealError::Version { .. }, .. }
@@ -104,7 +94,8 @@ impl StoreError {
     }
 }
 
-/// The way back for a replica that was given another one's directory. That one may need it: it is not laid aside here.
+/// Returns the advice for a replica that was started with another replica's data directory. It does not suggest discarding the
+/// store, because the other replica may still need it.
 fn exchanged(replica: u64) -> String {
     format!(
         "Give each replica its own data directory again (DATA_DIRECTORY, OLLIN_REPLICA_ID). If this one's own is lost, start it with an \
@@ -112,7 +103,8 @@ fn exchanged(replica: u64) -> String {
     )
 }
 
-/// The way back where store and cluster file differ. The store may be all that is left of its cluster.
+/// Returns the advice for a store that belongs to a different cluster than `cluster.json` names. Discarding is suggested last,
+/// because the store may be all that is left of its cluster.
 fn of_other_cluster(found: u64, replica: u64) -> String {
     format!(
         "Put the cluster.json of the store's cluster back; if an `ollin cluster recover` was cut off, give the same command again. If that \

@@ -1,7 +1,8 @@
-//! A look at RocksDB's log files before RocksDB opens them.
+//! Scans RocksDB's write-ahead logs and manifests for a kind of corruption that would make RocksDB hang when it opens them.
 //!
-//! Its reader of logs takes a record of a reused log in a log that was not reused for a bad one, does not step over it, and reads it
-//! again for ever: one flipped bit (kind 1 becomes 5) makes the opening hang. Our logs are never reused, so such a record is damage.
+//! If RocksDB finds a record type meant for recycled log files in a file that was not recycled, it treats the record as bad but
+//! does not skip it, and rereads it forever. One flipped bit (type 1 becomes 5) is enough. Our log files are never recycled, so
+//! such a record always means corruption.
 //! Source: RocksDB 11.8, `db/log_format.h`, `db/log_reader.cc`.
 
 use std::fs;
@@ -9,10 +10,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub(super) const BLOCK: usize = 32_768;
-/// CRC (4), length (2), kind (1).
+/// The size of a RocksDB log record header, which is a 4-byte CRC, a 2-byte length and a 1-byte type.
 pub(super) const HEADER: usize = 7;
 
-/// A record that no log of ours holds.
+/// The location and type of a recycled-log record, which never occurs in an intact log file of this store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Foreign {
     pub(super) file: PathBuf,
@@ -20,7 +21,7 @@ pub(super) struct Foreign {
     pub(super) kind: u8,
 }
 
-/// The first such record in the logs and manifests of a directory, which need not exist.
+/// Returns the first recycled-log record in a directory's write-ahead logs and manifests. A missing directory yields `None`.
 pub(super) fn foreign_in(directory: &Path) -> io::Result<Option<Foreign>> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
@@ -40,7 +41,8 @@ pub(super) fn foreign_in(directory: &Path) -> io::Result<Option<Foreign>> {
     Ok(None)
 }
 
-/// Follows the records as far as they frame each other; whatever else is wrong with them RocksDB finds.
+/// Returns the offset and type of the first recycled-log record in one file. The scan stops where the record lengths no longer
+/// fit, because RocksDB detects all other corruption itself.
 pub(super) fn foreign(bytes: &[u8]) -> Option<(usize, u8)> {
     let mut at = 0;
     loop {

@@ -1,4 +1,4 @@
-//! Hostile contents of the store as a whole: keys, records and values as a disk may give them back.
+//! Fuzz tests that open a store whose disk returns arbitrary keys, records and values.
 
 use bytes::Bytes;
 use ollin_fuzz::Fuzz;
@@ -16,14 +16,14 @@ use crate::raft::VoteRecord;
 use crate::sealed;
 use crate::simulation::MemoryDisk;
 
-/// One record of a table, and what is to be made right of it.
+/// One fuzzed table record. The variant selects which parts are made valid before it is written.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Record {
-    /// As it is.
+    /// The key and value are written unchanged.
     Raw { table: u8, key: Bytes, value: Bytes },
-    /// An entry that follows the one before, with the right key and chain.
+    /// The entry is written with the correct key and a hash that continues the chain.
     Chained(Entry),
-    /// A value under a right checksum.
+    /// The bytes are written as a named value with a valid checksum.
     Sealed { name: u8, body: Bytes },
 }
 
@@ -37,7 +37,7 @@ fn table(number: u8) -> Table {
     }
 }
 
-/// A disk with these records.
+/// Returns a simulated disk that holds these records.
 fn disk_of(records: &[Record]) -> MemoryDisk {
     let disk = MemoryDisk::new("fuzz");
     let (mut batch, mut before) = (Batch::default(), Chain::default());
@@ -50,7 +50,7 @@ fn disk_of(records: &[Record]) -> MemoryDisk {
                 before = chain;
             }
             Record::Sealed { name, body } => {
-                // `seal` of bytes that are no value of their own: the checksum alone is wanted.
+                // The body is arbitrary bytes and not a serializable value, so add only the checksum instead of calling `seal`.
                 batch.put(Table::Meta, NAMES[usize::from(*name) % NAMES.len()], crate::fuzz::with_checksum(body));
             }
         }
@@ -74,7 +74,7 @@ fn records() -> Vec<Record> {
     records
 }
 
-/// A log whose beginning was purged.
+/// Returns the records of a log whose first entries were purged.
 fn purged() -> Vec<Record> {
     let base = Base { term: 1, index: 4, chain: None };
     let mut records: Vec<Record> = log()[5..].iter().cloned().map(Record::Chained).collect();
@@ -82,7 +82,7 @@ fn purged() -> Vec<Record> {
     records
 }
 
-/// Whatever the tables hold: a typed error, or a log without a hole in which every entry continues the one before.
+/// Checks that opening arbitrary table contents gives either a typed error or a log with no gaps and an unbroken hash chain.
 #[test]
 fn a_store_that_opens_holds_an_unbroken_log() {
     let whole = records();
@@ -111,7 +111,8 @@ fn a_store_that_opens_holds_an_unbroken_log() {
     });
 }
 
-/// Inputs are the bytes of a log file; and lists of kinds and lengths, of which a log is written as RocksDB writes it.
+/// Checks that the scan finds recycled-log records. Each input is used twice, as the raw bytes of a log file and as a list of
+/// record types and lengths that is laid out as RocksDB would write it.
 #[test]
 fn a_record_of_a_reused_log_is_found_wherever_a_writer_puts_it() {
     let record = |kind: u8, length: u16| [&[kind][..], &length.to_le_bytes()].concat();
@@ -129,7 +130,7 @@ fn a_record_of_a_reused_log_is_found_wherever_a_writer_puts_it() {
             }
             let left = BLOCK - log.len() % BLOCK;
             let length = u16::from_le_bytes([*low, *high]).min(u16::try_from(left - HEADER).unwrap());
-            // Nothing is written behind a record of this kind: it is space that was set aside.
+            // Type 0 marks preallocated space, so no record follows it.
             if *kind == 0 {
                 break;
             }

@@ -1,4 +1,4 @@
-//! The log: entries, vote, committed position.
+//! Implements openraft's log storage, which holds the entries, the vote and the commit position.
 
 use std::fmt::Debug;
 use std::io;
@@ -22,25 +22,27 @@ use crate::entry::Entry;
 use crate::incarnation::RaftId;
 use crate::raft::{LogId, Raft, RaftEntryOf, Vote, VoteRecord, from_log_id, log_id};
 
-/// A read for replication stops after this many bytes of entries.
+/// The number of bytes of entries after which a read for replication stops.
 const READ_BYTES: usize = 4 << 20;
 
-/// The log, and the reader of it: clones share everything.
+/// The Raft log storage, which also serves as openraft's log reader. Clones share the same log.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     database: Arc<Database>,
-    /// Read by every frame, written under the same lock as the entries: never ahead of them and never behind.
+    /// The index of the log's entry hashes, which is read for every frame. Its lock is held while entries are written, so it
+    /// always matches the stored log.
     chain: Arc<RwLock<ChainIndex>>,
-    /// Changed while the lock of `chain` is held.
+    /// The cache of the newest entries. It is changed only while the lock on `chain` is held.
     recent: Arc<RwLock<Recent>>,
-    /// As openraft sees it: the stored one, save that an own committed vote starts out uncommitted.
+    /// The vote as reported to openraft. It equals the stored vote, except that a committed vote for this replica itself is
+    /// reported as uncommitted after a restart.
     vote: Arc<RwLock<Option<VoteRecord>>>,
     state: SharedState,
     sync: SyncQueue,
     durable: Durable,
 }
 
-/// An append or purge that the log must not take.
+/// An error from an append, read or purge that would be inconsistent with the log.
 #[derive(Debug, thiserror::Error)]
 enum LogError {
     #[error("entry {found} cannot follow, expected {expected}")]
@@ -52,7 +54,8 @@ enum LogError {
 }
 
 impl LogStore {
-    /// `raft_id` is this replica's id: a vote for itself is not believed to be committed any more (safety rule R1).
+    /// Creates the log storage for the replica `raft_id`. A stored vote for this replica itself is treated as uncommitted, so
+    /// that it must win a new election before it leads (safety rule R1).
     pub(crate) fn new(
         database: Arc<Database>,
         chain: Arc<RwLock<ChainIndex>>,
@@ -71,7 +74,7 @@ impl LogStore {
         Ok(Self { database, chain, recent: Arc::default(), vote: Arc::new(RwLock::new(vote)), state, sync, durable })
     }
 
-    /// The same log, with nothing of it in memory.
+    /// Returns the same log with an empty entry cache, so that reads go to the disk.
     #[cfg(test)]
     pub(super) fn on_disk(&self) -> Self {
         Self { recent: Arc::default(), ..self.clone() }
@@ -103,7 +106,8 @@ impl LogStore {
             {
                 return Err(io::Error::other(LogError::Hole { expected: last.log_id.index + 1, found: index }));
             }
-            // An entry of another term may have been replaced since the read began; one of the same term cannot.
+            // Only a different hash within the same term is corruption. An entry of another term may have been replaced since the
+            // read began.
             if self.chain.read().contradicts(&Position { term, index, chain: stored.chain }) {
                 return Err(io::Error::other(StoreError::Broken { index }));
             }
@@ -114,7 +118,8 @@ impl LogStore {
         Ok(entries)
     }
 
-    /// What the purged entry's chain was: from the log, from the state if it was just installed, or from the entry after it.
+    /// Returns the chain hash of the last entry to be purged. It is taken from the log, from a just-installed snapshot, or from
+    /// the following entry.
     fn chain_of_purged(&self, term: u64, index: u64) -> io::Result<Option<Chain>> {
         if let Some(held) = self.chain.read().at(index) {
             if held.term != term {
@@ -179,7 +184,8 @@ impl RaftLogStorage<Raft> for LogStore {
         Ok(())
     }
 
-    /// Not synced: what it says is repeated by the cluster, and the write-ahead log keeps it behind the entries it names.
+    /// Stores the commit position without a sync. If it is lost, the leader sends it again. The write-ahead log keeps writes in
+    /// order, so the position never survives without the entries that it covers.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let mut batch = Batch::default();
         self.database.put_value(&mut batch, COMMITTED, &committed.as_ref().map(from_log_id));
@@ -258,7 +264,8 @@ impl RaftLogStorage<Raft> for LogStore {
             self.recent.write().purge(index);
             chain.last().is_none()
         };
-        // A snapshot has taken the log's place. Others are told that it is durable only after a sync, and none may follow for hours.
+        // If a snapshot has replaced the whole log, sync now. Other replicas learn that it is durable only after a sync, and the
+        // next sync might be hours away.
         if is_all { self.sync.barrier().await.map_err(io::Error::other) } else { Ok(()) }
     }
 }

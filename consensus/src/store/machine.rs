@@ -1,4 +1,4 @@
-//! The state machine: the state in memory, its snapshots on disk.
+//! Implements openraft's state machine. The applied state is kept in memory, and its snapshots are stored on disk.
 
 use std::io;
 use std::sync::Arc;
@@ -23,18 +23,18 @@ use crate::raft::{ApplyReply, LogId, Raft, RaftMembership, SnapshotMeta, log_id}
 use crate::rules::Supported;
 use crate::state::State;
 
-/// The applied state. A lock and not a channel to an owner: claims, status and outlets read it from many tasks, each read is
-/// short and never across an await, and there is one writer.
+/// The applied state, shared behind a lock. A lock fits better than a channel to an owning task, because there is one writer and
+/// many short reads, none of them across an await.
 pub(crate) type SharedState = Arc<RwLock<State>>;
 
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Raft, Bytes>;
 
-/// How far the state has come, for those who wait for it.
+/// Watch channels that let tasks wait for the state machine to advance.
 #[derive(Clone, Debug)]
 pub(crate) struct Progress {
-    /// The last applied index; 0 before the first.
+    /// The index of the last applied entry, or 0 before the first.
     pub(crate) applied: Arc<watch::Sender<u64>>,
-    /// How many snapshots were installed in place of entries.
+    /// The number of snapshots that were received and installed in place of entries.
     pub(crate) installed: Arc<watch::Sender<u64>>,
 }
 
@@ -44,16 +44,17 @@ impl Progress {
     }
 }
 
-/// Where snapshots are stored.
+/// A handle that writes snapshots to the database.
 #[derive(Clone)]
 struct Snapshots {
     database: Arc<Database>,
     sync: SyncQueue,
-    /// The last entry of the newest one that this process has stored. Held for a comparison and a write to RocksDB.
+    /// The last log id of the newest snapshot that this process has stored. The lock is held for one comparison and one write to
+    /// RocksDB.
     newest: Arc<Mutex<Option<LogId>>>,
 }
 
-/// Applies entries and keeps snapshots.
+/// The Raft state machine, which applies committed entries and builds and installs snapshots.
 pub(crate) struct StateMachine {
     snapshots: Snapshots,
     chain: Arc<RwLock<ChainIndex>>,
@@ -63,18 +64,18 @@ pub(crate) struct StateMachine {
     rules: Supported,
 }
 
-/// A view of the state at one entry, on its way to the disk.
+/// A copy of the state at one log index, from which a snapshot is built and stored.
 pub(crate) struct SnapshotBuilder {
     snapshots: Snapshots,
     state: State,
 }
 
-/// A snapshot that must not be installed.
+/// The reason why a received snapshot must not be installed.
 #[derive(Debug, thiserror::Error)]
 enum SnapshotRefused {
     #[error("the snapshot is of {found:?}, announced as {announced:?}")]
     Misplaced { found: Option<LogId>, announced: Option<LogId> },
-    #[error("the snapshot and the own log hold different histories at entry {index} of term {term}")]
+    #[error("the snapshot and the local log hold different histories at entry {index} of term {term}")]
     Diverged { term: u64, index: u64 },
 }
 
@@ -92,7 +93,8 @@ impl StateMachine {
         Self { snapshots, chain, state, progress, halt, rules }
     }
 
-    /// An entry that cannot be applied stops the replica: what comes after it would be decided on another state.
+    /// Halts the replica because an entry or snapshot cannot be applied. Continuing would apply later entries to a different
+    /// state than on the other replicas.
     fn stop(&self, error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
         let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
         self.halt.halt(format!("{error}{cause}"));
@@ -115,8 +117,8 @@ fn membership(state: &State) -> io::Result<RaftMembership> {
 }
 
 impl Snapshots {
-    /// Stores a snapshot that ends with `last`, unless a newer one is there: openraft installs one while it builds another, and purges the
-    /// log that would have to follow the older one.
+    /// Stores a snapshot that ends at `last`, unless a newer snapshot is already stored. This can happen because openraft may
+    /// install one snapshot while it builds another, and it then purges the entries that the older snapshot would need.
     async fn store(&self, last: Option<LogId>, bytes: &Bytes) -> io::Result<()> {
         {
             let mut newest = self.newest.lock();

@@ -1,4 +1,4 @@
-//! RocksDB's settings, with the reasons.
+//! The RocksDB options for the store, with the reason for each.
 
 use ollin_planted::{Fault, planted};
 use rocksdb::{BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBRecoveryMode, Options};
@@ -12,24 +12,25 @@ const CACHE_BYTES: usize = 4 << 20;
 const WAL_BYTES: u64 = 64 << 20;
 
 pub(super) fn database() -> Result<Options, rocksdb::Error> {
-    // The wrapper has no setter for this one: after a background error nothing resumes by itself.
+    // Disable automatic resumption after a background error. The Rust wrapper has no setter for this option.
     let mut options = Options::default().get_options_from_string("max_bgerror_resume_count=0")?;
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
-    // A record cut off at the very end was never acknowledged: a kill in the middle of a write leaves one. Damage anywhere else
-    // refuses to open. Point-in-time recovery, the default, would drop everything after the damage without a word.
+    // Tolerate a truncated record only at the very end, where a kill during a write leaves it. Such a record was never
+    // acknowledged. Damage anywhere else makes the open fail. The default, point-in-time recovery, would silently drop everything
+    // after the damage.
     let lenient = planted(Fault::PointInTimeWal);
     let recovery = if lenient { DBRecoveryMode::PointInTime } else { DBRecoveryMode::TolerateCorruptedTailRecords };
     options.set_wal_recovery_mode(recovery);
-    // A missing or shortened write-ahead log is noticed.
+    // Tracking lets RocksDB detect a missing or truncated write-ahead log.
     options.set_track_and_verify_wals_in_manifest(true);
     options.set_recycle_log_file_num(0);
-    // The sync thread decides when the log reaches the disk; until then entries need not reach the kernel either.
+    // The sync thread decides when the log is written to disk, so entries need not be passed to the kernel before that.
     options.set_manual_wal_flush(true);
     options.set_max_total_wal_size(WAL_BYTES);
     options.set_keep_log_file_num(4);
-    // Its statistics, every ten minutes, would let RocksDB's own log grow as long as the process lives.
+    // Dumping statistics every ten minutes would make RocksDB's info log grow for as long as the process runs.
     options.set_stats_dump_period_sec(0);
     options.set_max_open_files(64);
     Ok(options)
@@ -49,7 +50,7 @@ pub(super) fn families() -> Vec<ColumnFamilyDescriptor> {
     TABLES.into_iter().map(family).collect()
 }
 
-/// The column family of a table.
+/// Returns the name of a table's column family.
 pub(super) fn name(table: Table) -> &'static str {
     match table {
         Table::Log => "log",

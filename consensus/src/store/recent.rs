@@ -1,4 +1,4 @@
-//! The last entries of the log, in memory: to replicate and to apply, each is read soon after it was appended.
+//! An in-memory cache of the newest log entries. Each entry is read soon after it is appended, to be replicated and applied.
 
 use std::collections::VecDeque;
 use std::ops::RangeBounds;
@@ -7,12 +7,12 @@ use openraft::EntryPayload;
 
 use crate::raft::RaftEntryOf;
 
-/// Bytes of commands that are kept.
+/// The maximum total size of the cached commands, in bytes.
 const BYTES: usize = 1 << 20;
-/// Entries that are kept.
+/// The maximum number of cached entries.
 const ENTRIES: usize = 1024;
 
-/// Consecutive entries, the last one that of the log; none after a start.
+/// A cache of consecutive entries that ends with the last entry of the log. It is empty after a restart.
 #[derive(Debug, Default)]
 pub(super) struct Recent {
     entries: VecDeque<RaftEntryOf>,
@@ -35,7 +35,7 @@ impl Recent {
         }
     }
 
-    /// Forgets everything from `index` on.
+    /// Removes the entries at and after `index`.
     pub(super) fn truncate_from(&mut self, index: u64) {
         while self.entries.back().is_some_and(|last| last.log_id.index >= index) {
             let last = self.entries.pop_back();
@@ -43,7 +43,7 @@ impl Recent {
         }
     }
 
-    /// Forgets everything up to `index`.
+    /// Removes the entries up to and including `index`.
     pub(super) fn purge(&mut self, index: u64) {
         while self.entries.front().is_some_and(|first| first.log_id.index <= index) {
             self.forget_first();
@@ -55,7 +55,8 @@ impl Recent {
         self.bytes -= first.as_ref().map_or(0, bytes_of);
     }
 
-    /// The entries of `range`, which begins at `first`, until `limit_bytes` are reached; `None` if it begins before what is kept.
+    /// Returns the entries in `range`, which starts at index `first`, stopping once `limit_bytes` is reached. Returns `None` if
+    /// the cache is empty or starts after `first`.
     pub(super) fn read(&self, first: u64, range: &impl RangeBounds<u64>, limit_bytes: usize) -> Option<Vec<RaftEntryOf>> {
         let skipped = usize::try_from(first.checked_sub(self.entries.front()?.log_id.index)?).ok()?;
         let mut bytes = 0;

@@ -1,4 +1,4 @@
-//! The store's note that its cluster was retired (safety rule R12).
+//! Records in the store that its cluster was retired (safety rule R12).
 
 use std::sync::{Arc, Weak};
 
@@ -6,10 +6,10 @@ use super::Database;
 use crate::halt::Halt;
 use crate::retired::Retired;
 
-/// Where it is kept. Clones are the same place.
+/// A handle for recording in the store that the cluster was retired. Clones refer to the same store.
 #[derive(Clone, Default)]
 pub(crate) struct RetiredMark {
-    /// Not kept open by this: the store closes when Raft ends.
+    /// A weak reference, so that the store can close when Raft stops.
     database: Weak<Database>,
 }
 
@@ -18,12 +18,12 @@ impl RetiredMark {
         Self { database: Arc::downgrade(database) }
     }
 
-    /// Stops this replica, now and after every restart.
+    /// Halts this replica and records the retirement, so that it also halts after every restart.
     pub(crate) fn set(&self, retired: Retired, halt: &Halt) {
         halt.halt(retired.to_string());
         let Some(database) = self.database.upgrade() else { return };
         if let Err(error) = database.retire(&retired) {
-            tracing::error!(%error, "it cannot be written down that the cluster was retired: after a restart it must be heard again");
+            tracing::error!(%error, "cannot record that the cluster was retired: after a restart this replica must learn it again from a peer");
         }
     }
 }

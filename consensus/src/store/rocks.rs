@@ -1,4 +1,4 @@
-//! The disk of a replica: one RocksDB in its data directory.
+//! Implements `Disk` with one RocksDB database in the replica's data directory.
 
 use std::path::{Path, PathBuf};
 
@@ -10,21 +10,21 @@ use super::error::StoreError;
 use super::{framing, options};
 use crate::directory::{DirectoryLock, ReadLock, sync_names};
 
-/// One RocksDB. Dropping it closes it and then releases the directory.
+/// A RocksDB database with the lock on its directory. Dropping it closes the database and then releases the lock.
 pub(crate) struct RocksDisk {
     db: DB,
     path: PathBuf,
     _lock: Lock,
 }
 
-/// What keeps other processes out.
+/// The directory lock that keeps other processes out, taken either for normal use or for read-only use.
 enum Lock {
     Own { _lock: DirectoryLock },
     Read { _lock: ReadLock },
 }
 
 impl RocksDisk {
-    /// Opens the database, or makes a new one.
+    /// Opens the database, creating it if it does not exist.
     pub(crate) fn open(directory: &Path, lock: DirectoryLock) -> Result<Self, StoreError> {
         let path = directory.join("raft");
         let failed = |source: rocksdb::Error| StoreError::Disk {
@@ -35,7 +35,7 @@ impl RocksDisk {
         let options = options::database().map_err(failed)?;
         require_own_records(&path)?;
         let db = DB::open_cf_descriptors(&options, &path, options::families()).map_err(failed)?;
-        // RocksDB syncs what is in its directory, and not that directory's own name: a power cut could take the whole store.
+        // RocksDB syncs its own directory but not the parent. Without this sync, a power cut could lose the whole store.
         let unsynced = |error: std::io::Error| StoreError::Disk {
             action: "sync the directory of",
             place: path.display().to_string(),
@@ -45,7 +45,7 @@ impl RocksDisk {
         Ok(Self { db, path, _lock: Lock::Own { _lock: lock } })
     }
 
-    /// Opens a database that is there, and writes nothing to it: every write is refused.
+    /// Opens an existing database read-only. Every write fails.
     pub(crate) fn open_to_read(directory: &Path, lock: ReadLock) -> Result<Self, StoreError> {
         let path = directory.join("raft");
         let failed = |source: rocksdb::Error| StoreError::Disk {
@@ -64,7 +64,7 @@ impl RocksDisk {
     }
 }
 
-/// Refuses what RocksDB would hang on: see [`framing`].
+/// Fails if the database files contain a record that would make RocksDB hang. See [`framing`].
 fn require_own_records(path: &Path) -> Result<(), StoreError> {
     let failed = |source| StoreError::Disk { action: "open", place: path.display().to_string(), source };
     let found = framing::foreign_in(path).map_err(|error| failed(DiskError::Failed { reason: error.to_string() }))?;

@@ -1,4 +1,4 @@
-//! Group commit: one thread, or one task of a simulation, syncs the write-ahead log for everybody who waits.
+//! Implements group commit. One thread, or one task in a simulation, syncs the write-ahead log for all waiting writers at once.
 
 use std::sync::Arc;
 use std::sync::mpsc as channel;
@@ -18,16 +18,16 @@ use crate::raft::Raft;
 use crate::recovery::Promise;
 use crate::{failpoint, runtime};
 
-/// Requests that may wait for one sync.
+/// The maximum number of waiters in the queue, and the maximum served by one sync.
 const CAPACITY: usize = 1024;
 
-/// How long the end of the thread is waited for: a sync that does not end must not keep the process.
+/// The timeout for the sync thread to exit at shutdown. A hanging sync must not keep the process alive.
 const END: Duration = Duration::from_secs(2);
 
-/// What to do when the disk refuses to be synced. It must not return to a state in which the replica acts.
+/// The handler called when a sync fails or hangs. After it is called, the replica must not continue to operate.
 pub type Fatal = fn(&str);
 
-/// The way to the syncing thread or task. It ends when the last clone is dropped.
+/// A handle for requesting syncs from the sync thread or task, which exits when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct SyncQueue {
     sender: Arc<Sending>,
@@ -35,30 +35,31 @@ pub(crate) struct SyncQueue {
 
 #[derive(Debug)]
 struct Sending {
-    /// `None` only while it is dropped.
+    /// The queue's sender. It is `None` only during `drop`.
     waiters: Option<mpsc::Sender<Waiter>>,
-    /// Closed when the thread has let go of the database.
+    /// A channel that closes once the sync thread has released the database.
     ended: Option<Mutex<channel::Receiver<()>>>,
 }
 
 impl Drop for Sending {
-    /// Waits for the thread: in a process that ends while a thread still uses RocksDB, its locks are gone before it, and it aborts.
+    /// Waits for the sync thread to exit. If the process exited while that thread still used RocksDB, RocksDB's locks would be
+    /// destroyed first and the process would abort.
     fn drop(&mut self) {
         self.waiters = None;
         if let Some(ended) = &self.ended {
-            // Nothing is ever sent.
+            // Nothing is ever sent. The call returns when the thread drops its sender, or at the timeout.
             let _ = ended.lock().recv_timeout(END);
         }
     }
 }
 
-/// Somebody whose writes must be durable before they go on.
+/// A caller that is waiting for its writes to become durable.
 enum Waiter {
     Append(IOFlushed<Raft>),
     Barrier(oneshot::Sender<()>),
 }
 
-/// Nobody syncs any more: the process is ending.
+/// The error returned when the sync thread has exited, which happens only while the process is ending.
 #[derive(Debug, thiserror::Error)]
 #[error("the sync queue has ended")]
 pub(crate) struct SyncEnded;
@@ -67,7 +68,7 @@ impl SyncQueue {
     pub(crate) fn start(database: Arc<Database>, durable: Durable, fatal: Fatal) -> std::io::Result<Self> {
         let (sender, receiver) = mpsc::channel(CAPACITY);
         let ended = if database.flush_in_task().is_some() {
-            // Ends with the queue, as the thread does.
+            // The task exits when the queue is dropped, just as the thread does.
             drop(runtime::spawn(run_in_task(database, durable, receiver, fatal)));
             None
         } else {
@@ -83,7 +84,7 @@ impl SyncQueue {
         Ok(Self { sender: Arc::new(Sending { waiters: Some(sender), ended }) })
     }
 
-    /// Completes `callback` once everything written so far is durable. Returns before that.
+    /// Queues `callback` to be completed once everything written so far is durable. Does not wait for the sync.
     pub(crate) async fn append(&self, callback: IOFlushed<Raft>) -> Result<(), SyncEnded> {
         if planted(Fault::SyncSkipped) {
             callback.io_completed(Ok(()));
@@ -92,7 +93,7 @@ impl SyncQueue {
         self.send(Waiter::Append(callback)).await
     }
 
-    /// Returns once everything written so far is durable.
+    /// Waits until everything written so far is durable.
     pub(crate) async fn barrier(&self) -> Result<(), SyncEnded> {
         let (done, wait) = oneshot::channel();
         self.send(Waiter::Barrier(done)).await?;
@@ -109,7 +110,7 @@ fn run_on_thread(database: &Database, durable: &Durable, mut receiver: mpsc::Rec
     while let Some(first) = receiver.blocking_recv() {
         let waiters = gather(first, &mut receiver);
         let written = durable.written();
-        // Until the anchor is written too: nobody is released before.
+        // Keep the operation open for the watchdog until the anchor is written too, because no waiter is released before then.
         let under_way = database.clock().begin();
         failpoint::hold("log-sync");
         let flushed = database.flush();
@@ -134,7 +135,7 @@ async fn run_in_task(database: Arc<Database>, durable: Durable, mut receiver: mp
     }
 }
 
-/// Everybody who waits now: one sync serves them all.
+/// Collects all queued waiters, up to `CAPACITY`, so that one sync serves them all.
 fn gather(first: Waiter, receiver: &mut mpsc::Receiver<Waiter>) -> Vec<Waiter> {
     let mut waiters = vec![first];
     while waiters.len() < CAPACITY {
@@ -144,8 +145,11 @@ fn gather(first: Waiter, receiver: &mut mpsc::Receiver<Waiter>) -> Vec<Waiter> {
     waiters
 }
 
-/// A failed sync is never retried: the kernel may have dropped the dirty pages, and a second sync would report success over a
-/// hole. The process ends, and what was not acknowledged was never promised.
+/// Updates the anchor and releases the waiters after a sync. If the sync or the anchor update failed, calls `fatal` and returns
+/// false.
+///
+/// A failed sync is never retried, because the kernel may have dropped the dirty pages and a second sync would report success
+/// despite the lost data. Ending the process is safe, since the affected writes were never acknowledged.
 fn release(flushed: Result<(), StoreError>, durable: &Durable, written: Promise, waiters: Vec<Waiter>, fatal: Fatal) -> bool {
     if let Err(error) = flushed
         && !planted(Fault::FailedSyncIgnored)
@@ -160,14 +164,14 @@ fn release(flushed: Result<(), StoreError>, durable: &Durable, written: Promise,
     for waiter in waiters {
         match waiter {
             Waiter::Append(callback) => callback.io_completed(Ok(())),
-            // A caller that no longer waits has nothing to learn.
+            // The caller may have stopped waiting, so a failed send is ignored.
             Waiter::Barrier(done) => drop(done.send(())),
         }
     }
     true
 }
 
-/// Ends the process: after a failed sync, or during one that does not end, nothing in it may be believed.
+/// Logs the reason and aborts the process. After a failed or hanging sync, the process no longer knows what is on its disk.
 pub(crate) fn abort_process(reason: &str) {
     tracing::error!(reason, "the store cannot be synced: aborting");
     std::process::abort();

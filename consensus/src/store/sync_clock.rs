@@ -1,4 +1,4 @@
-//! How long the log's syncs take, and for how long the oldest write or sync under way has not ended.
+//! Measures how long log syncs take, and the age of the oldest unfinished write or sync.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 use crate::runtime;
 use crate::sample::Samples;
 
-/// Written by whoever writes or syncs, read by the watchdog and by status.
+/// A tracker of the log's unfinished disk operations and recent sync times. Writers update it, and the watchdog and status
+/// reporting read it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SyncClock {
     inner: Arc<Mutex<Inner>>,
@@ -20,7 +21,7 @@ struct Inner {
     samples: Samples,
 }
 
-/// A write or a sync under way: it has ended when this is dropped.
+/// A guard for a write or sync in progress. Dropping it marks the operation as finished.
 #[must_use]
 pub(crate) struct UnderWay {
     clock: SyncClock,
@@ -28,26 +29,26 @@ pub(crate) struct UnderWay {
 }
 
 impl SyncClock {
-    /// The disk is asked for something, and may not answer.
+    /// Records the start of a disk operation, which counts as unfinished until the returned guard is dropped.
     pub(crate) fn begin(&self) -> UnderWay {
         let since = runtime::now();
         self.inner.lock().under_way.push(since);
         UnderWay { clock: self.clone(), since }
     }
 
-    /// Age of the oldest write or sync under way. Whoever waits behind it waits for it.
+    /// Returns the age of the oldest unfinished write or sync. The oldest matters because later operations queue behind it.
     pub(crate) fn age(&self) -> Option<Duration> {
         self.inner.lock().under_way.iter().min().copied().map(runtime::elapsed)
     }
 
-    /// The median of the latest syncs.
+    /// Returns the median duration of recent syncs.
     pub(crate) fn median(&self) -> Option<Duration> {
         self.inner.lock().samples.median()
     }
 }
 
 impl UnderWay {
-    /// It was a sync, and is done. Returns how long it took.
+    /// Records this operation as a completed sync and returns its duration.
     pub(super) fn synced(&self) -> Duration {
         let took = runtime::elapsed(self.since);
         self.clock.inner.lock().samples.add(took);

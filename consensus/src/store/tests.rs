@@ -1,4 +1,5 @@
-//! openraft's own suite, and what it does not ask: the chain, damage, the vote of an earlier process.
+//! Runs openraft's storage test suite, and tests what it does not cover, such as the hash chain, corruption and a previous
+//! process's vote.
 
 mod year;
 
@@ -81,7 +82,8 @@ async fn close(opened: Opened) {
     assert!(closed.changed().await.is_err());
 }
 
-/// RocksDB's locks are gone when a process ends: one whose thread still uses them aborts.
+/// Checks that dropping the last handle waits for the database to close. RocksDB's locks are destroyed at process exit, so a
+/// thread that still uses them would abort the process.
 #[tokio::test]
 async fn whoever_lets_go_of_the_store_last_finds_it_closed() {
     let directory = tempfile::tempdir().unwrap();
@@ -110,7 +112,7 @@ async fn with_ten_commands(directory: &Path) {
     close(opened).await;
 }
 
-/// Changes the stored record of one entry behind the store's back.
+/// Changes or deletes one entry's record directly on the disk, bypassing the store.
 async fn tamper(directory: &Path, index: u64, change: impl FnOnce(Vec<u8>) -> Option<Vec<u8>>) {
     let opened = open(directory).unwrap();
     {
@@ -166,7 +168,7 @@ async fn the_log_is_read_as_it_was_written_after_closing() {
     assert_eq!(opened.chain.read().last_position().map(|last| last.index), Some(9));
 }
 
-/// `on_disk` reads them back, `log` remembers the last ones.
+/// Asserts that every range reads the same through the entry cache as from the disk.
 async fn assert_reads_alike(log: &LogStore, until: u64) {
     let (mut log, mut on_disk) = (log.clone(), log.on_disk());
     for first in 0..=until {
@@ -180,7 +182,7 @@ async fn assert_reads_alike(log: &LogStore, until: u64) {
 
 #[tokio::test]
 async fn entries_that_are_remembered_are_those_on_the_disk() {
-    // Three fill the memory, fourteen a read.
+    // Three of these entries fill the cache, and fourteen reach the size limit of one read.
     let large = |term, index| {
         let payload = openraft::EntryPayload::Normal(CommandBytes(vec![u8::try_from(index).unwrap(); 300 << 10].into()));
         <RaftEntryOf as openraft::entry::RaftEntry>::new(log_id(term, index), payload)
@@ -231,7 +233,7 @@ fn rocksdb_raw(directory: &Path) -> rocksdb::DB {
 async fn an_entry_with_a_chain_of_its_own_does_not_fit_and_a_missing_one_is_noticed() {
     let directory = tempfile::tempdir().unwrap();
     with_ten_commands(directory.path()).await;
-    // A forged entry whose own chain is right: only what comes before and after it can tell.
+    // The forged entry's own hash is valid, so only the chain through its neighbours can reveal it.
     tamper(directory.path(), 4, |record| {
         let stored = Entry::from_record(4, &record).unwrap();
         let forged = Entry { term: 1, index: 4, body: Body::Command(Bytes::from_static(b"forged")) };
@@ -329,7 +331,7 @@ async fn a_snapshot_survives_closing_and_one_of_another_history_halts() {
 
     let mut other = State::default();
     for (index, body) in [(0, Body::Command(Bytes::from_static(&[]))), (1, Body::Blank)] {
-        // The empty command cannot be applied, so the other history starts with a term of its own.
+        // The empty command cannot be applied, so the other history differs by the term of its first entry instead.
         let term = if matches!(body, Body::Blank) { 1 } else { 0 };
         other.apply(&Entry { term, index, body: Body::Blank }, None).unwrap();
     }
@@ -338,7 +340,7 @@ async fn a_snapshot_survives_closing_and_one_of_another_history_halts() {
     assert!(opened.halt.reason().unwrap().contains("different histories"));
 }
 
-/// The schedule: a snapshot is built, a newer one is installed meanwhile, and the log up to that one is purged.
+/// Checks a race in which a snapshot is still being built while a newer snapshot is installed and the log is purged up to it.
 #[tokio::test]
 async fn a_snapshot_that_was_built_late_does_not_take_the_place_of_a_newer_one() {
     let directory = tempfile::tempdir().unwrap();
@@ -363,7 +365,7 @@ async fn an_entry_that_does_not_continue_what_was_applied_halts() {
     assert!(opened.halt.is_halted());
 }
 
-/// A disk that writes and cannot sync.
+/// A disk whose writes succeed and whose syncs fail.
 struct Unsyncable(MemoryDisk);
 
 impl Disk for Unsyncable {
@@ -427,7 +429,7 @@ async fn a_store_that_cannot_keep_its_id_halts_the_replica_and_says_why() {
     assert!(halt.reason().unwrap().contains("cannot sync the store in memory: input/output error"));
 }
 
-/// What it writes to does not answer while the gate is held.
+/// A wrapper around a disk or anchor whose writes block while the test holds the `gate` lock.
 #[derive(Debug)]
 struct Gated<T> {
     written: T,
@@ -473,7 +475,8 @@ impl Anchor for Gated<MemoryAnchor> {
     }
 }
 
-/// Saves a vote while the gate is held: the watchdog sees it waiting, and it is saved once the gate is open.
+/// Saves a vote while holding the `gate` lock. Asserts that the watchdog sees the write as unfinished, and that the vote is saved
+/// once the lock is released.
 fn saves_a_vote_behind(gate: &RwLock<()>, opened: Opened) {
     const LONG: std::time::Duration = std::time::Duration::from_millis(50);
     let Opened { mut log, database, .. } = opened;
@@ -531,7 +534,7 @@ async fn a_write_ahead_log_that_is_damaged_before_its_end_is_not_opened_up_to_th
     assert!(refused.unwrap_err().is_damage());
 }
 
-/// RocksDB would read that record again for ever.
+/// Checks that a recycled-log record is refused. RocksDB would otherwise reread that record forever.
 #[tokio::test]
 async fn a_record_whose_kind_has_flipped_into_one_of_a_reused_log_is_refused_and_does_not_hang_the_opening() {
     let directory = tempfile::tempdir().unwrap();

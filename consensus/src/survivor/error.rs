@@ -1,4 +1,4 @@
-//! Why a survivor does not go on.
+//! Errors from recovering a cluster from a surviving replica.
 
 use std::path::PathBuf;
 
@@ -14,150 +14,134 @@ use crate::recovery::StartRefusal;
 use crate::state::ApplyError;
 use crate::store::StoreError;
 
-/// Why a survivor does not go on as a new cluster. See [`super::recover_from_survivor`] for what was changed.
+/// An error from recovering a cluster from a surviving replica. See [`super::recover_from_survivor`] for which errors can leave
+/// changes behind.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
-    /// The replica runs, its directories cannot be used, its certificate does not fit, or its data directory is a copy.
+    /// The replica is still running, its directories are unusable, or its certificate does not match the cluster file.
     #[error(transparent)]
     Open(OpenError),
-    /// The store is damaged, or another replica's or cluster's.
+    /// The store is damaged, or belongs to another replica or cluster.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Its log does not continue its snapshot, or is of another version.
+    /// The log does not continue from the snapshot, or uses an unsupported version.
     #[error("the log cannot be applied")]
     Apply(#[from] ApplyError),
-    /// It was stopped in the middle of taking a snapshot over.
+    /// The replica was stopped in the middle of installing a snapshot.
     #[error("the log ends at entry {log} and the state at entry {state}: start this replica once, stop it, and ask again")]
     Halfway {
-        /// The last entry of the log.
+        /// The index of the last entry in the log.
         log: u64,
-        /// The last one of the state.
+        /// The index of the last entry applied to the state.
         state: u64,
     },
-    /// The store is older than what the replica has promised.
+    /// The store was rolled back, swapped or copied, so the replica would refuse to start with it.
     #[error(transparent)]
     Start(#[from] StartRefusal),
-    /// The audit beside the store is not the store's.
+    /// The audit files next to the store do not match the store's audit chain.
     #[error(
         "the audit files of this replica do not fit its store: it was exchanged or rolled back. Recover from another replica"
     )]
     Audit {
-        /// What differs.
         #[source]
         source: AuditFault,
     },
-    /// The store lacks the end of its audit.
+    /// The audit files contain later records than the store does.
     #[error(
         "the audit files of this replica end at {found}, its store at {log}. A process that is killed may leave that; so does a store that \
          was restored from a backup, and has forgotten every release and every freezing since: then recover from another replica. If \
          it was not restored: --accept-audit-ahead"
     )]
     AuditAhead {
-        /// The audit's end.
+        /// The head of the audit chain in the audit files.
         found: AuditHead,
-        /// The store's.
+        /// The head of the audit chain in the store.
         log: AuditHead,
     },
-    /// There is no store.
-    #[error("{path} holds the store of no replica: there is nothing to go on from")]
-    Empty {
-        /// The directory.
-        path: PathBuf,
-    },
-    /// It has heard that its cluster was retired.
+    /// The data directory is missing, or its store was never part of a cluster.
+    #[error("{path} holds the store of no replica: there is nothing to recover from")]
+    Empty { path: PathBuf },
+    /// The replica has learned that its cluster was already retired.
     #[error("{reason}")]
     Retired {
-        /// By which, and what to do.
+        /// A message that names the cluster that replaced it and tells the operator what to do.
         reason: String,
     },
-    /// Nothing was ever granted.
+    /// The cluster was never opened, so it granted nothing and there is nothing to recover.
     #[error(
-        "the cluster was never opened, so that nothing is to be kept: make a new one (`ollin cluster certificates`, `create`)"
+        "the cluster was never opened, so there is nothing to recover: make a new one (`ollin cluster certificates`, `create`)"
     )]
     Sealed,
-    /// It was removed.
-    #[error("{id} of replica {replica} is no member's: this store was given up. Recover from a replica that was a voter")]
+    /// The store's Raft id was removed from the cluster.
+    #[error(
+        "{id} of replica {replica} was removed from the cluster, so this store is obsolete. Recover from a replica that was a voter"
+    )]
     NoMember {
-        /// Its name.
         replica: ReplicaId,
-        /// The id of its store.
+        /// The Raft id that the store uses.
         id: RaftId,
     },
-    /// It had no vote.
+    /// The replica was a learner, so it may lack any number of entries.
     #[error(
         "replica {replica} was a learner: it may lack any number of entries. Recover from a voter; where none is left, \
          `ollin duties export --data-directory` here, and a new cluster that imports that file"
     )]
-    Learner {
-        /// Its name.
-        replica: ReplicaId,
-    },
-    /// It holds no keys.
+    Learner { replica: ReplicaId },
+    /// The replica is a witness, which holds no keys.
     #[error(
         "replica {replica} is a witness and holds no keys. Recover from a full replica; where none is left, \
          `ollin duties export --data-directory` here, and a new cluster that imports that file"
     )]
-    Witness {
-        /// Its name.
-        replica: ReplicaId,
-    },
-    /// It is a quorum by itself.
+    Witness { replica: ReplicaId },
+    /// The replica is the only voter, so no quorum was lost.
     #[error("replica {replica} is the only voter of its cluster: no quorum is lost, start it")]
-    Alone {
-        /// Its name.
-        replica: ReplicaId,
-    },
-    /// The cluster lives.
+    Alone { replica: ReplicaId },
+    /// Enough voters responded to form a quorum with this replica, so no recovery is needed.
     #[error(
         "no quorum is lost: {} with a log of this cluster, and with this replica that is a majority. Start this replica, and \
          `ollin cluster heal` what is lost. If one of them takes no part (`ollin status` there says why), stop it and ask again",
         if .answering.len() == 1 { format!("replica {} answers", .answering[0]) } else { format!("replicas {} answer", list(.answering)) }
     )]
     QuorumReachable {
-        /// Who answers.
+        /// The voters that responded.
         answering: Vec<ReplicaId>,
     },
-    /// A replica that is to count as lost runs.
+    /// A replica that the operator confirmed as lost is still running.
     #[error(
-        "{} with a log of this cluster: whoever is to count as lost must not run. Stop it, and see to it that it stays down",
+        "{} with a log of this cluster: a replica that is confirmed as lost must not run. Stop it, and make sure that it stays down",
         if .answering.len() == 1 { format!("replica {} answers", .answering[0]) } else { format!("replicas {} answer", list(.answering)) }
     )]
     LostAnswer {
-        /// Who answers.
+        /// The supposedly lost voters that responded.
         answering: Vec<ReplicaId>,
     },
-    /// Another replica was recovered already.
+    /// Another replica has already been recovered into a new cluster.
     #[error(
         "replica {replica} is of cluster {cluster}: it went on already, and a second cluster of the same keys would sign beside it. Take this \
          host in there: lay its store aside (`ollin cluster discard`), give it that cluster's cluster.json, and `ollin cluster add`"
     )]
     WentOn {
-        /// Which one.
+        /// The replica that responded from another cluster.
         replica: ReplicaId,
-        /// Its cluster.
+        /// The id of that replica's cluster.
         cluster: String,
     },
-    /// The members of this store are not those of now.
+    /// The membership has changed since this store's last entry.
     #[error(
-        "replica {replica} has seen the members change since: those that this store knows are not all, and this replica may be none. \
+        "replica {replica} has seen the members change since: this store's membership is outdated, and this replica may have been removed. \
          Recover from a replica that has seen the latest change"
     )]
     Outdated {
-        /// Who says so.
+        /// The replica that reported the later membership.
         replica: ReplicaId,
     },
-    /// A member is there, and cannot be understood.
+    /// A member responded, but its response could not be decoded.
     #[error(
         "replica {replica} answers, but not in a way that this program understands ({reason}): it may be of another version. Use the \
          program that it runs, or stop it if it is to count as lost"
     )]
-    Unreadable {
-        /// Which one.
-        replica: ReplicaId,
-        /// What is wrong with the answer.
-        reason: String,
-    },
-    /// Nobody has answered for the lost ones.
+    Unreadable { replica: ReplicaId, reason: String },
+    /// The operator has not confirmed exactly the other voters as lost.
     #[error(
         "replicas {} are still a quorum of the old cluster, with keys: if they come back without meeting this replica, both sides \
          sign, and the stake is slashed. Make sure that none of them runs and that their data directories are gone or never used \
@@ -167,27 +151,26 @@ pub enum RecoverError {
         if .confirmed.is_empty() { String::new() } else { format!(" (confirmed: {})", list(.confirmed)) }
     )]
     Unconfirmed {
-        /// The other voters.
+        /// The other voters, all of which must be confirmed as lost.
         lost: Vec<ReplicaId>,
-        /// Those that were named.
+        /// The replicas that the operator named.
         confirmed: Vec<ReplicaId>,
     },
     /// The cluster file cannot be read.
     #[error(transparent)]
     Listed(#[from] ClusterFileError),
-    /// The new cluster file cannot be written: before the store was changed, or after. The same command goes on from there.
+    /// The new cluster file cannot be written or put in place. The store may already be converted, and repeating the command
+    /// continues the recovery.
     #[error("cannot write {path}: make it writable, and give the same command again")]
     ClusterFile {
-        /// The file.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
 }
 
 impl RecoverError {
-    /// For programs: the case in a word.
+    /// Returns a short, machine-readable code for this error.
     pub fn code(&self) -> &'static str {
         match self {
             Self::Open(OpenError::Directory(DirectoryError::InUse { .. })) => "running",

@@ -1,4 +1,4 @@
-//! What a survivor holds, and how its log goes on.
+//! Reads a survivor's log, and appends the entries that start the new cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,8 @@ use crate::raft::VoteRecord;
 use crate::state::State;
 use crate::store::{Database, Identity};
 
-/// A store with all entries of its log applied, those too that it does not know to be committed: a lost quorum may have.
+/// A survivor's state with every log entry applied. This includes entries not known to be committed, because the lost quorum may
+/// have committed them.
 pub(super) struct Held {
     pub(super) state: State,
     /// The latest membership.
@@ -24,17 +25,17 @@ pub(super) struct Held {
     pub(super) uncommitted: u64,
 }
 
-/// What makes it the store of a new cluster.
+/// The identity, vote and entries to write so that the survivor's store belongs to the new cluster.
 pub(super) struct Begun {
     pub(super) identity: Identity,
     pub(super) vote: VoteRecord,
-    /// Each with the chain before it and after it.
+    /// The new entries, each with the chain hash before it and after it.
     pub(super) entries: Vec<(Entry, Chain, Chain)>,
     pub(super) held: Held,
 }
 
 impl Held {
-    /// Reads a store whose log was verified: every entry, the chain through them, the snapshot and the audit in it.
+    /// Loads the state from a store whose log has been verified, and checks that the state ends at the same entry as the log.
     pub(super) fn read(database: &Database, index: &ChainIndex) -> Result<Self, RecoverError> {
         let held = Self::of(database)?;
         let log = index.last_promised().map_or(0, |last| last.index);
@@ -60,8 +61,8 @@ impl Held {
         Ok(Self { state, membership, last, uncommitted })
     }
 
-    /// Continues the log, in a term of its own, by two entries: the old cluster is retired and the survivor gets a Raft id, then it is
-    /// the only member. `term` is the last one that the store has voted in.
+    /// Appends two entries in a new term. The first retires the old cluster and gives the survivor a new Raft id, and the second
+    /// makes it the only member. `term` is the last term in which the store voted.
     pub(super) fn begin_anew(
         mut self,
         identity: &Identity,
@@ -80,7 +81,7 @@ impl Held {
         entries.push(self.append(term, Body::Membership(membership.clone()))?);
         self.membership = membership;
         let identity = Identity { cluster, name: identity.name, id, token: Some(token), enlisted: true };
-        // As if it had been elected; a restart does not lead by that (safety rule R1).
+        // Store the vote as if the survivor had been elected. It must still win an election when it starts (safety rule R1).
         let vote = VoteRecord { term, voted_for: id, committed: true };
         Ok(Begun { identity, vote, entries, held: self })
     }
@@ -123,7 +124,7 @@ mod tests {
         Command::Guard(GuardCommand::Claim(vec![Claim::native(vec![duty], root, vec![1])]))
     }
 
-    /// Replica 3 of three, after these claims.
+    /// Returns the state of replica 3 in a cluster of three, after applying these claims.
     fn survivor(claims: &[(u64, u8)]) -> Held {
         let binding = Binding::native(1, Address::ZERO, [ATTESTER]);
         let open = GuardCommand::Open { floor: Slot::new(5) };
@@ -162,8 +163,8 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever part of it the survivor holds, and whatever the lost ones signed besides: once the slots that had begun are closed,
-        /// no root is granted in them, so that none has a second one.
+        /// Checks that no duty can get a second root after a recovery. Once the slots that had begun are closed, nothing is
+        /// granted in them, whatever the survivor holds and whatever the lost replicas signed.
         #[test]
         fn nothing_that_the_lost_ones_may_have_signed_is_granted_again(
             held in prop::collection::vec((6u64..20, 1u8..4), 0..12),

@@ -1,9 +1,9 @@
-//! Whose certificates are admitted: the members, as far as this replica knows them.
+//! Tracks the members whose certificates this replica accepts.
 //!
-//! Its own log says so. But a replica that catches up holds an old membership for a while, and the one that leads may have joined
-//! later: if the log alone counted, it would refuse its leader for as long as that one leads. So the word of a member that has applied
-//! a later membership goes before the own log until that has come as far. Such a membership is committed; nothing else is taken from
-//! that word, Raft's own membership least of all.
+//! The membership normally comes from the local log. A replica that is catching up has an old membership, though, and the current
+//! leader may have joined later. Using only the local log, it would refuse that leader indefinitely. A later membership that
+//! another member reports as applied therefore takes precedence until the local log catches up. An applied membership is
+//! committed, so this is safe. The report never changes Raft's own membership.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::chain::Place;
 use crate::incarnation::RaftId;
 use crate::membership::Member;
 
-/// Term and index of the entry that set a membership; `None` for that of the cluster file.
+/// The term and index of the entry that set a membership, or `None` if the membership comes from the cluster file.
 pub(crate) type SetBy = Option<Place>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,12 +20,12 @@ struct Page {
     members: BTreeMap<RaftId, Member>,
 }
 
-/// The members by Raft id.
+/// The known members by Raft id, both from the local log and as reported by other members.
 #[derive(Clone, Debug)]
 pub(super) struct Book {
     log: Page,
     told: Page,
-    /// A certificate of the cluster's authority was not found here since the last asking.
+    /// True if a certificate signed by the cluster's CA has matched no known member since the other members were last queried.
     has_stranger: bool,
 }
 
@@ -34,19 +34,20 @@ impl Book {
         Self { log: Page { set_by: None, members }, told: Page::default(), has_stranger: false }
     }
 
-    /// Those that count.
+    /// Returns the members from the local log or from another member's report, whichever membership is later.
     pub(super) fn members(&self) -> &BTreeMap<RaftId, Member> {
         if self.told.set_by > self.log.set_by { &self.told.members } else { &self.log.members }
     }
 
-    /// The own log's membership: an entry may be taken back, so that it need not be later than the one before.
+    /// Sets the membership from the local log. It may be older than the previous value, because an uncommitted entry can be
+    /// truncated.
     pub(super) fn write(&mut self, set_by: SetBy, members: BTreeMap<RaftId, Member>) {
         if !members.is_empty() {
             self.log = Page { set_by, members };
         }
     }
 
-    /// What a member has applied.
+    /// Records a membership that another member has applied, if it is later than the last reported membership.
     pub(super) fn hear(&mut self, set_by: SetBy, members: BTreeMap<RaftId, Member>) {
         if !members.is_empty() && set_by > self.told.set_by {
             self.told = Page { set_by, members };
@@ -57,7 +58,8 @@ impl Book {
         self.has_stranger = true;
     }
 
-    /// Whether the members are to be asked who they are; once for all strangers until now.
+    /// Returns and clears the flag that an unknown certificate was seen. If it was set, the caller should query the other members
+    /// for the current membership.
     pub(super) fn take_stranger(&mut self) -> bool {
         std::mem::take(&mut self.has_stranger)
     }
@@ -75,7 +77,7 @@ mod tests {
     fn a_replica_that_catches_up_knows_those_who_joined_later() {
         let mut book = Book::new(members(&[1, 2, 3]));
         book.hear(Some((4, 90)), members(&[1, 2, 57, 80]));
-        // Its log begins with the cluster's first membership.
+        // The catching-up replica's log starts with the cluster's first membership.
         book.write(Some((1, 1)), members(&[1, 2, 3]));
         assert_eq!(book.members(), &members(&[1, 2, 57, 80]));
         book.write(Some((4, 90)), members(&[1, 2, 57, 80]));

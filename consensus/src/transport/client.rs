@@ -1,4 +1,4 @@
-//! Asking another replica: each call has a deadline.
+//! Sends requests to other replicas, each with a timeout, and validates the responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,24 +22,24 @@ use crate::runtime::timeout;
 use crate::sealed;
 use crate::store::RetiredMark;
 
-/// Why a call has no answer.
+/// An error from a request to another replica.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CallError {
     /// There is no connection, and none could be made.
     #[error("{callee} at {address} cannot be reached: {reason}")]
     Unreachable { callee: Label, address: String, reason: String },
-    /// The deadline passed.
+    /// No response arrived before the timeout.
     #[error("{callee} did not answer within {waited_ms} ms")]
     Timeout { callee: Label, waited_ms: u128 },
-    /// The connection broke, or the answer makes no sense.
+    /// The connection broke, or the response was invalid.
     #[error("{callee} gave no usable answer: {reason}")]
     Broken { callee: Label, reason: String },
-    /// It refused the frame.
+    /// The request was refused by the other replica, or its response was refused here.
     #[error("{callee}: {refused}")]
     Refused { callee: Label, refused: Refused },
 }
 
-/// A replica's way to all others.
+/// The client with which a replica sends requests to all other replicas.
 #[derive(Clone)]
 pub(crate) struct Client {
     shared: Shared,
@@ -52,13 +52,14 @@ impl Client {
         Self { shared, wire, retired }
     }
 
-    /// Asks a member, over a kept connection if there is one.
+    /// Sends a request to a member, reusing the lane's connection if it is open.
     pub(crate) async fn call(&self, to: RaftId, lane: Lane, request: Request, wait: Duration) -> Result<Response, CallError> {
         let timed_out = |_| CallError::Timeout { callee: self.shared.label(to), waited_ms: wait.as_millis() };
         timeout(wait, self.ask(to, Some(lane), request)).await.map_err(timed_out)?.map(|(_, response)| response)
     }
 
-    /// Carries an envelope of a link. Its answer says nothing of the log, and is no sign of life.
+    /// Sends a service's envelope to a member and returns the response bytes. The response carries no log information and does
+    /// not count as contact with that member.
     pub(crate) async fn send_envelope(&self, name: ReplicaId, frame: Bytes, wait: Duration) -> Result<Bytes, WireError> {
         let member = self.shared.id(name).and_then(|id| self.shared.member(id));
         let Member { address, fingerprint, .. } =
@@ -68,18 +69,18 @@ impl Client {
         timeout(wait, self.wire.carry(outgoing)).await.map_err(late)?
     }
 
-    /// Greets whoever answers at a member's address, over a connection of its own.
+    /// Sends `Hello` over a new connection to whichever process listens at a member's address.
     pub(crate) async fn hello(&self, to: RaftId, wait: Duration) -> Result<Answered, CallError> {
         self.ask_alone(to, Request::Hello, wait).await
     }
 
-    /// Asks which process answers at a member's address, because of a frame that was received.
+    /// Finds out which process listens at a member's address, in order to verify the sender of a received frame.
     pub(super) async fn identify(&self, to: RaftId, wait: Duration) -> Result<Answered, CallError> {
         self.ask_alone(to, Request::Identify, wait).await
     }
 
-    /// The boot nonce of whoever shows a member's certificate at an address, whatever it answers. Nothing is noted of it: the address
-    /// need not be that of the membership.
+    /// Returns the boot nonce of the process that presents `member`'s certificate at `member`'s address, even if it refuses the
+    /// request. Nothing is recorded, because that address may differ from the membership's.
     pub(crate) async fn occupant(&self, to: RaftId, member: Member, wait: Duration) -> Option<u64> {
         let (Member { name, address, fingerprint, .. }, frame) = (member, self.shared.frame(to, Request::Identify).encode());
         let outgoing = Outgoing { name, address, fingerprint, lane: None, route: Route::Frame, frame };
@@ -92,7 +93,7 @@ impl Client {
         timeout(wait, self.ask(to, None, request)).await.map_err(timed_out)?.map(|(answered, _)| answered)
     }
 
-    /// Tells a process that has just answered a greeting what runs here, and notes what runs there.
+    /// Exchanges binary version information with a process that has just responded to a `Hello`, and records the result.
     pub(super) async fn exchange_programs(&self, process: Incarnation, own: Program, wait: Duration) {
         let contacts = &self.shared.contacts;
         match timeout(wait, self.ask(process.raft_id, Some(Lane::Heartbeat), Request::Program(own))).await {
@@ -106,7 +107,7 @@ impl Client {
         }
     }
 
-    /// Asks all others who the members are: what they have applied may be later than the own log.
+    /// Queries all other members for their applied membership, which may be later than the membership in the local log.
     pub(super) async fn learn_members(&self, wait: Duration) {
         let others = self.shared.members().into_iter().filter(|(id, _)| *id != self.shared.me.raft_id);
         let asked = others.map(|(_, member)| async move { testimony(self.wire.as_ref(), &member, wait).await });
@@ -144,7 +145,8 @@ impl Client {
         let sender = frame.sender();
         let is_theirs = (frame.cluster, frame.from, frame.to) == (shared.me.cluster, to, shared.me.raft_id);
         if is_theirs {
-            // Who is halted, or holds another history, settles no demand any more, and nothing that it says is counted on.
+            // Ignore the demands of a halted or diverged replica. It can no longer learn that they were settled, and nothing
+            // relies on its votes or acknowledgements.
             let is_out = matches!(frame.body, Response::Refused(Refused::Halted { .. } | Refused::Diverged { .. }));
             let said = frame.said();
             let said = if is_out { Said { demands: &[], ..said } } else { said };
@@ -161,7 +163,8 @@ impl Client {
                 && by != shared.me.cluster
                 && !planted(Fault::RetiredIgnored)
             {
-                // Whoever says so was dialled and showed the certificate that our own membership records for it: a stranger cannot.
+                // This report can be trusted, because we dialled the sender and it presented the certificate that our own
+                // membership records for it.
                 self.retired.set(Retired { cluster: shared.me.cluster, by, said_by: name }, &shared.halt);
             }
             if let Refused::Superseded { id, boot } = refused
@@ -180,7 +183,7 @@ impl Client {
             let reason = format!("the answer is from {} for {}", frame.from, frame.to);
             return Err(CallError::Broken { callee, reason });
         }
-        // It took the request while it still took part, and has been told since that it does not.
+        // The responder went back into recovery after it accepted the request, so its Raft response must not be counted.
         if frame.body.is_of_raft() && !frame.counts_for_raft() {
             return Err(CallError::Broken { callee, reason: "it takes no part any more".to_owned() });
         }
@@ -192,18 +195,18 @@ impl Client {
     }
 }
 
-/// Why there is no testimony.
+/// An error from requesting a certificate report from another replica.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NoTestimony {
-    /// Nobody shows the member's certificate at its address.
+    /// No process with the member's certificate responded at its address.
     #[error("{reason}")]
     Silent { reason: String },
-    /// Somebody does, and says nothing that this program understands.
+    /// A process with the member's certificate was reached, but gave no response that this binary can decode.
     #[error("{reason}")]
     Unreadable { reason: String },
 }
 
-/// Asks a replica what this process's certificate is to it. Needs no Raft id and no membership.
+/// Requests a replica's report on this process's certificate. The caller needs neither a Raft id nor membership.
 pub(crate) async fn testimony(wire: &dyn Wire, member: &Member, wait: Duration) -> Result<Testimony, NoTestimony> {
     let Member { name, address, fingerprint, .. } = member.clone();
     let (lane, route, frame) = (None, Route::Admission, Bytes::new());
@@ -216,7 +219,7 @@ pub(crate) async fn testimony(wire: &dyn Wire, member: &Member, wait: Duration) 
     sealed::open(&answer).map_err(|error| NoTestimony::Unreadable { reason: error.to_string() })
 }
 
-/// Who answered a call.
+/// Information about the process that responded to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Answered {
     pub(crate) boot: u64,

@@ -1,4 +1,5 @@
-//! How the way to each member is. That its frames arrive here says nothing of it: a port may be closed in one direction.
+//! Tracks the contact with each member, including response times and binary versions. Responses are tracked separately from
+//! incoming frames, because a port may be blocked in one direction only.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use crate::program::Program;
 use crate::runtime;
 use crate::sample::Samples;
 
-/// The lock is held for one look-up or update.
+/// The contact statistics for each member. The lock is held for one lookup or update.
 #[derive(Clone, Default)]
 pub(crate) struct Contacts(Arc<Mutex<BTreeMap<RaftId, Contact>>>);
 
@@ -20,7 +21,8 @@ struct Contact {
     answered: Option<Instant>,
     appended: Option<Instant>,
     round_trips: Samples,
-    /// With the boot nonce of the process that runs it: the next one may be another release.
+    /// The member's binary version, with the boot nonce of the process that reported it. The member's next process may run a
+    /// different release.
     program: Option<(u64, Program)>,
 }
 
@@ -33,7 +35,7 @@ impl Contacts {
         self.0.lock().entry(member).or_default().appended = Some(runtime::now());
     }
 
-    /// How long ago its entries or heartbeats were last taken here.
+    /// Returns the time since this replica last accepted entries or a heartbeat from `member`.
     pub(crate) fn last_append(&self, member: RaftId) -> Option<Duration> {
         self.0.lock().get(&member)?.appended.map(runtime::elapsed)
     }
@@ -46,12 +48,12 @@ impl Contacts {
         self.0.lock().entry(process.raft_id).or_default().program = Some((process.boot, program.printable()));
     }
 
-    /// How long ago it last answered at its address.
+    /// Returns the time since `member` last responded to a request sent to its address.
     pub(crate) fn last_answer(&self, member: RaftId) -> Option<Duration> {
         self.0.lock().get(&member)?.answered.map(runtime::elapsed)
     }
 
-    /// The median of the latest greetings.
+    /// Returns the median round-trip time of recent `Hello` requests to `member`.
     pub(crate) fn round_trip(&self, member: RaftId) -> Option<Duration> {
         self.0.lock().get(&member)?.round_trips.median()
     }

@@ -1,8 +1,9 @@
-//! Members whose log has another entry where this one has one, with the same term and index: to Raft the two are the same (safety rule R2).
+//! Tracks members whose log has a different entry at the same term and index as ours. Raft alone would treat the two entries as
+//! identical (safety rule R2).
 //!
-//! One side of two is wrong, and they cannot tell which. So the members count: this replica goes on while those that contradict it leave
-//! enough voters for a quorum that shares its history, and does not hear the others. What their history held may have been signed: a
-//! closing is demanded (R7).
+//! One of the two logs is wrong, and neither replica can tell which, so the majority decides. This replica ignores the diverged
+//! members, and continues as long as the remaining voters can form a quorum. Duties in the other history may have been signed, so
+//! the slots that have begun must be closed (R7).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,31 +12,31 @@ use ollin_planted::{Fault, planted};
 use crate::chain::Place;
 use crate::incarnation::{Incarnation, RaftId};
 
-/// A process that contradicts this one.
+/// A process whose log has diverged from this replica's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Dissenter {
     boot: u64,
-    /// Term and index of the latest entry in dispute.
+    /// The term and index of the latest entry known to differ.
     entry: Place,
 }
 
-/// Who contradicts this replica, and who counts.
+/// The members whose logs have diverged from ours, and the voter sets needed to check whether a quorum remains.
 #[derive(Debug, Default)]
 pub(super) struct Dissent {
-    /// The voters of every configuration in force.
+    /// The voters of each current configuration. There are two sets during a joint change.
     configurations: Vec<BTreeSet<RaftId>>,
     dissenters: BTreeMap<RaftId, Dissenter>,
 }
 
 impl Dissent {
-    /// Before Raft has read its log it names no voters.
+    /// Sets the voter configurations. An empty list is ignored, because Raft reports no voters until it has read its log.
     pub(super) fn count_by(&mut self, configurations: Vec<BTreeSet<RaftId>>) {
         if !configurations.is_empty() {
             self.configurations = configurations;
         }
     }
 
-    /// A process holds another entry there. Whether it did not contradict before.
+    /// Records that `process` holds a different entry at `entry`. Returns true if the process was not already known to diverge.
     pub(super) fn note(&mut self, process: Incarnation, entry: Place) -> bool {
         let known = self.of(process);
         self.dissenters
@@ -43,19 +44,20 @@ impl Dissent {
         known.is_none()
     }
 
-    /// A process holds the same entry `index`, and so the same ones before it.
+    /// Records that a member's log matches ours up to `index`. Clears its divergence if the disputed entry is at or before
+    /// `index`.
     pub(super) fn agrees(&mut self, raft_id: RaftId, index: u64) {
         if self.dissenters.get(&raft_id).is_some_and(|dissenter| dissenter.entry.1 <= index) {
             self.dissenters.remove(&raft_id);
         }
     }
 
-    /// The entry that a process disputes.
+    /// Returns the term and index at which the log of `process` differs from ours, if it does.
     pub(super) fn of(&self, process: Incarnation) -> Option<Place> {
         self.dissenters.get(&process.raft_id).filter(|dissenter| dissenter.boot == process.boot).map(|dissenter| dissenter.entry)
     }
 
-    /// Whether no quorum can share this replica's history.
+    /// Returns true if so many voters have diverged that no quorum can share this replica's history.
     pub(super) fn prevails(&self) -> bool {
         let is_left = |voters: &BTreeSet<RaftId>| {
             let others = voters.iter().filter(|id| self.dissenters.contains_key(id)).count();
@@ -64,7 +66,7 @@ impl Dissent {
         !planted(Fault::OutvotedHistoryKept) && (self.configurations.is_empty() || !self.configurations.iter().all(is_left))
     }
 
-    /// Who contradicts.
+    /// Returns the Raft ids of the diverged members.
     pub(super) fn replicas(&self) -> Vec<RaftId> {
         self.dissenters.keys().copied().collect()
     }

@@ -1,4 +1,5 @@
-//! What replicas say to each other: `version ‖ postcard`, in our own types.
+//! The wire format of the messages between replicas. A frame is a version byte followed by a postcard encoding of this crate's
+//! own types.
 
 use bytes::Bytes;
 use ollin_guard::CommandRejection;
@@ -21,31 +22,33 @@ use crate::rules::{Supported, UpgradeRefusal, Upgraded};
 use crate::sealed::{self, SealError};
 use crate::seen_signature::SeenSignature;
 
-/// The version of the log's frames. A request that is appended does not raise it: an earlier release refuses that one and no other.
+/// The version of the frame format. Appending a request variant does not need a new version, because an older release refuses
+/// only that request.
 pub const FRAME_VERSION: u8 = 10;
 
-/// One message and who sends it. A frame for another cluster or replica is not served.
+/// A request or response, with the sender's identity and recovery state. A frame addressed to another cluster or replica is
+/// refused.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Frame<B> {
     pub(crate) cluster: [u8; 16],
     pub(crate) from: RaftId,
     pub(crate) to: RaftId,
-    /// Names the sending process (safety rule R8).
+    /// The boot nonce of the sending process (safety rule R8).
     pub(crate) boot: u64,
-    /// The sender's last entry, with its chain (safety rule R2).
+    /// The sender's last log entry, with its chain hash (safety rule R2).
     pub(crate) last: Option<Position>,
-    /// How far the sender's memory can be relied on (safety rules R6, R7).
+    /// The sender's recovery status (safety rules R6, R7).
     pub(crate) memory: Memory,
-    /// The demands for a closing that the sender knows of.
+    /// The open demands to close slots that the sender knows of, each identified by the doubtful process that made it.
     pub(crate) demands: Vec<Incarnation>,
-    /// With demands: the latest slot that the sender knows to have begun. Otherwise 0.
+    /// The latest slot that the sender knows to have begun, or 0 if `demands` is empty.
     pub(crate) begun: Slot,
-    /// What the sender has made durable.
+    /// The sender's durable vote and last log entry.
     pub(crate) promise: Promise,
     pub(crate) body: B,
 }
 
-/// Why bytes are no frame.
+/// An error from decoding a frame.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FrameError {
     #[error(
@@ -57,15 +60,16 @@ pub(super) enum FrameError {
     Body(#[from] SealError),
 }
 
-/// What a replica asks. The position of a variant is part of the format: append, never reorder.
+/// A request from one replica to another. The order of the variants is part of the wire format, so append new variants and never
+/// reorder them.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Who is there?
+    /// The sender checks that the receiver is reachable, and learns which process responds.
     Hello,
     Append(AppendAsked),
     Vote(VoteAsked),
     PreVote(VoteAsked),
-    /// An encoded state; its place and members are in it.
+    /// The leader sends a snapshot. The encoded state includes its log position and membership.
     Snapshot {
         vote: VoteRecord,
         state: Bytes,
@@ -75,52 +79,55 @@ pub(crate) enum Request {
         to: RaftId,
         last: Option<Place>,
     },
-    /// Hand leadership over to the sender: only while the cluster is being created.
+    /// The receiver should hand leadership over to the sender. This is allowed only while the cluster is being created.
     Yield,
-    /// How the sender is; answered in kind.
+    /// The sender reports its fitness, and the receiver responds with its own report.
     Report(Inline),
-    /// What an operator wants of this replica's leadership.
+    /// The sender forwards an operator's request about the receiver's leadership.
     Ask(Inline),
-    /// The sender is about to create the cluster, and has seen that nobody holds a log: your Raft id is your own.
+    /// The sender is about to create the cluster and has checked that no replica has a log. The receiver should record its
+    /// initial Raft id in its store.
     Found,
-    /// Put into the log that this store takes the sender's Raft id.
+    /// The receiver should record in the log that the store with this token takes the sender's Raft id.
     Enlist {
         token: EnlistToken,
-        /// What its program supports.
+        /// The rules versions that the sender's binary supports.
         rules: Supported,
     },
-    /// Change the members, if you lead.
+    /// The receiver should change the membership, if it is the leader.
     Members(MemberOrder),
-    /// What have you seen? Asked by a process that was started (safety rule R6).
+    /// A restarted process requests the receiver's log position and what the receiver knows about the sender's Raft id (safety
+    /// rule R6).
     RollCall,
-    /// The same, by one that has heard enough: it takes part from here on, and whoever took part under its Raft id before does not any
-    /// more (safety rule R8).
+    /// A restarted process repeats its roll call after enough responses, to announce that it is becoming active. From then on,
+    /// any earlier process under its Raft id is refused (safety rule R8).
     TakePart,
-    /// A signature of one of our attesters was seen that the sender's state does not bind (safety rule R10).
+    /// The sender has seen a signature of one of our attesters that its log does not account for (safety rule R10).
     Evidence(SeenSignature),
-    /// Raise the version of the rules, if you lead.
+    /// The receiver should raise the rules version, if it is the leader.
     Upgrade,
-    /// Execute what the sender is about to claim (safety rule R17). Binds nothing.
+    /// The receiver should execute a draft that the sender is about to claim (safety rule R17). This binds no duty.
     Draft(Inline),
-    /// Which process answers at your address? Answered at once: whoever asks dials back because of a frame, and must not be dialled
-    /// back for that, or two replicas that both distrust each other's processes ask each other without end.
+    /// The sender dials back to check which process listens at the receiver's address, after receiving a frame. The receiver
+    /// responds at once without dialling back itself. Otherwise two replicas that have not verified each other would loop
+    /// forever.
     Identify,
-    /// What the sender runs; answered in kind.
+    /// The sender reports its binary version, and the receiver responds with its own.
     Program(Program),
-    /// Do this for an official node, if you lead.
+    /// The sender relays an official node's request, which the receiver should carry out if it is the leader.
     Relay(Relayed),
 }
 
-/// Entries behind `prev`; none: a heartbeat.
+/// A Raft append request with the entries that follow `prev`. Without entries it is a heartbeat.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct AppendAsked {
     pub(crate) vote: VoteRecord,
     pub(crate) prev: Option<Place>,
-    /// The sender's chain at `prev`.
+    /// The sender's chain hash at `prev`.
     pub(crate) prev_chain: Option<Chain>,
     pub(crate) entries: Vec<Entry>,
     pub(crate) commit: Option<Place>,
-    /// The append that ends at `prev` may still be on its way.
+    /// True if the previous append, which ends at `prev`, may still be in flight.
     pub(crate) follows: bool,
 }
 
@@ -131,7 +138,7 @@ pub(crate) struct VoteAsked {
     pub(crate) transfer: bool,
 }
 
-/// What a replica answers.
+/// A response from one replica to another replica's `Request`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Response {
     Hello,
@@ -156,7 +163,8 @@ pub(crate) enum Response {
     Evidence(Result<(), CommandRejection>),
     Upgrade(Result<Upgraded, UpgradeRefusal>),
     Ready(Inline),
-    /// An order may or may not have been carried out. The first release cannot read this answer, and concludes the same.
+    /// The request may or may not have been carried out. The first release cannot decode this variant, and also treats the
+    /// outcome as unknown.
     Unknown,
     Program(Program),
     Receipt(Receipt),
@@ -175,30 +183,30 @@ pub(crate) enum TransferRefused {
     LogNotFlushed { expected: Option<Place>, actual: Option<Place> },
 }
 
-/// Why a frame was not served.
+/// The reason why a replica refused to serve a frame.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum Refused {
-    /// It is for another cluster.
+    /// The frame is addressed to another cluster.
     #[error("the frame is for another cluster")]
     Cluster,
-    /// It is for another replica.
+    /// The frame is addressed to another replica.
     #[error("the frame is for another member, this is {raft_id}")]
     Recipient {
-        /// Who was reached.
+        /// The Raft id of the replica that received the frame.
         raft_id: RaftId,
     },
-    /// The sender is no member, or its certificate is not the member's.
+    /// The sender is not a member, or its certificate does not match that member's certificate.
     #[error("the certificate is not the one of a member with that id")]
     Sender,
-    /// Another process with the sender's id is alive.
+    /// Another process is running under the sender's Raft id.
     #[error("another process under {raft_id} is alive at {address}")]
     Duplicate {
-        /// The id.
+        /// The Raft id that both processes use.
         raft_id: RaftId,
-        /// Where the other process answers.
+        /// The address at which the other process responds.
         address: String,
     },
-    /// The two replicas hold different histories.
+    /// The two replicas' logs have different entries at the same term and index.
     #[error("the logs of the two replicas hold different entries at index {index} of term {term}")]
     Diverged {
         /// The entry's term.
@@ -206,62 +214,56 @@ pub(crate) enum Refused {
         /// The entry's index.
         index: u64,
     },
-    /// The replica is not running yet, or does not know what it has forgotten.
+    /// The receiver is still starting, or has not finished recovery.
     #[error("the replica is not serving: {reason}")]
-    NotServing {
-        /// Why.
-        reason: String,
-    },
-    /// Another process has taken the sender's place since.
+    NotServing { reason: String },
+    /// Another process has replaced the sender under its Raft id.
     #[error("another process took part under {id} since process {boot:016x} was heard last")]
     Superseded {
-        /// The id.
+        /// The sender's Raft id.
         id: RaftId,
-        /// The process that is not heard any more.
+        /// The boot nonce of the replaced process.
         boot: u64,
     },
-    /// Another process answers at the candidate's address, or none.
+    /// The candidate could not be verified, because another process, or none, responds at its address.
     #[error("the candidate does not answer at the address of {raft_id}")]
     Unconfirmed {
-        /// The candidate's id.
+        /// The candidate's Raft id.
         raft_id: RaftId,
     },
-    /// The sender is a member, and not one that may ask for this.
+    /// The sender is a member, but its kind does not permit this request.
     #[error("a {kind} replica has no right to {right}: ask at a full one")]
     NotPermitted {
-        /// What the sender is.
+        /// The sender's member kind.
         kind: MemberKind,
-        /// What the request takes.
+        /// The permission that the request needs.
         right: Right,
     },
-    /// The frame makes no sense here.
+    /// The request is invalid, or cannot be served in the receiver's current state.
     #[error("the request was refused: {reason}")]
-    Request {
-        /// Why.
-        reason: String,
-    },
-    /// The sender's cluster lost its quorum, and goes on as this one.
+    Request { reason: String },
+    /// The sender's cluster lost its quorum and was replaced by the receiver's cluster.
     #[error("the sender's cluster was retired, it goes on as cluster {}", hex::encode(.by))]
     RetiredCluster {
-        /// The cluster that goes on.
+        /// The id of the cluster that replaced the sender's cluster.
         by: [u8; 16],
     },
-    /// The sender's Raft id is no member's any more, for ever.
+    /// The sender's Raft id was permanently removed from the cluster.
     #[error("{id} was removed from the cluster at log index {index}{}", later.map_or_else(String::new, |later| format!("; the replica goes on under {later}")))]
     Retired {
-        /// The sender's id.
+        /// The sender's Raft id.
         id: RaftId,
-        /// The log index of the membership without it.
+        /// The log index of the membership change that removed the id.
         index: u64,
-        /// The id under which the same replica is a member now.
+        /// The same replica's new Raft id, if it has rejoined.
         later: Option<RaftId>,
     },
-    /// The replica takes no part, for good.
+    /// The receiver has halted and will not become active again by itself.
     #[error("the replica is halted: {reason}")]
     Halted {
-        /// Why.
         reason: String,
-        /// Whether its store has a Raft id. A store without one takes the next by itself.
+        /// True if the receiver's store has a Raft id. A store without an id automatically takes the next id that is reserved for
+        /// it.
         has_id: bool,
     },
 }
@@ -281,15 +283,15 @@ impl<B> Frame<B> {
         self.memory != Memory::Recovering
     }
 
-    /// Whether its sender's votes and entries, and its answers to those of others, count: not while it does not know what it has
-    /// forgotten, nor any more once it was told that another process has taken its place (safety rule R8).
+    /// Checks whether Raft may count the sender's votes, entries and responses. They do not count while the sender is recovering,
+    /// or after it has learned that another process replaced it (safety rule R8).
     pub(super) fn counts_for_raft(&self) -> bool {
         self.takes_part() || planted(Fault::RecoveringCounted)
     }
 }
 
 impl Response {
-    /// Whether it answers a frame of Raft.
+    /// Returns true if this is a response to a Raft request.
     pub(super) fn is_of_raft(&self) -> bool {
         match self {
             Self::Append(_) | Self::Vote { .. } | Self::Snapshot { .. } | Self::TransferLeader(_) | Self::Yield => true,
@@ -311,7 +313,7 @@ impl Response {
     }
 }
 
-/// What the sender of an encoded request has made durable, and its vote for itself if it asks for others.
+/// Decodes a request frame and returns the sender's durable state. For a vote request, also returns the sender's vote for itself.
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) fn asked(frame: &[u8]) -> Option<(Promise, Option<VoteRecord>)> {
     let Frame { promise, body, .. } = Frame::<Request>::decode(frame).ok()?;
@@ -319,7 +321,7 @@ pub(crate) fn asked(frame: &[u8]) -> Option<(Promise, Option<VoteRecord>)> {
     Some((promise, vote))
 }
 
-/// What the sender of an encoded answer has made durable, and the vote that it gives.
+/// Decodes a response frame and returns the sender's durable state. For a granted vote, also returns that vote.
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) fn answered(frame: &[u8]) -> Option<(Promise, Option<VoteRecord>)> {
     let Frame { promise, body, .. } = Frame::<Response>::decode(frame).ok()?;

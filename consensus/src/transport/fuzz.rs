@@ -1,4 +1,5 @@
-//! Hostile frames. A peer that holds a member's certificate may send what it likes; nobody else's bytes come this far.
+//! Fuzz tests for frame decoding. A peer with a member's certificate can send arbitrary bytes, while other peers are rejected
+//! before decoding.
 
 use bytes::Bytes;
 use ollin_fuzz::Fuzz;
@@ -46,7 +47,7 @@ fn frame<B>(body: B) -> Frame<B> {
     }
 }
 
-/// One of each kind, nearly.
+/// Returns a sample request of nearly every kind.
 pub(super) fn requests() -> Vec<Request> {
     let log = log();
     let asked = || VoteAsked { vote: VOTE, last: Some((3, 9)), transfer: true };

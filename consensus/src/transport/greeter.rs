@@ -1,7 +1,7 @@
-//! Keeping in touch: every replica greets every other one, whoever leads.
+//! Sends a periodic `Hello` from every replica to every other replica, regardless of which one leads.
 //!
-//! So connections are there before an election needs them, replicas that never replicate to each other compare their histories,
-//! and each knows which of the others are alive. Whoever has turned a stranger away asks the members who they are.
+//! This keeps connections open before an election needs them, lets followers compare their logs with each other, and shows which
+//! replicas are alive. A replica that has refused an unknown certificate also queries the members for the current membership.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +19,8 @@ use crate::runtime;
 const INTERVAL: Duration = Duration::from_secs(1);
 const WAIT: Duration = Duration::from_millis(500);
 
-/// Greets all members over and over, until `stop` or until this replica is halted: then the others take it for silent.
+/// Sends `Hello` to all other members at a fixed interval, until `stop` is cancelled or this replica halts. The other replicas
+/// then see a halted replica as silent.
 pub(crate) async fn greet(client: Client, shared: Shared, stop: CancellationToken) {
     let own = shared.me.raft_id;
     let mut connected = BTreeSet::new();
@@ -38,7 +39,8 @@ pub(crate) async fn greet(client: Client, shared: Shared, stop: CancellationToke
     }
 }
 
-/// The member's id, if it answers. Round trips count only over connections that were there: a handshake takes three.
+/// Sends `Hello` to one member and returns its id if it responds. The round-trip time is recorded only for an existing
+/// connection, because a handshake takes three round trips.
 async fn greet_one(client: &Client, shared: &Shared, id: RaftId, was_connected: bool) -> Option<RaftId> {
     let hello = |lane| async move {
         let started = runtime::now();
@@ -50,13 +52,15 @@ async fn greet_one(client: &Client, shared: &Shared, id: RaftId, was_connected: 
     };
     let (replication, heartbeat) = futures::join!(hello(Lane::Replication), hello(Lane::Heartbeat));
     if let Err(error) = heartbeat.or(replication) {
-        // An answer that makes no sense does not pass by itself.
+        // Warn about an invalid response even if the member was not connected before, because that problem will not go away by
+        // itself.
         if was_connected || matches!(error, CallError::Broken { .. }) {
             tracing::warn!(%error, "a member does not answer a greeting");
         }
         return None;
     }
-    // A connection that broke looks like an early program, so that one is asked again.
+    // A broken connection looks the same as an early release that cannot report its version, so query again while the version is
+    // unknown.
     if shared.program(id).is_none_or(|program| program.version.is_none()) {
         client.exchange_programs(shared.process(id)?, shared.program(shared.me.raft_id)?, WAIT).await;
     }

@@ -1,6 +1,7 @@
-//! The three services whose first version travels inside frames, where the first release reads it: reports, asks and drafts.
+//! Embeds version 1 of three services (fitness reports, operator requests and drafts) inside frames, where the first release
+//! expects them.
 //!
-//! The log does not read these bytes. Every other service, and every later version of these three, travels in an envelope.
+//! The signing log does not interpret these bytes. All other services, and later versions of these three, are sent in envelopes.
 
 use std::fmt;
 
@@ -14,12 +15,13 @@ pub(super) const ASKS: u8 = 3;
 pub(super) const DRAFTS: u8 = 4;
 const VERSION: u8 = 1;
 
-/// A message without its version. It has no length either: it ends with the frame.
+/// A version 1 service message embedded in a frame. It has neither a version byte nor a length prefix, and extends to the end of
+/// the frame.
 #[derive(Debug)]
 pub(crate) struct Inline(Vec<u8>);
 
 impl Inline {
-    /// `None` for another version.
+    /// Strips the version byte from a service message. Returns `None` unless the version is 1.
     pub(super) fn of(message: &[u8]) -> Option<Self> {
         message.strip_prefix(&[VERSION]).map(|body| Self(body.to_vec()))
     }
@@ -52,7 +54,7 @@ impl<'de> Visitor<'de> for Rest {
         f.write_str("the rest of a frame")
     }
 
-    /// Reading a byte fails only at the end of the frame.
+    /// Reads all remaining bytes. Reading a byte fails only at the end of the frame, so an error ends the sequence.
     fn visit_seq<A: SeqAccess<'de>>(self, mut bytes: A) -> Result<Inline, A::Error> {
         Ok(Inline(std::iter::from_fn(|| bytes.next_element::<u8>().ok().flatten()).collect()))
     }

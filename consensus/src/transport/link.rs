@@ -1,4 +1,5 @@
-//! A service's way to the other replicas: the log says who they are, and does not read what they tell each other.
+//! Lets a service of another crate send messages to the other replicas. The signing log supplies the member list, but does not
+//! interpret the messages.
 
 use std::time::Duration;
 
@@ -11,10 +12,11 @@ use super::frame::{Refused, Request, Response};
 use super::inline::{ASKS, DRAFTS, Inline, REPORTS};
 use super::peers::Shared;
 
-/// A replica that was silent for longer would only be waited for.
+/// The time without contact after which a replica is left out of `Link::replicas`, because a request to it would probably time
+/// out.
 const SILENT: Duration = Duration::from_secs(3);
 
-/// One service's way to the other replicas.
+/// A handle with which one service sends requests to the same service on other replicas.
 #[derive(Clone)]
 pub struct Link {
     pub(crate) service: Service,
@@ -22,31 +24,25 @@ pub struct Link {
     pub(crate) client: Client,
 }
 
-/// Why a message has no answer.
+/// An error from sending a service message to another replica.
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
     /// The message did not reach the service.
     #[error("{reason}")]
-    Unreachable {
-        /// Why.
-        reason: String,
-    },
-    /// The replica is starting, stopping or halted.
+    Unreachable { reason: String },
+    /// The other replica is starting, stopping or halted.
     #[error("it does not serve that now")]
     NotServing,
     /// This replica is a witness, and the service is for full members.
     #[error("a witness may not ask for that")]
     NotPermitted,
-    /// The message may have been served.
+    /// No valid response arrived, but the other replica may have processed the message.
     #[error("{reason}")]
-    Unknown {
-        /// What happened.
-        reason: String,
-    },
+    Unknown { reason: String },
 }
 
 impl Link {
-    /// The other full members that were heard a moment ago.
+    /// Returns the other full members with which this replica has had contact in the last three seconds.
     pub fn replicas(&self) -> Vec<ReplicaId> {
         let others = self.shared.members().into_iter().filter(|(_, member)| member.name != self.shared.me.name);
         others
@@ -57,7 +53,7 @@ impl Link {
             .collect()
     }
 
-    /// Asks the same service of another replica.
+    /// Sends `message` to the same service on `replica` and returns the response.
     ///
     /// # Errors
     /// [`LinkError`], at the latest after `wait`.
@@ -67,8 +63,10 @@ impl Link {
             let envelope = Envelope { cluster, service: self.service.number, message };
             return Ok(self.client.send_envelope(replica, envelope.encode(), wait).await?);
         };
-        let id =
-            self.shared.id(replica).ok_or_else(|| LinkError::Unreachable { reason: "no member bears the name".to_owned() })?;
+        let id = self
+            .shared
+            .id(replica)
+            .ok_or_else(|| LinkError::Unreachable { reason: "no member has this replica id".to_owned() })?;
         match (self.service.number, self.client.call(id, Lane::Heartbeat, request, wait).await?) {
             (REPORTS, Response::Report(answer)) | (ASKS, Response::Answer(answer)) | (DRAFTS, Response::Ready(answer)) => {
                 Ok(answer.message())

@@ -1,4 +1,4 @@
-//! openraft's network over our transport.
+//! Implements openraft's network traits on top of this crate's transport.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -30,40 +30,40 @@ use crate::membership::Member;
 use crate::raft::{LogId, Raft, RaftEntryOf, Vote, VoteRecord, from_log_id, log_id};
 use crate::runtime::{sleep, timeout};
 
-/// How long a replica that cannot be reached is left alone.
+/// The delay before retrying an unreachable replica.
 const BACKOFF: Duration = Duration::from_millis(100);
 
-/// How long a greeting may take that comes before a snapshot, and the pause after one that was not taken.
+/// The timeout for the `Hello` that precedes a snapshot, and also the delay after a failed snapshot transfer.
 const GREETING: Duration = Duration::from_millis(500);
 
-/// Appends that may be on their way to one replica at a time. With one, a claim would wait until the notice that the former is committed
-/// has gone its way, and so take two round trips.
+/// The maximum number of appends in flight to one replica. With only one, a claim would queue behind the commit notification for
+/// the previous claim and take two round trips.
 const APPENDS_UNDER_WAY: usize = 16;
 
-/// Behind an append with entries the next one leaves when that is answered, or after so long. Over a short way the entries of many callers
-/// gather meanwhile, and go as one.
+/// The longest time that the next append waits for the response to an append with entries. On a fast network, this lets the
+/// entries of many callers be batched into one append.
 const GATHERING: Duration = Duration::from_millis(1);
 
-/// Behind more bytes of entries than this the next append waits for their answer, however long it takes: a replica that has much to catch up
-/// over a thin way would get all of it late, and none in time.
+/// The number of unacknowledged entry bytes above which the next append waits for responses, however long they take. Otherwise
+/// every append to a replica catching up over a slow connection would arrive too late.
 const BYTES_UNDER_WAY: usize = 64 << 10;
 
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Raft, Bytes>;
 type Answer<T> = Result<T, RPCError<Raft>>;
-/// The answers to appends that are on their way.
+/// A stream of responses to pipelined appends.
 type Appending<'s> = BoxStream<'s, Answer<StreamAppendResult<Raft>>>;
 
-/// Raft ids of those that last answered that they were halted, or hold another history.
+/// The Raft ids of the replicas whose last response reported that they are halted or have a diverged log.
 type Halted = Arc<Mutex<BTreeSet<RaftId>>>;
 
-/// Makes the ways to other replicas.
+/// The factory with which openraft creates a client for each other replica.
 pub(crate) struct Network {
     client: Client,
     shared: Shared,
     halted: Halted,
 }
 
-/// The way to one replica, for one kind of call.
+/// The openraft client for one other replica on one lane (replication, heartbeats or snapshots).
 pub(crate) struct Peer {
     client: Client,
     shared: Shared,
@@ -99,7 +99,8 @@ impl RaftNetworkFactory<Raft> for Network {
 }
 
 impl Peer {
-    /// One that is halted may stay so for days: it is greeted and not sent the same entries, or a whole snapshot, ten times a second.
+    /// Sends a request, but first probes with `Hello` if the target was last seen halted. A replica may stay halted for days, and
+    /// should not be sent the same entries or a whole snapshot ten times a second.
     async fn call(&self, request: Request, action: RPCTypes, wait: Duration) -> Answer<Response> {
         if self.halted.lock().contains(&self.target) {
             self.send(Request::Hello, action, wait).await?;
@@ -125,8 +126,11 @@ impl Peer {
         })
     }
 
-    /// openraft reads a snapshot for every try, and the target may be down for days. So it is greeted first, and as long as it does not answer
-    /// this try goes on, without the snapshot: it ends once the target is there, and the next one has a fresh one.
+    /// Sends a snapshot, after checking with `Hello` that the target is reachable.
+    ///
+    /// The target may be down for days, and openraft reads a snapshot for every attempt. If the target does not respond, this
+    /// drops the snapshot and keeps probing. It returns an error once the target is back, so that the next attempt sends a fresh
+    /// snapshot.
     async fn send_snapshot(&self, vote: Vote, snapshot: Bytes, wait: Duration) -> Answer<Response> {
         let greet = || self.send(Request::Hello, RPCTypes::InstallSnapshot, GREETING);
         if let Err(error) = greet().await {
@@ -140,7 +144,7 @@ impl Peer {
         let request = Request::Snapshot { vote: VoteRecord::from(&vote), state: snapshot };
         let answer = self.send(request, RPCTypes::InstallSnapshot, wait).await;
         if answer.is_err() {
-            // It may be recovering, which can take as long.
+            // Pause before the retry, because the target may be recovering, which can also last for days.
             sleep(GREETING).await;
         }
         answer
@@ -163,7 +167,7 @@ impl Peer {
         Ok(VoteResponse::new(self.believed(vote)?.into_raft(), last.map(id), granted))
     }
 
-    /// `follows`: an append before this one is not answered yet.
+    /// Sends one append request. `follows` is true if an earlier append has not been answered yet.
     async fn append(&self, rpc: AppendEntriesRequest<Raft>, follows: bool, option: &RPCOption) -> Answer<Appended> {
         let prev = place(rpc.prev_log_id.as_ref());
         let prev_chain = prev
@@ -186,11 +190,16 @@ impl Peer {
         Ok(appended)
     }
 
-    /// A vote that was answered, unless it says that this replica was elected in a term for which it never stood: openraft would have it lead.
+    /// Validates a vote from a response. Rejects a vote that shows this replica as the elected leader of a term in which it never
+    /// campaigned, because openraft would then make it lead.
     fn believed(&self, vote: VoteRecord) -> Answer<VoteRecord> {
         let (own, stood_until) = (self.shared.me.raft_id, self.shared.recovery.promise().term());
         if vote.committed && vote.voted_for == own && vote.term > stood_until {
-            let reason = format!("{} says that this one leads in term {}", self.shared.label(self.target), vote.term);
+            let reason = format!(
+                "{} reports this replica as the leader of term {}, in which it never campaigned",
+                self.shared.label(self.target),
+                vote.term
+            );
             return Err(RPCError::Network(NetworkError::from_string(reason)));
         }
         Ok(vote)
@@ -212,13 +221,14 @@ impl RaftNetworkV2<Raft> for Peer {
         })
     }
 
-    /// Several at a time, answered in their order; it ends with the first that is refused, for what follows that one would be too.
+    /// Pipelines appends and yields their responses in order. The stream ends at the first failed append, because the appends
+    /// after it would fail too.
     fn stream_append<'s, S>(&'s mut self, requests: S, option: RPCOption) -> BoxFuture<'s, Answer<Appending<'s>>>
     where
         S: Stream<Item = AppendEntriesRequest<Raft>> + OptionalSend + Unpin + 'static,
     {
         let peer = &*self;
-        // Bytes of entries that are not answered yet.
+        // This counts the bytes of entries that have been sent but not yet answered.
         let ahead = Arc::new(watch::Sender::new(0_usize));
         let spaced = stream::unfold((requests, ahead.subscribe()), |(mut requests, mut ahead)| async {
             drop(timeout(GATHERING, ahead.wait_for(|ahead| *ahead == 0)).await);
@@ -236,12 +246,13 @@ impl RaftNetworkV2<Raft> for Peer {
                 ahead.send_modify(|ahead| *ahead -= bytes);
                 Ok(match appended? {
                     Appended::Success => Ok(last),
-                    // It may have overtaken the one before it, which was taken since. To openraft a conflict there would be a log that has lost
-                    // entries: it asks again instead, from where the logs are known to match.
+                    // This append may have overtaken the previous append, which has been accepted since. Reporting a conflict
+                    // would make openraft conclude that the follower lost entries. A network error makes it retry from the last
+                    // matching entry instead.
                     Appended::Conflict if follows => {
                         return Err(RPCError::Network(NetworkError::from_string("an append came too early")));
                     }
-                    // Nothing can be in conflict with the beginning of a log.
+                    // A conflict without `prev` is invalid, because nothing can conflict with the start of a log.
                     Appended::Conflict => {
                         Err(StreamAppendError::Conflict(prev.ok_or_else(|| unexpected(RPCTypes::AppendEntries))?))
                     }
@@ -263,7 +274,7 @@ impl RaftNetworkV2<Raft> for Peer {
         self.ask_vote(rpc, Request::Vote, &option).await
     }
 
-    /// The trait's own body would grant.
+    /// Sends a pre-vote request. This must be overridden, because the trait's default implementation grants every pre-vote.
     async fn pre_vote(&mut self, rpc: VoteRequest<Raft>, option: RPCOption) -> Answer<VoteResponse<Raft>> {
         self.ask_vote(rpc, Request::PreVote, &option).await
     }
@@ -319,7 +330,7 @@ pub(super) fn id((term, index): Place) -> LogId {
     log_id(term, index)
 }
 
-/// At least one: an entry counts even if it says nothing.
+/// Returns the size of an entry's command in bytes. The minimum is 1, so that an empty entry still counts as in flight.
 fn bytes_of(entry: &RaftEntryOf) -> usize {
     match &entry.payload {
         EntryPayload::Normal(command) => command.0.len().max(1),

@@ -1,4 +1,5 @@
-//! What client and server share: who we are, who the members are, and which of their processes we have heard.
+//! The state that the transport's client and server share. It covers this process's identity, the members, and the process last
+//! seen under each Raft id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,20 +24,22 @@ use crate::recovery::{Noted, Recovery, Said};
 use crate::rules::upgrade::FRESH_MS;
 use crate::runtime;
 
-/// A process that was heard so recently may still be alive; another one under its id must show that it is not.
+/// The time after its last frame for which a process is assumed to be alive. Within this time, another process under the same
+/// Raft id is accepted only after a check that the first is gone.
 const ALIVE: Duration = Duration::from_secs(5);
 
-/// Who this process is.
+/// The identity of this process, made up of its cluster, replica number, Raft id and boot nonce.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LocalProcess {
     pub(crate) cluster: [u8; 16],
-    /// The stable name.
+    /// The replica's number in `cluster.json`, which stays the same when its Raft id changes.
     pub(crate) name: ReplicaId,
     pub(crate) raft_id: RaftId,
     pub(crate) boot: u64,
 }
 
-/// Shared by client, server and status. Each lock is held for one look-up or update, never across an await.
+/// The transport state shared by the client, the server and status reporting. Each lock is held for one lookup or update, never
+/// across an await.
 #[derive(Clone)]
 pub(crate) struct Shared {
     pub(crate) me: LocalProcess,
@@ -57,12 +60,13 @@ struct Heard {
     at: Instant,
 }
 
-/// What is known of the process that sent a frame.
+/// The result of comparing a frame's sender with the process last seen under the same Raft id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Process {
-    /// It is the one that was heard last, or the first, or the one before was silent for long.
+    /// The sender is accepted. It is the process last seen, or the first seen, or its predecessor has been silent for long
+    /// enough.
     Known,
-    /// Another one was heard a moment ago.
+    /// A different process, with this boot nonce, was seen recently and may still be alive.
     Other { boot: u64 },
 }
 
@@ -94,7 +98,7 @@ impl Shared {
         self.book.read().members().clone()
     }
 
-    /// The stable name of a Raft id's replica, if it is a member.
+    /// Returns the replica number for a Raft id, or `None` if the id is not a member.
     pub(crate) fn name(&self, id: RaftId) -> Option<ReplicaId> {
         self.book.read().members().get(&id).map(|member| member.name)
     }
@@ -103,12 +107,13 @@ impl Shared {
         self.name(id).map_or(Label::Unlisted(id), Label::Member)
     }
 
-    /// The Raft id under which a replica is a member now; of two, the newer.
+    /// Returns a replica's current Raft id. If the membership lists two ids for it, returns the newer id.
     pub(crate) fn id(&self, name: ReplicaId) -> Option<RaftId> {
         self.book.read().members().iter().rfind(|(_, member)| member.name == name).map(|(id, _)| *id)
     }
 
-    /// This replica's id is no member's any more: it stops for good.
+    /// Halts this replica permanently because its Raft id was removed at log index `index`. `later` is its new Raft id, if it has
+    /// one.
     pub(crate) fn retire(&self, index: u64, later: Option<RaftId>) {
         let LocalProcess { name, raft_id, .. } = self.me;
         let what = later.map_or_else(
@@ -122,29 +127,30 @@ impl Shared {
         self.halt.halt(format!("{what}, stop it and discard this store: `ollin cluster discard` here{add}, then start it"));
     }
 
-    /// The membership in the log takes the place of `cluster.json` as soon as there is one.
+    /// Sets the members and voters from the log's membership, which replaces the list in `cluster.json`.
     pub(crate) fn set_members(&self, set_by: SetBy, membership: MembershipRecord) {
         self.count_by(membership.configurations);
         self.book.write().write(set_by, membership.members);
     }
 
-    /// The voters of every configuration in force, for whoever holds another history than most.
+    /// Sets the voter configurations used to decide whether a quorum still shares this replica's history after logs diverge.
     pub(crate) fn count_by(&self, configurations: Vec<BTreeSet<RaftId>>) {
         self.dissent.lock().count_by(configurations);
     }
 
-    /// Whose log contradicts this one.
+    /// Returns the replicas whose logs have diverged from this replica's log.
     pub(crate) fn dissenters(&self) -> Vec<ReplicaId> {
         let dissenters = self.dissent.lock().replicas();
         dissenters.into_iter().filter_map(|id| self.name(id)).collect()
     }
 
-    /// A membership that another member has applied.
+    /// Records a membership that another member reports as applied.
     pub(crate) fn hear_members(&self, set_by: SetBy, members: BTreeMap<RaftId, Member>) {
         self.book.write().hear(set_by, members);
     }
 
-    /// The owner of a certificate that is no member's was turned away: it may be one that joined later than this replica knows.
+    /// Records that an unknown certificate was refused. It may belong to a member that joined after the latest membership that
+    /// this replica knows.
     pub(super) fn note_stranger(&self) {
         self.book.write().note_stranger();
     }
@@ -157,7 +163,7 @@ impl Shared {
         self.book.read().members().values().any(|member| member.fingerprint == *fingerprint)
     }
 
-    /// The member that a certificate belongs to.
+    /// Returns the Raft id of the member with this certificate.
     pub(crate) fn member_with(&self, fingerprint: &Fingerprint) -> Option<RaftId> {
         self.book.read().members().iter().rfind(|(_, member)| member.fingerprint == *fingerprint).map(|(id, _)| *id)
     }
@@ -166,7 +172,7 @@ impl Shared {
         self.heard.lock().get(&raft_id).map(|heard| runtime::elapsed(heard.at))
     }
 
-    /// The process that was heard under an id a moment ago, or this one.
+    /// Returns the process recently seen under `raft_id`, or this process if the id is our own.
     pub(super) fn process(&self, raft_id: RaftId) -> Option<Incarnation> {
         if raft_id == self.me.raft_id {
             return Some(self.me.incarnation());
@@ -175,12 +181,13 @@ impl Shared {
         Some(Incarnation { raft_id, boot: heard.boot })
     }
 
-    /// What that process runs, if it has said so.
+    /// Returns the binary version of the process under `raft_id`, if it has reported it.
     pub(crate) fn program(&self, raft_id: RaftId) -> Option<Program> {
         self.contacts.program(self.process(raft_id)?)
     }
 
-    /// Notes a frame's process, unless another one was heard a moment ago.
+    /// Records a frame's sender as the current process of its Raft id, unless a different process was seen under that id
+    /// recently.
     pub(super) fn hear(&self, Incarnation { raft_id, boot }: Incarnation) -> Process {
         let mut heard = self.heard.lock();
         match heard.get(&raft_id) {
@@ -194,19 +201,20 @@ impl Shared {
         }
     }
 
-    /// Notes the process that answers at a member's address: that one counts.
+    /// Records the process that responded at a member's address. It becomes the confirmed process for that Raft id, replacing any
+    /// other.
     pub(crate) fn hear_at_address(&self, Incarnation { raft_id, boot }: Incarnation) {
         self.contacts.note_answer(raft_id);
         self.confirmed.lock().insert(raft_id, boot);
         self.replace(Incarnation { raft_id, boot });
     }
 
-    /// Whether this process was the last one to answer at the member's address (safety rule R8).
+    /// Checks whether the given process was the last to respond at its member's address (safety rule R8).
     pub(super) fn is_confirmed(&self, Incarnation { raft_id, boot }: Incarnation) -> bool {
         self.confirmed.lock().get(&raft_id) == Some(&boot)
     }
 
-    /// Notes the process that takes the place of one that answers no more.
+    /// Records the given process as current for its Raft id, replacing a process that no longer responds.
     pub(super) fn replace(&self, Incarnation { raft_id, boot }: Incarnation) {
         self.heard.lock().insert(raft_id, Heard { boot, at: runtime::now() });
     }
@@ -220,10 +228,10 @@ impl Shared {
         Frame { cluster, from: raft_id, to, boot, last, memory, demands, begun, promise, body }
     }
 
-    /// Takes in what a frame says of its sender's memory, before anything else sees the frame.
+    /// Passes the sender's recovery information to `Recovery`. Must be called before anything else processes the frame.
     ///
     /// # Errors
-    /// [`Refused::Superseded`]: a process whose place another one has taken is not heard, whatever it says.
+    /// [`Refused::Superseded`] if another process has replaced the sender. All frames from a replaced process are refused.
     pub(super) fn note(&self, said: &Said<'_>) -> Result<(), Refused> {
         match self.recovery.note(said) {
             Ok(Noted::Heard) => {}
@@ -233,12 +241,13 @@ impl Shared {
         Ok(())
     }
 
-    /// Another process has taken the place of this one, which was stopped meanwhile: it does not know what that one has promised.
+    /// Halts this process because the replica `by` reports that it was replaced. Another process used its Raft id while it was
+    /// suspended, so this store lacks what that process voted for or acknowledged.
     pub(super) fn supersede(&self, by: Label) {
         let LocalProcess { name, raft_id, .. } = self.me;
         if let Err(error) = self.recovery.distrust() {
             return self.halt.halt(format!(
-                "replica {name} was superseded, and its anchor cannot be removed, which would prove that it was not: {error}"
+                "replica {name} was superseded, and its anchor cannot be removed, so a restart could wrongly trust the store: {error}"
             ));
         }
         self.halt.halt(format!(
@@ -249,7 +258,8 @@ impl Shared {
         ));
     }
 
-    /// Refuses a process that holds a different entry at a common place, and does so until it holds the same one.
+    /// Compares a peer's log position with the local log. Refuses the peer if it holds a different entry at the same term and
+    /// index, and keeps refusing it until the logs agree at that index.
     pub(super) fn compare(&self, peer: Incarnation, position: &Position) -> Result<(), Refused> {
         let Position { term, index, .. } = *position;
         let (is_common, contradicts) = {
@@ -264,12 +274,14 @@ impl Shared {
         if is_common {
             dissent.agrees(peer.raft_id, index);
         }
-        // Where its log ends this one may hold nothing that could be compared.
+        // The local log may have no entry to compare at the peer's position, so also check for a divergence found earlier.
         dissent.of(peer).map_or(Ok(()), |(term, index)| Err(Refused::Diverged { term, index }))
     }
 
-    /// Another process holds a different entry at a place. This replica stops if no quorum can share its history; otherwise that process
-    /// is not heard any more, and the slots that have begun are closed: what it holds may have been signed.
+    /// Handles a peer that holds a different entry at the same term and index.
+    ///
+    /// This replica halts if no quorum can share its history. Otherwise it ignores the peer from now on, and demands that the
+    /// slots that have begun be closed, because duties in the peer's log may have been signed.
     pub(super) fn contradicted(&self, peer: Incarnation, (term, index): Place) {
         let (is_new, prevails) = {
             let mut dissent = self.dissent.lock();
@@ -291,8 +303,9 @@ impl Shared {
         if !is_new || planted(Fault::DissentWithoutClosing) {
             return;
         }
-        tracing::error!(%other, term, index, chain = here, "the logs diverge: that replica is not heard any more");
-        // Of the entry, not of the process: found again at the same one, also after a restart, it is the same demand.
+        tracing::error!(%other, term, index, chain = here, "the logs diverge: frames from that replica are now refused");
+        // Identify the demand by the disputed entry and not by the process, so that finding the same divergence again, even after
+        // a restart, gives the same demand.
         let mark = own.map_or(index, Chain::mark);
         if let Err(error) = self.recovery.demand(Incarnation { boot: mark, ..peer }) {
             self.halt.over_anchor(&error);
@@ -345,7 +358,7 @@ mod tests {
         assert!(hears(&copy).is_ok());
         let calls_the_roll = Shared { recovery: Recovery::new(empty), ..paused };
         assert!(hears(&calls_the_roll).is_ok(), "it is told then what it lacks");
-        // One that was never heard before, and has not promised what the one that was heard has.
+        // A process never seen before is refused if it lacks durable state that the current process has reported.
         assert!(hears(&at(12, more)).is_ok());
         assert!(is_refused(hears(&at(13, empty))));
         assert!(hears(&at(14, more)).is_ok(), "it was started on the same disk");

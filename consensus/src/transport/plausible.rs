@@ -1,5 +1,5 @@
-//! What Raft takes for granted of a frame. openraft asserts it, also in a release, and counts on from whatever number it is given:
-//! a replica must not end because another one is wrong.
+//! Validates the properties of a frame that Raft assumes to hold. openraft asserts them even in release builds, and increments
+//! any term or index that it is given. Without these checks, one faulty replica could crash another.
 
 use ollin_planted::{Fault, planted};
 
@@ -10,25 +10,26 @@ use crate::incarnation::RaftId;
 use crate::raft::VoteRecord;
 use crate::recovery::Promise;
 
-/// No cluster comes as far as this term or index; from here on they could be counted up to the end of their 64 bits.
+/// The exclusive upper limit for terms and indexes in a frame. No real cluster reaches it, and larger values could be incremented
+/// until they overflow 64 bits.
 const MOST: u64 = 1 << 62;
 
-/// Why a frame makes no sense whatever the state of its receiver.
+/// The reason why a frame is invalid, regardless of the receiver's state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Nonsense {
     #[error("a term or index of {number}, expected less than {MOST}")]
     TooFar { number: u64 },
-    #[error("entry {found} where entry {expected} follows")]
+    #[error("found entry {found}, expected entry {expected}")]
     Hole { found: u64, expected: u64 },
     #[error("an entry of term {found} behind one of term {before}")]
     Term { found: u64, before: u64 },
     #[error("entries of term {entry} under a vote of term {vote}")]
     Vote { entry: u64, vote: u64 },
-    #[error("{from} speaks as a leader, but of term {term} {voted_for} would be it (elected: {committed})")]
+    #[error("{from} sent a leader's request, but its vote for term {term} names {voted_for} (elected: {committed})")]
     NotLeader { from: RaftId, term: u64, voted_for: RaftId, committed: bool },
 }
 
-/// Checks what a replica is asked.
+/// Validates the terms, indexes and entries in a request frame.
 pub(super) fn request(frame: &Frame<Request>) -> Result<(), Nonsense> {
     head(frame)?;
     if let Request::Append(AppendAsked { vote, prev, entries, commit, .. }) = &frame.body {
@@ -49,18 +50,18 @@ pub(super) fn request(frame: &Frame<Request>) -> Result<(), Nonsense> {
     Ok(())
 }
 
-/// Checks a snapshot whose last entry is `last`: none is newer than the leader that sends it.
+/// Validates a snapshot that ends at `last`. Its term must not be later than the sending leader's term.
 pub(super) fn snapshot(vote: &VoteRecord, last: Option<Place>) -> Result<(), Nonsense> {
     append(vote, last, &[])
 }
 
-/// Only who was elected sends entries, and only its own vote says so.
+/// Checks that `vote` names the sender as the elected leader. Only a leader may send entries or snapshots.
 fn leads(from: RaftId, vote: &VoteRecord) -> Result<(), Nonsense> {
     let VoteRecord { term, voted_for, committed } = *vote;
     if committed && voted_for == from { Ok(()) } else { Err(Nonsense::NotLeader { from, term, voted_for, committed }) }
 }
 
-/// Checks what a replica is answered.
+/// Validates the terms and indexes in a response frame.
 pub(super) fn response(frame: &Frame<Response>) -> Result<(), Nonsense> {
     head(frame)?;
     if let Response::Append(Appended::HigherVote(vote)) | Response::Snapshot { vote } = &frame.body {
@@ -80,7 +81,8 @@ fn head<B>(frame: &Frame<B>) -> Result<(), Nonsense> {
     near(frame.last.iter().flat_map(position).chain(promise(&frame.promise)))
 }
 
-/// Entries follow `prev` and each other, their terms never fall, and none is newer than the leader that sends them.
+/// Checks that the entries follow `prev` without gaps, that their terms never decrease, and that no term is later than the
+/// sending leader's term.
 fn append(vote: &VoteRecord, prev: Option<Place>, entries: &[Entry]) -> Result<(), Nonsense> {
     near(place(prev))?;
     let (mut term, mut expected) = prev.map_or((0, 0), |(term, index)| (term, index.saturating_add(1)));

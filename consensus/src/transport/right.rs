@@ -1,6 +1,8 @@
-//! What a member may ask of another one (safety rule R24). Its certificate says who it is; what it may do follows from its kind.
+//! Defines which requests a member may send (safety rule R24). The certificate identifies the member, and its kind (full or
+//! witness) determines its permissions.
 //!
-//! A leader claims for its own engines, and for the official nodes of any full replica; a witness that leads does neither (R11).
+//! A leader makes claims for its own components, and for the official nodes connected to any full replica. A witness that leads
+//! does neither (R11).
 
 use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
@@ -8,16 +10,17 @@ use serde::{Deserialize, Serialize};
 use super::frame::{Refused, Request};
 use crate::membership::MemberKind;
 
-/// What a request takes.
+/// The permission that a request requires of its sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Right {
-    /// To say how one is and what one has seen, and to be told the same. A foreign signature proves itself.
+    /// The sender may exchange status and report evidence. Evidence needs no higher permission, because the receiver can verify
+    /// the foreign signature itself.
     Status,
-    /// To vote, and to store and hand on the log.
+    /// The sender may vote, and store and replicate the log.
     Consensus,
-    /// To have a draft executed that is about to be claimed, or an official node's claim logged.
+    /// The sender may have a draft executed before claiming it, or relay an official node's claim.
     Claim,
-    /// To have the cluster created, its members or its rules changed, or its leadership moved.
+    /// The sender may create the cluster, change its members or rules version, or move its leadership.
     Order,
 }
 
@@ -32,7 +35,7 @@ impl std::fmt::Display for Right {
     }
 }
 
-/// Refuses what a member of that kind may not ask for.
+/// Checks that a member of this kind may send `request`.
 pub(super) fn require(kind: MemberKind, request: &Request) -> Result<(), Refused> {
     let right = needed(request);
     match (kind, right) {

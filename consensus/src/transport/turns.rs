@@ -1,5 +1,5 @@
-//! Appends reach Raft in the order in which they left. The way may turn them round: over HTTP/2 a small frame overtakes a large one,
-//! and Raft refuses entries whose predecessor it does not hold yet.
+//! Passes pipelined appends to Raft in the order in which they were sent. Over HTTP/2 a small frame can overtake a large frame,
+//! and Raft rejects entries whose predecessor it does not have yet.
 
 use std::time::Duration;
 
@@ -8,10 +8,11 @@ use tokio::sync::watch;
 use crate::chain::Place;
 use crate::runtime::timeout;
 
-/// The one before may have been lost: then Raft is to say what it holds.
+/// The longest time that an append waits for its predecessor. The predecessor may have been lost, in which case Raft must respond
+/// with a conflict.
 const LONGEST: Duration = Duration::from_millis(100);
 
-/// How far the entries go that were given to Raft.
+/// A tracker of the last log position passed to Raft, on which out-of-order appends wait.
 pub(super) struct Turns {
     given: watch::Sender<Option<Place>>,
 }
@@ -21,14 +22,15 @@ impl Turns {
         Self { given: watch::Sender::new(None) }
     }
 
-    /// Waits for the append that ends at `place`.
+    /// Waits, for at most `LONGEST`, until the append that ends at `place` has been passed to Raft.
     pub(super) async fn wait_for(&self, place: Option<Place>) {
         let mut given = self.given.subscribe();
-        // Late, it is given to Raft as it came; the sender is never gone.
+        // After a timeout the append is passed to Raft anyway. The wait cannot fail otherwise, because `self` owns the sender.
         let _ = timeout(LONGEST, given.wait_for(|given| *given >= place)).await;
     }
 
-    /// An append that ends at `place` was given to Raft. Heartbeats name places before it.
+    /// Records that an append ending at `place` was passed to Raft. The position never moves back here, because heartbeats can
+    /// name earlier positions.
     pub(super) fn give(&self, place: Option<Place>) {
         self.given.send_if_modified(|given| {
             let is_further = place > *given;
@@ -37,7 +39,7 @@ impl Turns {
         });
     }
 
-    /// Raft has refused an append because the log ends before it, at `last`.
+    /// Resets the position to `last`, the real end of the log, after Raft has rejected an append that starts beyond it.
     pub(super) fn refuse(&self, last: Option<Place>) {
         self.given.send_replace(last);
     }

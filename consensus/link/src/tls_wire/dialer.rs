@@ -1,4 +1,4 @@
-//! Sending: connections are kept, one for each member and lane.
+//! Sends requests to other replicas, keeping one connection open for each member and lane.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,14 +20,14 @@ use super::WINDOW_BYTES;
 use crate::tls::{Fingerprint, TlsIdentity, server_name};
 use crate::wire::{Lane, MAX_FRAME_BYTES, Outgoing, Route, WireError};
 
-/// How long a handshake may take. It goes on when the call that began it gives up: heartbeats wait only some ten milliseconds,
-/// and over a long way none of them would ever see a connection.
+/// The timeout for connecting and completing the handshake. The attempt continues even if the request that started it times out.
+/// Heartbeats wait only tens of milliseconds, so over a slow network they could otherwise never open a connection.
 const DIAL: Duration = Duration::from_secs(5);
-/// A connection whose other end does not answer a ping for this long is given up.
+/// The interval between keep-alive pings. The connection is closed if a ping is not answered within `PONG`.
 const PING: Duration = Duration::from_millis(500);
 const PONG: Duration = Duration::from_secs(2);
 
-/// The ways to all other replicas.
+/// The pool of outgoing connections to the other replicas.
 #[derive(Clone)]
 pub(super) struct Dialer {
     inner: Arc<Inner>,
@@ -35,15 +35,16 @@ pub(super) struct Dialer {
 
 struct Inner {
     tls: TlsIdentity,
-    /// A lock per connection and an outer one for the table: dialling one replica holds up nobody who calls another.
+    /// The connections by replica and lane. Each has its own lock inside the map's lock, so dialling one replica does not block
+    /// requests to another.
     connections: SyncMutex<BTreeMap<(ReplicaId, Lane), Slot>>,
 }
 
-/// One connection, or none yet. Whoever holds the lock dials.
+/// The place for one pooled connection, empty until it is dialled. Only the holder of the lock dials.
 type Slot = Arc<Mutex<Option<Connection>>>;
 
 struct Connection {
-    /// Who was dialled: another address or fingerprint needs another connection.
+    /// The replica that was dialled. A new connection is needed if its address or fingerprint changes.
     target: Target,
     send: SendRequest<Full<Bytes>>,
 }
@@ -94,7 +95,8 @@ impl Dialer {
         }
         *held = None;
         let dialer = self.clone();
-        // Ends by its own deadline; the lock keeps a second one from being started for the same connection.
+        // The task ends at the `DIAL` timeout at the latest. It holds the lock, so no second attempt can start for the same
+        // connection.
         let dialled = tokio::spawn(async move {
             let dialled = timeout(DIAL, dialer.dial(&target)).await.unwrap_or_else(|_| Err("no handshake in time".to_owned()));
             *held = dialled.as_ref().ok().map(|send| Connection { target, send: send.clone() });
@@ -116,7 +118,7 @@ impl Dialer {
         builder.timer(TokioTimer::new()).initial_stream_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
         builder.keep_alive_interval(PING).keep_alive_timeout(PONG).keep_alive_while_idle(true);
         let (send, connection) = builder.handshake(TokioIo::new(tls)).await.map_err(|error| text(&error))?;
-        // Ends with the connection, which ends when the last sender is dropped.
+        // The task ends when the connection closes, which happens once the last request sender is dropped.
         tokio::spawn(async move {
             if let Err(error) = connection.await {
                 tracing::debug!(%replica, %error, "connection to a replica ended");

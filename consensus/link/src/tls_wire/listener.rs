@@ -1,4 +1,4 @@
-//! Receiving: connections of members, and of nobody else.
+//! Accepts TLS connections from other replicas and passes their requests to the `Handler`. Only members' request bodies are read.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -29,18 +29,20 @@ use crate::tls::{Fingerprint, fingerprint};
 use crate::wire::{Handler, MAX_ENVELOPE_BYTES, MAX_FRAME_BYTES, MAX_SNAPSHOT_BYTES, Route, way_time};
 
 const HANDSHAKE: Duration = Duration::from_secs(5);
-/// The least time for reading a frame; a long one may take as long as its way does.
+/// The minimum timeout for reading a request body. A large body gets a longer timeout, based on its size.
 const READ: Duration = Duration::from_secs(30);
-/// Connections at a time: five lanes for each of many members, with room for reconnecting ones.
+/// The maximum number of authenticated connections. It allows five lanes for each of many members, plus spare capacity for
+/// reconnects.
 const CONNECTIONS: usize = 128;
-/// Unfinished handshakes at a time, of one address and of all. They have places of their own: whoever shows no certificate must not keep
-/// the members out.
+/// The maximum numbers of unfinished handshakes, from one IP address and in total. They are limited separately from authenticated
+/// connections, so that clients without a certificate cannot lock members out.
 const GUESTS_OF_ADDRESS: usize = 32;
 const GUESTS: usize = 512;
-/// So often it is asked whether a connection is still a member's. One that is not ends: it must not keep the places of the others.
+/// The interval at which each connection is checked to still belong to a member. Other connections are closed, so that they do
+/// not use up the connection limit.
 const VISIT: Duration = Duration::from_secs(5);
 
-/// Accepts connections until `stop`, then ends them all.
+/// Accepts connections until `stop` is cancelled, then closes them all.
 pub(super) async fn serve(listener: TcpListener, acceptor: TlsAcceptor, handler: Arc<dyn Handler>, stop: CancellationToken) {
     let (permits, lobby) = (Arc::new(Semaphore::new(CONNECTIONS)), Arc::new(Lobby::default()));
     let mut connections = JoinSet::new();
@@ -70,14 +72,15 @@ pub(super) async fn serve(listener: TcpListener, acceptor: TlsAcceptor, handler:
     connections.shutdown().await;
 }
 
-/// Who has not shown a certificate yet, in the order in which they came. A lock, for guests leave from their tasks; held for a look.
+/// The connections with an unfinished TLS handshake, in order of arrival. Each removes itself from its own task, so the map is
+/// behind a lock that is held only briefly.
 #[derive(Default)]
 struct Lobby {
     guests: Mutex<BTreeMap<u64, (IpAddr, CancellationToken)>>,
     came: AtomicU64,
 }
 
-/// A place in the lobby, until another one needs it.
+/// A guard for one unfinished handshake. Its token is cancelled if the handshake is evicted for a newer connection.
 struct Guest {
     lobby: Arc<Lobby>,
     number: u64,
@@ -85,7 +88,8 @@ struct Guest {
 }
 
 impl Lobby {
-    /// Who has been here longest makes room: a member's handshake takes milliseconds.
+    /// Registers a new handshake, and evicts the oldest if a limit is reached. The oldest is unlikely to be a member's, because a
+    /// member's handshake takes only milliseconds.
     fn enter(self: &Arc<Self>, address: IpAddr) -> Guest {
         let mut guests = self.guests.lock();
         let of_address: Vec<u64> = guests.iter().filter(|(_, (from, _))| *from == address).map(|(number, _)| *number).collect();
@@ -161,11 +165,12 @@ async fn answer(handler: &dyn Handler, sender: Fingerprint, request: hyper::Requ
         (&Method::POST, "/frame") => (Route::Frame, MAX_FRAME_BYTES),
         (&Method::POST, "/snapshot") => (Route::Snapshot, MAX_SNAPSHOT_BYTES),
         (&Method::POST, "/link") => (Route::Envelope, MAX_ENVELOPE_BYTES),
-        // Its body is not read.
+        // Non-members may use this route, so the request body is never read.
         (&Method::POST, "/admission") => return hyper::Response::new(Full::new(handler.testify(&sender))),
         _ => return status(StatusCode::NOT_FOUND),
     };
-    // Before the body is read: the CA's signature alone buys no memory.
+    // Check membership before reading the body, so that a certificate signed by the CA is not enough to make this replica
+    // allocate memory.
     if !handler.admits(&sender) {
         return handler
             .turn_away(&sender)

@@ -1,11 +1,11 @@
-//! Promise, anchor, and what was heard of others.
+//! Tests of how `Recovery` tracks durable state, the anchor, and other replicas' reports.
 
 use super::*;
 use crate::incarnation::RaftId;
 use crate::incarnation::tests::incarnation;
 use crate::recovery::promise::tests::promise;
 
-/// An anchor whose place the test reads.
+/// An in-memory anchor whose contents the test can inspect.
 #[derive(Clone, Debug, Default)]
 struct Held(Arc<Mutex<Option<LastWord>>>);
 
@@ -38,7 +38,7 @@ fn anchored() -> (Recovery, Held) {
     (recovery, anchor)
 }
 
-/// A frame of replica 2, which has heard of one demand.
+/// Returns the sender information of a frame from replica 2 that carries one demand to close slots.
 fn said(takes_part: bool) -> Said<'static> {
     const EMPTY: Promise = Promise { vote: None, last: None };
     Said {

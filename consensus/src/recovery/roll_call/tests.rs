@@ -13,14 +13,14 @@ fn membership(voters: &[u64], index: u64) -> StoredMembership {
 }
 
 fn seen(memory: Memory, promise: Promise, membership: StoredMembership) -> Seen {
-    // Of replica 1 everybody has heard the process that had the store last.
+    // Every responder knows the last user of replica 1's store as replica 1's current process.
     let successions = Successions::from([(RaftId::new(1), Succession::of(LAST))]);
     Seen { boot: 1, memory, promise, heard_of_you: None, successions, membership }
 }
 
 const LAST: u64 = 7;
 
-/// Replica 1 of `voters` calls, with `own` on its disk.
+/// A test case in which replica 1 performs a roll call with `own` on its disk.
 struct Case {
     own: Promise,
     descent: Descent,
@@ -47,7 +47,7 @@ impl Case {
         RollCall { own: RaftId::new(1), name: ReplicaId::new(1), promise: own, descent, membership, answers, excused }.conclude()
     }
 
-    /// Term, and the last entry that is awaited.
+    /// Returns the term and the furthest log position that the replica must reach.
     fn term_and_end(&self) -> (u64, Option<(u64, u64)>) {
         let terms = self.terms();
         (terms.term, terms.awaited.into_values().max())

@@ -1,8 +1,8 @@
-//! A year of a cluster on the real store, with the load left in and the waiting left out.
+//! Simulates a year of a cluster's writes on the real store, without the idle time, and checks that the store stops growing.
 //!
-//! 438,000 slots of 72 s. In each month the cluster works 500 slots in a row and then every twentieth: four attesters propose,
-//! attest and publish. Payloads have an eighth of their usual size, so that the test stays short; the write-ahead log still turns
-//! over.
+//! The year has 438,000 slots of 72 s. In each month the cluster is active in 500 consecutive slots and then in every twentieth
+//! slot, with four attesters that propose, attest and publish. Payloads are an eighth of their usual size to keep the test short,
+//! which is still enough to rotate the write-ahead log.
 
 use std::fs;
 
@@ -19,10 +19,10 @@ const MONTHS: u64 = 12;
 const MONTH_SLOTS: u64 = 36_500;
 const DENSE_SLOTS: u64 = 500;
 const EVERY: u64 = 20;
-/// As `ConsensusConfig` has it by default, and as openraft is told.
+/// The number of entries between snapshots, matching the default that `ConsensusConfig` passes to openraft.
 const SNAPSHOT_EVERY: u64 = 5_000;
 const KEPT: u64 = 2 * SNAPSHOT_EVERY;
-/// Slots whose entries are synced together.
+/// The number of slots whose entries are synced together.
 const GROUP: usize = 20;
 const PUBLISHER: Address = Address::repeat_byte(0x99);
 
@@ -36,7 +36,7 @@ fn claim(slot: Slot, kind: DutyKind, attesters: &[Address], bytes: usize) -> Cla
     Claim::native(duties, root, vec![1; bytes])
 }
 
-/// What one slot of ours puts into the log.
+/// Returns the commands that the cluster logs for a slot in which it is the proposer.
 fn slot_of_ours(slot: Slot, nonce: u64) -> Vec<Command> {
     let attesters = attesters();
     let proposer = &attesters[..1];
@@ -63,7 +63,7 @@ fn slot_of_ours(slot: Slot, nonce: u64) -> Vec<Command> {
     ]
 }
 
-/// A replica's store, driven as openraft drives it.
+/// A replica's store, driven by the test in the same way as by openraft.
 struct Replica {
     opened: Opened,
     index: u64,
@@ -101,7 +101,7 @@ impl Replica {
 fn disk_bytes(directory: &Path) -> u64 {
     let size = |entry: std::io::Result<fs::DirEntry>| {
         let path = entry.unwrap().path();
-        // RocksDB takes files away meanwhile.
+        // RocksDB may delete a file while the directory is being listed.
         let Ok(metadata) = fs::metadata(&path) else { return 0 };
         if metadata.is_dir() { disk_bytes(&path) } else { metadata.len() }
     };
@@ -144,7 +144,7 @@ async fn log_state_snapshot_and_disk_stay_flat_over_a_year() {
     let state = replica.opened.state.read().clone();
     assert!(replica.index > 160_000 && state.audit().head().count > 100_000, "the load was there");
     assert!(state.guard().watermark() > Some(Slot::new(MONTHS * MONTH_SLOTS - 200)));
-    // The first months fill what is bounded, the write-ahead log of 64 MiB last; from then on nothing grows.
+    // The bounded structures fill up during the first months, the 64 MiB write-ahead log last. After that, nothing may grow.
     let (filled, rest) = months.split_at(8);
     let highest = |measure: fn(&([u64; 3], u64)) -> u64| filled.iter().map(measure).max().unwrap_or(0);
     for (month, (most, disk)) in (8..).zip(rest) {

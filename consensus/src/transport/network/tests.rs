@@ -26,7 +26,7 @@ fn shared(replica: u64) -> Shared {
     Shared::new(me, members, Arc::default(), Recovery::whole(Promise::default()), Halt::new())
 }
 
-/// Replica 2, which answers an append only once the one behind it has come, and refuses that one.
+/// A mock of replica 2 that answers an append only after the next append has arrived, and rejects that next append.
 struct Late {
     shared: Shared,
     second: Notify,
@@ -58,7 +58,7 @@ impl Wire for Late {
     }
 }
 
-/// Replica 2, which has stored what it was sent, and has been told since that another process had taken its place.
+/// A mock of replica 2 that stored the entries, but then learned that another process had replaced it.
 struct Passed {
     shared: Shared,
 }
@@ -79,7 +79,7 @@ impl Wire for Passed {
     }
 }
 
-/// Replica 2, which says that replica 1 leads in that term.
+/// A mock of replica 2 that responds that replica 1 is the elected leader of `term`.
 struct Flatterer {
     shared: Shared,
     term: u64,
@@ -101,7 +101,7 @@ impl Wire for Flatterer {
     }
 }
 
-/// Replica 2, halted until somebody starts it anew.
+/// A mock of replica 2 that responds as halted until `started` is set.
 struct Stopped {
     shared: Shared,
     started: Arc<AtomicBool>,
@@ -131,7 +131,7 @@ impl Wire for Stopped {
     }
 }
 
-/// The leader's way to replica 2.
+/// Returns the leader's replication client for replica 2, over the given mock network.
 fn way(wire: impl Wire) -> Peer {
     let (database, _) = Database::open(Box::new(MemoryDisk::new("leader"))).unwrap();
     let shared = shared(1);
@@ -197,13 +197,14 @@ async fn a_snapshot_is_read_anew_once_its_target_answers_and_not_for_every_greet
     assert!(matches!(heard.lock().last(), Some(Request::Snapshot { .. })));
 }
 
-/// openraft would have it lead in that term.
+/// Checks that a response cannot declare this replica elected in a term in which it never campaigned. openraft would otherwise
+/// make it lead in that term.
 #[tokio::test]
 async fn nobody_is_told_by_another_that_it_was_elected() {
     let peer = way(Flatterer { shared: shared(2), term: 9 });
     let answer = peer.append(append(1), false, &RPCOption::new(Duration::from_secs(5))).await;
     assert!(matches!(answer, Err(RPCError::Network(_))), "it never stood in that term: {answer:?}");
-    // It did since it sent what is answered.
+    // The same response is valid if the replica has campaigned in that term since it sent the request.
     let stood = Promise { vote: Some(VoteRecord { term: 9, ..LEADS }), last: None };
     peer.shared.recovery.synced(stood).unwrap();
     let answer = peer.append(append(1), false, &RPCOption::new(Duration::from_secs(5))).await;
@@ -216,7 +217,7 @@ async fn an_append_leaves_before_the_former_is_answered_and_is_no_conflict_if_it
     let option = RPCOption::new(Duration::from_secs(5));
     let answers = peer.stream_append(stream::iter([1, 2, 3].map(append)), option).await.unwrap();
     let answers: Vec<_> = answers.collect().await;
-    // A conflict would say that the follower has lost what it acknowledged: openraft ends the leader over it.
+    // A conflict would mean that the follower lost acknowledged entries, which openraft treats as fatal for the leader.
     assert!(
         matches!(answers.as_slice(), [Ok(Ok(Some(first))), Err(RPCError::Network(_))] if *first == log_id(1, 1)),
         "{answers:?}"
