@@ -1,4 +1,4 @@
-//! Bytecode without a compiler, for tests and benchmarks.
+//! Writes AVM bytecode by hand, so that tests and benchmarks need no compiler.
 
 use alloy_primitives::U256;
 use alloy_primitives::ruint::UintTryFrom;
@@ -6,32 +6,34 @@ use alloy_primitives::ruint::UintTryFrom;
 use crate::opcode::{ENCODINGS, Encoding, Opcode};
 use crate::value::Tag;
 
-/// Writes each instruction in the shortest encoding that holds its operands, and panics if the opcode has none.
+/// A builder of bytecode. It writes each instruction in the shortest encoding that fits the operands, and panics if no encoding
+/// of the opcode fits.
 #[derive(Clone, Debug, Default)]
 pub struct Assembler {
-    /// What was written. Its length is the target of a jump to the next instruction.
+    /// The bytecode written so far. Its length is the jump target of the next instruction to be written.
     pub bytecode: Vec<u8>,
     mode: u16,
 }
 
 impl Assembler {
-    /// The addressing of the next instruction: bit 2i makes address i indirect, bit 2i + 1 relative.
+    /// Sets the addressing mode of the next instruction. Bit 2i makes address operand i indirect, and bit 2i + 1 makes it
+    /// relative.
     pub const fn mode(&mut self, mode: u16) -> &mut Self {
         self.mode = mode;
         self
     }
 
-    /// An instruction that has only addresses.
+    /// Appends an instruction whose only operands are memory addresses.
     pub fn op(&mut self, opcode: Opcode, addresses: &[u16]) -> &mut Self {
         self.with(opcode, addresses, 0)
     }
 
-    /// An instruction with an immediate.
+    /// Appends an instruction with memory addresses and an immediate operand.
     pub fn with(&mut self, opcode: Opcode, addresses: &[u16], immediate: usize) -> &mut Self {
         self.emit(opcode, addresses, Tag::Field, U256::from(immediate))
     }
 
-    /// `SET`.
+    /// Appends a `SET` instruction, which stores `value` with the type `tag` at `address`.
     pub fn set<T>(&mut self, address: u16, tag: Tag, value: T) -> &mut Self
     where
         U256: UintTryFrom<T>,
@@ -39,7 +41,7 @@ impl Assembler {
         self.emit(Opcode::Set, &[address], tag, U256::from(value))
     }
 
-    /// Any instruction. Those without a tag ignore `tag`.
+    /// Appends any instruction. `tag` is ignored if the opcode has no tag operand.
     pub fn emit(&mut self, opcode: Opcode, addresses: &[u16], tag: Tag, immediate: U256) -> &mut Self {
         let fits = |encoding: &Encoding| {
             (encoding.opcode, encoding.addresses) == (opcode, addresses.len())

@@ -1,11 +1,11 @@
-//! Affine addition on Grumpkin, `y² = x³ - 17`.
+//! Adds points of the Grumpkin curve, `y² = x³ - 17`, in affine coordinates.
 
 use alloy_primitives::U256;
 
 use crate::field::{add, div, mul, sub};
 use crate::halt::Halt;
 
-/// A point of the curve.
+/// A point on the Grumpkin curve.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Point {
     Infinity,
@@ -20,7 +20,7 @@ impl Point {
     pub(crate) fn plus(self, other: Self) -> Self {
         let Self::Finite(x1, y1) = self else { return other };
         let Self::Finite(x2, y2) = other else { return self };
-        // For opposite points the divisor is zero.
+        // The divisor is zero for opposite points, so their sum becomes the point at infinity.
         let slope = if x1 == x2 { div(mul(add(add(x1, x1), x1), x1), add(y1, y2)) } else { div(sub(y2, y1), sub(x2, x1)) };
         slope.map_or(Self::Infinity, |slope| {
             let x = sub(mul(slope, slope), add(x1, x2));

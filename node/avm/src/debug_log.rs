@@ -1,49 +1,52 @@
-//! What a contract prints for its author. Nothing on the chain depends on it.
+//! Collects the debug logs that contracts print for their developers. The logs have no effect on the chain.
 
 use ollin_protocol::field::Fr;
 
 use crate::memory::{Memory, Span};
 
-/// By their numbers. Source: npm @aztec/foundation 4.1.2, `src/log/log-levels.ts`.
+/// The names of the log levels, indexed by level number. Source: npm @aztec/foundation 4.1.2, `src/log/log-levels.ts`.
 const LEVELS: [&str; 8] = ["silent", "fatal", "error", "warn", "info", "verbose", "debug", "trace"];
-/// Cells that a log counts beside its message and fields, so that the room also bounds the number of empty logs.
+/// The fixed number of memory cells that each debug log counts for, in addition to its message and fields. This makes the size
+/// limit also bound the number of empty logs.
 const OWN_CELLS: usize = 16;
 
-/// One `DEBUGLOG`.
+/// The output of one `DEBUGLOG` instruction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DebugLog {
-    /// The contract that printed it.
+    /// The address of the contract that printed the log.
     pub contract: Fr,
-    /// The official name of its level.
+    /// The log level, by the name that the official node uses.
     pub level: &'static str,
-    /// A format string.
+    /// The message, as a format string with placeholders for `fields`.
     pub message: Vec<u8>,
-    /// The values for it.
+    /// The values to insert into the format string `message`.
     pub fields: Vec<Fr>,
 }
 
-/// The operands of the instruction.
+/// The operands of a `DEBUGLOG` instruction.
 #[derive(Debug)]
 pub(crate) struct Print {
     pub(crate) addresses: [u32; 4],
     pub(crate) message_size: u32,
 }
 
-/// The logs of a call. They cost next to no gas, so they have a bound of their own.
+/// The debug logs collected during a call. Logging costs almost no gas, so the logs have a separate size limit, counted in memory
+/// cells.
 pub(crate) struct Printed {
     pub(crate) logs: Vec<DebugLog>,
     pub(crate) room_cells: usize,
 }
 
 impl DebugLog {
-    /// The room that it takes.
+    /// Returns the number of memory cells that this log counts for against the size limit for debug logs.
     pub const fn cells(&self) -> usize {
         OWN_CELLS + self.message.len() + self.fields.len()
     }
 }
 
 impl Printed {
-    /// A log that is malformed or too long is left out: in a block it would not stop the call either.
+    /// Reads a debug log from `memory` and stores it. A malformed or oversized log is skipped without an error, because it would
+    /// not stop the call during block execution either.
     pub(crate) fn add(&mut self, contract: Fr, memory: &Memory, print: &Print) {
         let [level, message, fields, count] = print.addresses;
         let (Some(level), Ok(count)) = (LEVELS.get(memory.get(level).number.saturating_to::<usize>()), memory.get(count).u32())

@@ -1,6 +1,7 @@
-//! Arithmetic modulo p on plain integers below p.
+//! Arithmetic in the BN254 scalar field, on plain integers below its modulus p.
 //!
-//! Cells are not kept in Montgomery form: contracts move, compare and cast them far more often than they multiply them.
+//! Memory cells are not kept in Montgomery form, because contracts move, compare and cast values far more often than they
+//! multiply them.
 
 use alloy_primitives::U256;
 use ark_bn254::Fr as Montgomery;
@@ -18,12 +19,14 @@ pub(crate) fn sub(left: U256, right: U256) -> U256 {
     raw(unconverted(left) - unconverted(right))
 }
 
-/// A Montgomery product divides by R once, so that converting one factor is enough.
+/// Multiplies modulo p. A Montgomery multiplication divides by the Montgomery radix R once, so only one factor has to be
+/// converted to Montgomery form.
 pub(crate) fn mul(left: U256, right: U256) -> U256 {
     raw(unconverted(left) * to_montgomery(right))
 }
 
-/// `None` for a divisor of zero. Nothing here is secret, so that Lehmer's algorithm can stand in for an exponentiation.
+/// Divides modulo p, or returns `None` if `right` is zero. No value here is secret, so the inverse uses Lehmer's variable-time
+/// algorithm instead of an exponentiation.
 pub(crate) fn div(left: U256, right: U256) -> Option<U256> {
     Some(mul(left, right.inv_mod(MODULUS)?))
 }

@@ -1,4 +1,5 @@
-//! One call's registers and memory, and the loop over its instructions. What needs the host is handed back as a request.
+//! Holds the registers and memory of one call, and runs its instructions in a loop. The loop returns a request whenever an
+//! instruction needs the host.
 //!
 //! Source: npm @aztec/simulator 4.1.2, `src/public/avm/opcodes`.
 
@@ -17,47 +18,49 @@ use crate::opcode::{Opcode, UNIT_GAS};
 use crate::program::{Instruction, Program};
 use crate::value::{Tag, Value};
 
-/// Instructions between two questions whether to go on: some milliseconds if all are permutations.
+/// The number of instructions to run before checking with the host whether to continue. They take a few milliseconds if all of
+/// them are hash permutations.
 const STRIDE: usize = 256;
 
-/// Data gas for each field that goes into a blob.
+/// The data availability (DA) gas charged for each field element that is written to a blob.
 const FIELD_GAS: u32 = 32;
 
-/// Length of `INTERNALCALL`, which lies right before the place that it returns to.
+/// The length of an `INTERNALCALL` instruction in bytes. Subtracting it from a return address gives the offset of the call.
 const INTERNAL_CALL_BYTES: u32 = 5;
 
-/// Open internal calls that are reported of a failure, the innermost ones. Gas pays for 600,000.
+/// The maximum number of active internal calls listed in a failure report, which keeps the innermost calls. The gas limit alone
+/// would allow 600,000.
 const REPORTED_CALLS: usize = 256;
 
-/// What is the same for a call and all below it.
+/// The values that are the same for a call and all of its nested calls.
 #[derive(Clone, Copy, Debug)]
 pub struct Globals {
     /// L1 chain id.
     pub chain_id: Fr,
     /// The rollup's version.
     pub version: Fr,
-    /// The block's number.
+    /// The number of the block that is being executed.
     pub block: BlockNumber,
-    /// Its time, in seconds.
+    /// The block's timestamp, in seconds.
     pub timestamp: u64,
-    /// Its prices, without priority fees.
+    /// The block's gas prices, without priority fees.
     pub gas_fees: GasFees,
-    /// Zero before the teardown.
+    /// The fee of the transaction. It is zero until the transaction's teardown phase.
     pub transaction_fee: Fr,
-    /// Room for debug logs, in cells. Zero in a block.
+    /// The size limit for debug logs, in memory cells. It is zero during block execution, which disables the logs.
     pub debug_cells: usize,
 }
 
-/// Who calls whom.
+/// The parameters of one call: the callee, the caller, the static flag and the remaining gas.
 #[derive(Clone, Copy, Debug)]
 pub struct Context {
-    /// The called contract.
+    /// The address of the called contract.
     pub address: Fr,
-    /// The caller.
+    /// The address of the caller.
     pub sender: Fr,
-    /// Whether side effects are forbidden.
+    /// True if side effects are forbidden.
     pub is_static: bool,
-    /// What the call may still spend.
+    /// The gas that the call may still spend.
     pub gas: Gas,
 }
 
@@ -66,14 +69,15 @@ pub(crate) struct Frame {
     pub(crate) context: Context,
     pub(crate) memory: Memory,
     pub(crate) last_call: Returned,
-    /// The place in the program to go on at.
+    /// The index of the next instruction in `Program::instructions`.
     place: u32,
-    /// The place of the last instruction that was begun.
+    /// The index of the most recently started instruction, for failure reports.
     begun: u32,
     internal_calls: Vec<u32>,
 }
 
-/// What a call has left. Its output stays in its memory: naming four billion cells costs 9 gas.
+/// The result of a finished nested call. The output stays in the callee's memory and is not copied, because a contract can return
+/// four billion cells for only 9 gas.
 #[derive(Debug, Default)]
 pub(crate) struct Returned {
     pub(crate) is_success: bool,
@@ -81,7 +85,8 @@ pub(crate) struct Returned {
     pub(crate) output: Span,
 }
 
-/// Why a frame stands still. Addresses are resolved, in the order of the opcode's.
+/// The reason that `Frame::run` stopped and returned control. The arrays hold resolved memory addresses, in the order of the
+/// opcode's operands.
 #[derive(Debug)]
 pub(crate) enum Exit {
     Stride,
@@ -170,7 +175,8 @@ impl Frame {
                 }
                 Opcode::InternalCall => self.internal_calls.push(std::mem::replace(&mut self.place, at.immediate)),
                 Opcode::InternalReturn => self.place = self.internal_calls.pop().ok_or(Halt::InternalReturn)?,
-                // No block holds a debug log, but its addressing can fail.
+                // Debug logs are disabled during block execution. The addresses are still resolved, because a failure to resolve
+                // them halts the call.
                 Opcode::DebugLog if globals.debug_cells == 0 => self.resolve::<4>(at).map(drop)?,
                 Opcode::DebugLog => return Ok(Exit::Print(Print { addresses: self.resolve(at)?, message_size: at.immediate })),
                 Opcode::Poseidon2 => self.gadget(at, gadget::poseidon2)?,
@@ -199,14 +205,14 @@ impl Frame {
         Ok(Exit::Stride)
     }
 
-    /// Byte offsets of the open internal calls, and then of the last instruction.
+    /// Returns the bytecode offsets of the active internal calls, followed by the offset of the last instruction started.
     pub(crate) fn offsets(&self, program: &Program) -> Vec<u32> {
         let returns = self.internal_calls.iter().rev().take(REPORTED_CALLS).rev();
         let calls = returns.map(|place| program.offsets[*place as usize].saturating_sub(INTERNAL_CALL_BYTES));
         calls.chain([program.offsets[self.begun as usize]]).collect()
     }
 
-    /// The context and the calldata of a nested call. Its gas is taken from this one's.
+    /// Returns the context and the calldata range for a nested call. The nested call's gas is deducted from this frame's gas.
     pub(crate) fn nest(&mut self, [l2_gas, da_gas, address, size, start]: [u32; 5]) -> Result<(Context, Span), Halt> {
         let Self { context, memory, .. } = self;
         let gas = Gas {
@@ -219,10 +225,10 @@ impl Frame {
         Ok((nested, Span { start, size: memory.get(size).u32()? }))
     }
 
-    /// The fields of a log, read only once they are paid for.
+    /// Charges the gas for a public log, and only then reads the log's fields from memory.
     pub(crate) fn paid_log(&mut self, span: Span) -> Result<Vec<Fr>, Halt> {
         self.pay_units(span.size)?;
-        // Its length and its contract go into the blob too.
+        // The log's length and contract address are also written to the blob, which adds two fields.
         self.pay_fields(span.size.saturating_add(2))?;
         span.check()?;
         span.addresses().map(|address| self.memory.get(address).fr()).collect()
@@ -236,7 +242,8 @@ impl Frame {
         spend(&mut self.context.gas.l2_gas, UNIT_GAS, units)
     }
 
-    /// A relative address counts from the one in cell 0; an indirect one is then read from memory.
+    /// Resolves the address operands of an instruction. A relative address is added to the base address in memory cell 0. After
+    /// that, an indirect address is replaced by the address stored in the cell that it points to.
     #[inline(always)]
     fn resolve<const N: usize>(&self, at: &Instruction) -> Result<[u32; N], Halt> {
         let mut addresses: [u32; N] = std::array::from_fn(|index| at.addresses[index].into());
@@ -269,7 +276,7 @@ impl Frame {
         Ok(())
     }
 
-    /// Both operands have the same tag.
+    /// Applies a binary operation and stores the result. Halts unless both operands have the same type tag.
     #[inline(always)]
     fn binary(&mut self, at: &Instruction, operation: impl FnOnce(&Value, &Value) -> Result<Value, Halt>) -> Result<(), Halt> {
         let [left, right, result] = self.resolve(at)?;
@@ -323,7 +330,7 @@ impl Frame {
         self.memory.write(output, radix.digits(self.memory.get(number).element()?, count, tag)?)
     }
 
-    /// Which part is to be copied, and where to.
+    /// Charges the gas for a copy instruction, and returns the source range and the destination address.
     fn paid_copy(&mut self, at: &Instruction) -> Result<(Span, u32), Halt> {
         let [size, start, to] = self.resolve(at)?;
         let part = Span { start: self.memory.get(start).u32()?, size: self.memory.get(size).u32()? };

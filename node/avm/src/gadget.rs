@@ -1,4 +1,4 @@
-//! Instructions that work on rows of cells: hashes, the curve, digits.
+//! Implements the instructions that work on ranges of memory cells: hash functions, curve addition and radix decomposition.
 
 use std::num::NonZeroU64;
 use std::sync::LazyLock;
@@ -13,16 +13,16 @@ use crate::halt::Halt;
 use crate::memory::Memory;
 use crate::value::{Tag, Value};
 
-/// The radices from 2 to 256.
+/// The precomputed data for each radix from 2 to 256.
 static RADICES: LazyLock<Vec<Radix>> = LazyLock::new(|| (2..=256).filter_map(NonZeroU64::new).map(Radix::new).collect());
 
-/// A base of `TORADIXBE`.
+/// A number base for the `TORADIXBE` instruction, which splits a number into digits.
 #[derive(Debug)]
 pub(crate) struct Radix {
     base: NonZeroU64,
-    /// Digits of p. So many are paid for at least.
+    /// The number of digits of the field modulus in this base. The instruction is charged for at least this many digits.
     pub(crate) modulus_digits: u32,
-    /// Digits that fit a machine word: one long division gives them all.
+    /// The number of digits that fit in a `u64`. One 256-bit division yields this many digits at once.
     word_digits: u32,
 }
 
@@ -31,7 +31,7 @@ impl Radix {
         base.checked_sub(2).and_then(|index| RADICES.get(index as usize)).ok_or(Halt::Operand)
     }
 
-    /// Exactly `count` digits of a number, the most significant first.
+    /// Returns exactly `count` digits of `number`, most significant first.
     pub(crate) fn digits(&self, mut number: U256, count: u32, tag: Tag) -> Result<impl ExactSizeIterator<Item = Value>, Halt> {
         let (base, mut digits) = (self.base, [0; 256 + 64]);
         let (divisor, shift) = (U256::from(base.get().pow(self.word_digits)), base.is_power_of_two().then(|| base.ilog2()));

@@ -1,65 +1,68 @@
-//! Exceptional halts.
+//! Defines the errors that abort an AVM call, known as exceptional halts.
 
-/// Why a call ends without `RETURN` or `REVERT`.
+/// An error that ends a call without a `RETURN` or `REVERT` instruction.
 ///
-/// Each burns all the gas of its call and leaves no output. So the chain never learns which check of an instruction failed first, and
-/// their order is free.
+/// Every halt consumes all the gas of the call and leaves no output. The kind of halt is therefore not visible on chain, and an
+/// instruction may run its checks in any order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Halt {
-    /// In either dimension.
+    /// The call ran out of L2 gas or of data availability gas.
     #[error("out of gas")]
     OutOfGas,
-    /// The program counter is outside the code, or at an unknown opcode, an unknown tag or an instruction that is cut off.
+    /// The program counter is outside the bytecode, or points to an unknown opcode, an unknown type tag or a truncated
+    /// instruction.
     #[error("no instruction at the program counter")]
     Fetch,
-    /// A base or a pointer that is not of 32 bits, or a relative address beyond memory.
+    /// An address operand could not be resolved. The base address or a pointer is not tagged as `U32`, or a relative address is
+    /// beyond the end of memory.
     #[error("an operand's address cannot be resolved")]
     Addressing,
-    /// Cells beyond the last one.
+    /// A range of cells extends beyond the end of memory.
     #[error("a range crosses the end of memory")]
     Range,
-    /// Not the tag that the instruction takes.
+    /// An operand does not have the type tag that the instruction requires.
     #[error("an operand has the wrong tag")]
     Tag,
-    /// A divisor of zero, a point off the curve, a radix that does not fit, an unknown variable or member, no address of L1.
+    /// An operand has an invalid value: a zero divisor, a point off the curve, an unsuitable radix, an unknown environment
+    /// variable or contract instance member, or a recipient that is not an L1 address.
     #[error("an operand has a value that the instruction does not take")]
     Operand,
-    /// `INTERNALRETURN` with nowhere to go.
+    /// The program ran `INTERNALRETURN` with an empty internal call stack.
     #[error("an internal return without an internal call")]
     InternalReturn,
-    /// A side effect below a static call.
-    #[error("a static call changes the state")]
+    /// The program attempted a side effect inside a static call.
+    #[error("a static call tried to change the state")]
     Static,
-    /// The transaction has as many as it may.
+    /// The transaction has reached one of its per-transaction limits.
     #[error("the transaction is at its limit of {0}")]
     Limit(Limit),
-    /// It is in the tree or in the transaction.
+    /// The emitted nullifier is already in the nullifier tree, or was emitted earlier in this transaction.
     #[error("a nullifier is emitted twice")]
     DuplicateNullifier,
-    /// Nothing was published at the called address.
+    /// No contract is published at the called address.
     #[error("no contract at the address")]
     NoContract,
 }
 
-/// What a transaction has only so many of.
+/// A resource that is limited per transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Limit {
-    /// Private ones included.
+    /// The number of note hashes is limited, including those from private execution.
     #[error("note hashes")]
     NoteHashes,
-    /// Private ones included.
+    /// The number of nullifiers is limited, including those from private execution.
     #[error("nullifiers")]
     Nullifiers,
-    /// Private ones included.
+    /// The number of L2-to-L1 messages is limited, including those from private execution.
     #[error("messages to L1")]
     Messages,
-    /// Each counts once.
+    /// The number of storage slots written is limited. Repeated writes to a slot count once.
     #[error("written slots")]
     Slots,
-    /// Over all logs.
+    /// The total number of fields in all public logs is limited.
     #[error("public log fields")]
     LogFields,
-    /// Those of reverted calls included.
+    /// The number of contract classes called is limited, including classes used by calls that reverted.
     #[error("called classes")]
     Classes,
 }

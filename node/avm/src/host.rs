@@ -1,4 +1,4 @@
-//! What the machine asks of the transaction around it.
+//! Defines the interface through which the AVM reads state and records the side effects of a transaction.
 
 use std::sync::Arc;
 
@@ -9,62 +9,63 @@ use ollin_protocol::tx::L2ToL1Message;
 use crate::halt::Halt;
 use crate::program::Program;
 
-/// The state as the transaction has left it so far. Siloing and the transaction's limits are the host's.
+/// The AVM's access to the state, including the transaction's changes so far. The implementation enforces the per-transaction
+/// limits, and silos values (hashes them with the contract's address).
 pub trait Host {
-    /// What ends the whole transaction, and no contract can catch.
+    /// An error that aborts the whole transaction. Contracts cannot catch it.
     type Error;
-    /// A moment to come back to.
+    /// A savepoint to which side effects can be rolled back.
     type Mark;
 
-    /// The present moment.
+    /// Returns a savepoint for the current state.
     fn mark(&self) -> Self::Mark;
-    /// Takes back the side effects since then.
+    /// Rolls back all side effects made since the savepoint `to`.
     fn undo(&mut self, to: Self::Mark);
-    /// Asked every few hundred instructions whether to go on.
+    /// Checks whether execution may continue. The AVM calls this every few hundred instructions, and aborts on an error.
     fn proceed(&self) -> Result<(), Self::Error>;
 
-    /// The code to run for a call.
+    /// Returns the decoded bytecode to run for a call to `contract`.
     fn program(&mut self, contract: Fr) -> Result<Arc<Program>, Trap<Self::Error>>;
-    /// The contract at an address.
+    /// Returns the contract instance at `address`, if there is one.
     fn instance(&self, address: Fr) -> Result<Option<Instance>, Self::Error>;
-    /// A slot of any contract.
+    /// Reads a public storage slot of any contract.
     fn storage(&self, contract: Fr, slot: Fr) -> Result<Fr, Self::Error>;
-    /// A leaf of the note hash tree; zero if it is unset.
+    /// Returns the leaf at `index` of the note hash tree, or zero if the leaf is unset.
     fn note_hash(&self, index: u64) -> Result<Fr, Self::Error>;
-    /// A leaf of the tree of messages from L1; zero if it is unset.
+    /// Returns the leaf at `index` of the L1-to-L2 message tree, or zero if the leaf is unset.
     fn message(&self, index: u64) -> Result<Fr, Self::Error>;
-    /// Whether a siloed nullifier was emitted.
+    /// Checks whether a nullifier has been emitted. `nullifier` must already be siloed (hashed with its contract's address).
     fn has_nullifier(&self, nullifier: Fr) -> Result<bool, Self::Error>;
 
-    /// Writes a slot, and says whether this is the transaction's first write to it.
+    /// Writes a public storage slot. Returns true if this is the transaction's first write to that slot.
     fn store(&mut self, contract: Fr, slot: Fr, value: Fr) -> Result<bool, Halt>;
-    /// Emits a note hash that is not siloed yet.
+    /// Emits a note hash. The host must silo it, that is, hash it with the address `contract`.
     fn emit_note_hash(&mut self, contract: Fr, note_hash: Fr) -> Result<(), Halt>;
-    /// Emits a nullifier that is not siloed yet.
+    /// Emits a nullifier. The host must silo it, that is, hash it with the address `contract`.
     fn emit_nullifier(&mut self, contract: Fr, nullifier: Fr) -> Result<(), Trap<Self::Error>>;
-    /// Emits a log.
+    /// Emits a public log.
     fn emit_log(&mut self, log: PublicLog) -> Result<(), Halt>;
     /// Sends a message to L1.
     fn send_message(&mut self, message: L2ToL1Message) -> Result<(), Trap<Self::Error>>;
 }
 
-/// What one contract can learn of another.
+/// The fields of a contract instance that other contracts can read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Instance {
-    /// Who may initialise it.
+    /// The address that is allowed to initialize the contract.
     pub deployer: Fr,
-    /// Its class at the block's time.
+    /// The id of the contract's class at the block's timestamp.
     pub class_id: Fr,
-    /// Hash of its constructor's selector and arguments.
+    /// The hash of the constructor's selector and arguments.
     pub initialization_hash: Fr,
 }
 
-/// Why an instruction does not complete.
+/// The reason that an instruction did not complete.
 #[derive(Debug)]
 pub enum Trap<E> {
-    /// The call ends, and its caller goes on.
+    /// The current call halts, and its caller continues.
     Halt(Halt),
-    /// The transaction ends.
+    /// The host failed, which aborts the whole transaction.
     Host(E),
 }
 

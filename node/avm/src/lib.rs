@@ -1,13 +1,24 @@
-//! The Aztec virtual machine of 4.1.2: one public call, with all that it calls in turn. No IO and no clock.
+//! The Aztec virtual machine (AVM) of version 4.1.2. It executes one public call of a transaction, with all of its nested calls.
+//! It does no IO and reads no clock.
 //!
-//! A class's bytecode is decoded once into a [`Program`]; [`call`] runs it against a [`Host`], which has the state.
+//! A call runs in these steps:
+//!
+//! 1. The caller implements [`Host`], which holds the state, and passes it to [`call`] with the [`Globals`], a [`Context`] and
+//!    the calldata.
+//! 2. The host supplies the called contract's [`Program`], which is the bytecode of its class, decoded once and reused.
+//! 3. A frame with its own memory executes the instructions and charges gas. State reads and side effects go to the host, and
+//!    each nested call gets a new frame.
+//! 4. The call returns, reverts or stops with a [`Halt`]. Unless it returned, the host undoes its side effects.
+//! 5. The caller receives an [`Outcome`] with the output and the unspent gas.
 //!
 //! Invariants:
-//! - Results are those of the official C++ simulator, which builds and repeats blocks, also where the one in TypeScript differs.
-//! - Memory and time are in proportion to the gas that is paid: nothing is allocated or read for a size that is only named.
-//! - Nested calls take no native stack.
+//! - Results match the official C++ simulator, which official nodes use to build and re-execute blocks, even where the TypeScript
+//!   simulator differs.
+//! - Memory use and running time are proportional to the gas paid. A size operand alone never causes an allocation or a read.
+//! - Nested calls do not use the native stack.
 //!
-//! Left to others: side effects and their limits, phases, fees, and everything that a prover needs.
+//! This crate does not store side effects or enforce their limits. It also leaves transaction phases, fees and all data for
+//! provers to other code.
 
 mod assembler;
 mod curve;

@@ -1,4 +1,4 @@
-//! The stack of calls, between their frames and the host.
+//! Runs the stack of nested calls, and passes each frame's state reads and side effects to the host.
 
 use std::sync::Arc;
 
@@ -16,30 +16,30 @@ use crate::memory::{Memory, Slice, Span};
 use crate::outcome::{Cause, End, Function, Outcome};
 use crate::program::Program;
 
-/// Fields of a call's output that are reported. Nothing on the chain depends on them.
+/// The maximum number of output fields that are reported for a call. The reported output has no effect on the chain.
 const REPORTED_FIELDS: usize = 300;
 
-/// A call that has not ended.
+/// A call on the call stack that has not ended yet.
 struct Call<H: Host> {
     frame: Frame,
     program: Result<Arc<Program>, Halt>,
-    /// In the caller's memory, which stands still meanwhile.
+    /// The location of the calldata in the caller's memory, which does not change while this call runs.
     calldata: Span,
     before: H::Mark,
-    /// Of the last nested call that failed.
+    /// The cause of the most recent failure of a nested call.
     nested_cause: Option<Cause>,
 }
 
-/// How the stack changes.
+/// A change to the call stack: a nested call starts, or the current call ends.
 enum Turn {
     Enter(Context, Span),
     Leave(End, Span),
 }
 
-/// Runs a call to its end.
+/// Runs a public call, with all of its nested calls, until it ends.
 ///
 /// # Errors
-/// The host's. Side effects are then not taken back: the transaction is over.
+/// Returns any error from the host. Side effects are not rolled back in that case, because the whole transaction is aborted.
 pub fn call<H: Host>(host: &mut H, globals: &Globals, context: Context, calldata: &[Fr]) -> Result<Outcome, H::Error> {
     let (outermost, span) = in_memory(calldata);
     let (mut callers, mut running) = (Vec::<Call<H>>::new(), Call::enter(host, context, span)?);
@@ -82,7 +82,8 @@ impl<H: Host> Call<H> {
         Ok(Self { frame: Frame::new(context), program, calldata, before: host.mark(), nested_cause: None })
     }
 
-    /// Why this call has failed.
+    /// Returns the cause of this call's failure. If a nested call failed earlier, its cause is reused, with this call added to
+    /// the stack trace.
     fn cause(&mut self, caller: &Memory, end: End, output: Span) -> Cause {
         let mut cause = self.nested_cause.take().unwrap_or_else(|| Cause {
             stack: Vec::new(),
@@ -132,7 +133,8 @@ fn in_memory(calldata: &[Fr]) -> (Memory, Span) {
 
 fn read<H: Host>(host: &H, memory: &mut Memory, request: Read) -> Result<(), Trap<H::Error>> {
     let field = |address| memory.get(address).fr();
-    // An unset leaf is zero, so that a hash of zero exists there; beyond the tree nothing does.
+    // An unset leaf is zero, so a hash of zero counts as existing at an unset index. Nothing exists at an index beyond the tree's
+    // capacity.
     let is_leaf = |hash, index, height: u8, leaf: fn(&H, u64) -> Result<Fr, H::Error>| {
         let (hash, index) = (field(hash)?, memory.get(index).u64()?);
         Ok::<_, Trap<_>>(index >> height == 0 && leaf(host, index).map_err(Trap::Host)? == hash)
@@ -155,12 +157,13 @@ fn read<H: Host>(host: &H, memory: &mut Memory, request: Read) -> Result<(), Tra
     Ok(())
 }
 
-/// Data gas may be paid after the effect: a halt takes it back.
+/// Passes a side effect to the host and charges its data availability gas. Charging afterwards is safe, because running out of
+/// gas rolls the effect back.
 fn emit<H: Host>(host: &mut H, frame: &mut Frame, request: Effect) -> Result<(), Trap<H::Error>> {
     let (contract_address, field) = (frame.context.address, |address| frame.memory.get(address).fr());
     match request {
         Effect::Storage([value, slot]) => {
-            // The blob holds slot and value once, however often they are written.
+            // Only the first write to a storage slot is charged, because the blob holds each slot and its value once.
             if host.store(contract_address, field(slot)?, field(value)?)? {
                 frame.pay_fields(2)?;
             }

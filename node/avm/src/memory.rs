@@ -1,7 +1,8 @@
-//! The 2³² cells of one call.
+//! Implements the memory of one call, which has 2³² cells and is allocated in pages.
 //!
-//! The two constants keep what a program can make us hold to some 14 bytes for a unit of gas, whichever way it tries: a copied cell
-//! (40 bytes) costs 3 gas, a scattered write (a page) 12, a call (a table of near pages) 9,936.
+//! `PAGE_CELLS` and `NEAR_PAGES` are chosen so that a program can make the process allocate only about 14 bytes per unit of gas.
+//! A copied cell (40 bytes) costs 3 gas, a scattered write (one page) costs 12, and a nested call (one table of low pages) costs
+//! 9,936.
 
 use std::collections::HashMap;
 
@@ -9,28 +10,30 @@ use crate::halt::Halt;
 use crate::value::Value;
 
 const PAGE_CELLS: usize = 4;
-/// Pages that are found without hashing. Compiled Noir has its stack from cell 0 and its heap from about 2¹⁵.
+/// The number of pages, from address 0, that are looked up in a vector instead of a hash map. Compiled Noir programs have their
+/// stack from cell 0 and their heap from about cell 2¹⁵.
 const NEAR_PAGES: usize = 1 << 15;
-/// The place in `pages` that stands for all pages without a write.
+/// The index in `Memory::pages` of the blank page, which is shared by all pages that were never written.
 const BLANK: u32 = 0;
 
-/// Only pages that were written exist.
+/// The sparse memory of one call. A page is allocated when it is first written.
 #[derive(Debug)]
 pub(crate) struct Memory {
     pages: Vec<[Value; PAGE_CELLS]>,
-    /// Places in `pages`, by page number.
+    /// The indices into `pages` for the first `NEAR_PAGES` pages, by page number.
     near: Vec<u32>,
     far: HashMap<usize, u32>,
 }
 
-/// Cells that a program has named. They may reach beyond memory, which matters only once they are read.
+/// A range of memory cells specified by a program. It may extend beyond the end of memory, which is an error only when the cells
+/// are read.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Span {
     pub(crate) start: u32,
     pub(crate) size: u32,
 }
 
-/// Calldata or return data, where its owner has left it.
+/// A reference to calldata or return data in the memory of the call that produced the data.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Slice<'a> {
     pub(crate) memory: &'a Memory,
@@ -60,7 +63,7 @@ impl Memory {
         self.page_mut(page)[cell] = value;
     }
 
-    /// `N` cells in a row, each through `read`.
+    /// Reads `N` consecutive cells, and converts each with `read`.
     pub(crate) fn array<T: Copy + Default, const N: usize>(
         &self,
         start: u32,
@@ -73,7 +76,7 @@ impl Memory {
         Ok(items)
     }
 
-    /// Writes cells in a row.
+    /// Writes `values` to consecutive cells from `start`.
     pub(crate) fn write(
         &mut self,
         start: u32,
@@ -91,10 +94,11 @@ impl Memory {
         Ok(())
     }
 
-    /// Copies a part of `source` as field elements, with zeros for what it does not have.
+    /// Copies the range `part` of `source` to the address `to`, as field elements. Cells beyond the end of `source` are copied as
+    /// zeros.
     pub(crate) fn copy(&mut self, to: u32, source: Slice<'_>, part: Span) -> Result<(), Halt> {
         let end = part.start.saturating_add(part.size).min(source.span.size);
-        // All up to the part's end must lie in memory, even if the part is empty.
+        // The source must be within memory from its start to the end of the copied range, even if that range is empty.
         Span { size: end, ..source.span }.check()?;
         let cell = |index: u32| match part.start.saturating_add(index) {
             offset if offset < end => Value::field(source.memory.get(source.span.start + offset).number),
@@ -134,12 +138,12 @@ impl Memory {
 }
 
 impl Span {
-    /// Whether all of it lies in memory.
+    /// Checks that the whole range is within memory.
     pub(crate) fn check(self) -> Result<(), Halt> {
         self.start.checked_add(self.size.saturating_sub(1)).map(drop).ok_or(Halt::Range)
     }
 
-    /// Its addresses, which go on at 0 behind the last one.
+    /// Returns the addresses in the range, wrapping around to 0 at the end of memory.
     pub(crate) fn addresses(self) -> impl Iterator<Item = u32> {
         (0..self.size).map(move |offset| self.start.wrapping_add(offset))
     }

@@ -1,111 +1,124 @@
-//! The instruction set: operations, their encodings and their prices.
+//! Defines the AVM instruction set, with each opcode's encodings and gas cost.
 //!
 //! Source: npm @aztec/simulator 4.1.2, `src/public/avm/serialization`, `src/public/avm/avm_gas.ts`.
 
-/// The most addresses of an instruction.
+/// The maximum number of address operands in an instruction.
 pub(crate) const MAX_ADDRESSES: usize = 7;
 
-/// L2 gas for each cell that is copied or logged, each limb, each byte of a bitwise operation and each step of addressing.
+/// The L2 gas charged per unit of variable work. A unit is a copied or logged cell, a digit of a radix decomposition, a byte of a
+/// bitwise operation, or a step of address resolution.
 pub(crate) const UNIT_GAS: u32 = 3;
 
-/// An operation, whatever the width of its operands. Each is described by its addresses, then its immediates.
+/// An AVM operation, independent of the width of its operands. Each variant lists its memory address operands in order, followed
+/// by any immediates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Opcode {
-    /// Left, right, sum.
+    /// The instruction adds two values. Addresses: left, right, result.
     Add,
-    /// Left, right, difference.
+    /// The instruction subtracts right from left. Addresses: left, right, result.
     Sub,
-    /// Left, right, product.
+    /// The instruction multiplies two values. Addresses: left, right, result.
     Mul,
-    /// Left, right, quotient of integers.
+    /// The instruction divides two integers. Addresses: left, right, result.
     Div,
-    /// Left, right, quotient in the field.
+    /// The instruction divides two field elements. Addresses: left, right, result.
     FieldDiv,
-    /// Left, right, verdict.
+    /// The instruction tests `left == right`. Addresses: left, right, result.
     Eq,
-    /// Left, right, verdict.
+    /// The instruction tests `left < right`. Addresses: left, right, result.
     Lt,
-    /// Left, right, verdict.
+    /// The instruction tests `left <= right`. Addresses: left, right, result.
     Lte,
-    /// Left, right, result.
+    /// The instruction computes a bitwise AND. Addresses: left, right, result.
     And,
-    /// Left, right, result.
+    /// The instruction computes a bitwise OR. Addresses: left, right, result.
     Or,
-    /// Left, right, result.
+    /// The instruction computes a bitwise XOR. Addresses: left, right, result.
     Xor,
-    /// Source, result.
+    /// The instruction inverts the bits of an integer. Source and result are its two addresses.
     Not,
-    /// Value, bits, result.
+    /// The instruction shifts an integer left. Addresses: value, number of bits, result.
     Shl,
-    /// Value, bits, result.
+    /// The instruction shifts an integer right. Addresses: value, number of bits, result.
     Shr,
-    /// Source, result; a tag.
+    /// The instruction converts a value to another type. Source and result are its two addresses, and the new type tag is its
+    /// immediate.
     Cast,
-    /// Result; the variable's number.
+    /// The instruction reads a variable of the execution environment, such as the sender. Address: result. Immediate: the
+    /// variable's number.
     GetEnvVar,
-    /// Size, offset, first cell.
+    /// The instruction copies calldata into memory. Addresses: size, offset in the calldata, first destination cell.
     CalldataCopy,
-    /// Result.
+    /// The instruction stores whether the last nested call succeeded. Address: result.
     SuccessCopy,
-    /// Result.
+    /// The instruction stores the size of the last nested call's return data. Address: result.
     ReturndataSize,
-    /// Size, offset, first cell.
+    /// The instruction copies the last nested call's return data into memory. Addresses: size, offset in the return data, first
+    /// destination cell.
     ReturndataCopy,
-    /// No address; the target.
+    /// The instruction jumps unconditionally. Immediate: the target offset in the bytecode.
     Jump,
-    /// Condition; the target.
+    /// The instruction jumps if a condition is true. Address: condition. Immediate: the target offset in the bytecode.
     JumpIf,
-    /// No address; the target.
+    /// The instruction calls a subroutine in the same bytecode. Immediate: the target offset.
     InternalCall,
-    /// No operand.
+    /// The instruction returns from the subroutine that the last `InternalCall` entered. It has no operands.
     InternalReturn,
-    /// Result; a tag and the value.
+    /// The instruction stores a constant. Address: result. Immediates: type tag, value.
     Set,
-    /// Source, result.
+    /// The instruction copies one memory cell. Source and result are its two addresses.
     Mov,
-    /// Slot, contract, result.
+    /// The instruction reads public storage. Addresses: storage slot, contract, result.
     Sload,
-    /// Value, slot.
+    /// The instruction writes public storage. Addresses: value, storage slot.
     Sstore,
-    /// Note hash, leaf index, verdict.
+    /// The instruction tests whether a leaf of the note hash tree holds a given hash. Addresses: note hash, leaf index, result.
     NoteHashExists,
-    /// Note hash.
+    /// The instruction emits a note hash. Address: note hash.
     EmitNoteHash,
-    /// Siloed nullifier, verdict.
+    /// The instruction tests whether a nullifier has been emitted. Addresses: siloed nullifier, result.
     NullifierExists,
-    /// Nullifier.
+    /// The instruction emits a nullifier. Address: nullifier.
     EmitNullifier,
-    /// Message hash, leaf index, verdict.
+    /// The instruction tests whether a leaf of the L1-to-L2 message tree holds a given hash. Addresses: message hash, leaf index,
+    /// result.
     L1ToL2MessageExists,
-    /// Contract, first of two results; the member's number.
+    /// The instruction reads one member of a contract instance. Addresses: contract, first of two result cells (a flag that the
+    /// instance exists, then the member). Immediate: the member's number.
     GetContractInstance,
-    /// Size, first cell.
+    /// The instruction emits a public log. Addresses: size, first cell of the log.
     EmitPublicLog,
-    /// Recipient, content.
+    /// The instruction sends a message to L1. Addresses: recipient, content.
     SendL2ToL1Message,
-    /// L2 gas, data gas, contract, size of the calldata, its first cell.
+    /// The instruction calls a contract. Addresses: L2 gas, data availability gas, contract, calldata size, first cell of the
+    /// calldata.
     Call,
-    /// As for a call.
+    /// The instruction calls a contract with side effects forbidden. It has the same operands as `Call`.
     StaticCall,
-    /// Size, first cell.
+    /// The instruction ends the call successfully. Addresses: output size, first cell of the output.
     Return,
-    /// Size, first cell.
+    /// The instruction ends the call and rolls back its side effects. Addresses: output size, first cell of the output.
     Revert,
-    /// Level, message, fields, their number; the message's length.
+    /// The instruction prints a debug log. Addresses: log level, message, fields, number of fields. Immediate: the message's
+    /// length.
     DebugLog,
-    /// First of 4 inputs, of 4 results.
+    /// The instruction applies the Poseidon2 permutation. Addresses: first of 4 input cells, first of 4 result cells.
     Poseidon2,
-    /// First of 8 results, of 8 words of state, of 16 of input.
+    /// The instruction applies the SHA-256 compression function. Addresses: first of 8 result cells, first of 8 state words,
+    /// first of 16 input words.
     Sha256Compression,
-    /// First of 25 results, of 25 inputs.
+    /// The instruction applies the Keccak-f1600 permutation. Addresses: first of 25 result cells, first of 25 input cells.
     KeccakF1600,
-    /// Coordinates and flag of infinity of two points, first of 3 results.
+    /// The instruction adds two points of the Grumpkin curve. Addresses: x, y and the infinity flag of each point, then the first
+    /// of 3 result cells.
     EcAdd,
-    /// Value, radix, number of limbs, whether they are bits, first result.
+    /// The instruction splits a field element into big-endian digits. Addresses: value, radix, number of digits, flag that
+    /// selects bits as output, first result cell.
     ToRadixBe,
 }
 
-/// How an instruction is written behind its first byte: addressing mode, addresses, tag, immediate. All are big-endian.
+/// The layout of an instruction after its opcode byte: addressing mode, addresses, type tag and immediate, in that order. All are
+/// big-endian.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Encoding {
     pub(crate) opcode: Opcode,
@@ -114,7 +127,7 @@ pub(crate) struct Encoding {
     pub(crate) immediate_bytes: usize,
 }
 
-/// By first byte.
+/// The encoding of every instruction, indexed by its first byte.
 pub(crate) static ENCODINGS: [Encoding; 68] = [
     narrow(Opcode::Add, 3),
     wide(Opcode::Add, 3),
@@ -187,12 +200,12 @@ pub(crate) static ENCODINGS: [Encoding; 68] = [
 ];
 
 impl Opcode {
-    /// Each once.
+    /// Returns every opcode once, even if it has several encodings.
     pub fn all() -> impl Iterator<Item = Self> {
         ENCODINGS.chunk_by(|one, next| one.opcode == next.opcode).map(|widths| widths[0].opcode)
     }
 
-    /// The L2 gas that depends neither on addressing nor on operands.
+    /// Returns the opcode's fixed L2 gas cost, which does not depend on the addressing mode or the operands.
     pub(crate) const fn base_gas(self) -> u32 {
         match self {
             Self::Jump
@@ -238,7 +251,8 @@ impl Opcode {
 }
 
 impl Encoding {
-    /// A mode has two bits for each address: indirect, then relative.
+    /// Returns the size of the addressing mode in bytes. The mode has two bits per address, the first for indirect and the second
+    /// for relative addressing.
     pub(crate) const fn mode_bytes(&self) -> usize {
         self.addresses.div_ceil(4)
     }
@@ -252,7 +266,8 @@ impl Encoding {
     }
 }
 
-/// The bits of all seven addresses are paid for, also of those that the instruction does not have.
+/// Returns the L2 gas cost of an addressing mode. Set bits are charged for all seven possible addresses, even if the instruction
+/// has fewer.
 pub(crate) fn addressing_gas(mode: u16) -> u32 {
     let (indirect, relative) = (mode & 0x1555, mode & 0x2aaa);
     UNIT_GAS * (indirect.count_ones() + relative.count_ones() + u32::from(relative != 0))

@@ -1,4 +1,4 @@
-//! What a call comes to, and what its author wants to know of it.
+//! Defines the result of a call, with the failure details that a contract developer needs.
 
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::Gas;
@@ -6,52 +6,55 @@ use ollin_protocol::tx::Gas;
 use crate::debug_log::DebugLog;
 use crate::halt::Halt;
 
-/// What a call came to.
+/// The result of a public call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// How it ended.
+    /// The way in which the call ended.
     pub end: End,
-    /// What it has not spent.
+    /// The gas that the call did not spend.
     pub gas_left: Gas,
-    /// The first 300 fields of what it returned or reverted with.
+    /// The first 300 fields of the call's return data or revert data.
     pub output: Vec<Fr>,
-    /// Why it did not return; `None` if it did.
+    /// The origin of the failure, or `None` if the call returned successfully.
     pub cause: Option<Cause>,
-    /// Its own and those of nested calls, reverted ones included, as far as there was room.
+    /// The debug logs of the call and its nested calls, including reverted calls, up to the limit `Globals::debug_cells`.
     pub debug_logs: Vec<DebugLog>,
 }
 
-/// How a call ended. Only one that returned leaves side effects.
+/// The way in which a call ended. Side effects are kept only if the call returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// By `RETURN`.
+    /// The call succeeded with a `RETURN` instruction.
     Returned,
-    /// By `REVERT`.
+    /// The call failed with a `REVERT` instruction.
     Reverted,
-    /// Exceptionally.
+    /// The call was aborted by an error, such as running out of gas.
     Halted(Halt),
 }
 
-/// The call at which a failure began: from the outermost one down, always the last nested call that failed.
+/// The details of the call in which a failure began. That call is found by starting at the outermost call, and descending at each
+/// level into the last nested call that failed.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/avm/avm.ts`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cause {
-    /// That call, and then its callers.
+    /// The stack trace, starting with the call in which the failure began, followed by its callers.
     pub stack: Vec<Function>,
-    /// How it ended.
+    /// The way in which the failing call ended.
     pub end: End,
-    /// The first 300 fields of what it reverted with.
+    /// The first 300 fields of the failing call's revert data.
     pub output: Vec<Fr>,
-    /// Byte offsets of its open internal calls, and then of its last instruction. A wallet turns them into lines of source.
+    /// The bytecode offsets of the failing call's active internal calls, followed by the offset of its last instruction. A wallet
+    /// maps them to source lines.
     pub offsets: Vec<u32>,
 }
 
-/// What was called.
+/// A called contract function, as one entry of a stack trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Function {
-    /// The contract.
+    /// The address of the called contract.
     pub contract: Fr,
-    /// The first field of the calldata, if there is one that fits 32 bits.
+    /// The function selector, which is the first field of the calldata. `None` if the calldata is empty or that field exceeds 32
+    /// bits.
     pub selector: Option<u32>,
 }

@@ -1,4 +1,4 @@
-//! Bytecode, decoded once for all its calls.
+//! Decodes a contract's bytecode once, so that all calls to the contract can reuse the result.
 
 use alloy_primitives::U256;
 
@@ -6,17 +6,18 @@ use crate::field::MODULUS;
 use crate::opcode::{ENCODINGS, MAX_ADDRESSES, Opcode, addressing_gas};
 use crate::value::{Tag, Value};
 
-/// The instructions that can be reached from byte 0, which is the first of them.
+/// Decoded bytecode, holding every instruction that is reachable from the entry point at byte 0.
 ///
-/// Every jump's target is an immediate, so that they can all be found beforehand. Reading from front to back would not do: a jump may
-/// land inside another instruction, and both readings are then code.
+/// All jump targets are immediates, so the decoder can follow them before execution. Decoding from front to back would be wrong,
+/// because a jump may land inside another instruction, and both interpretations of those bytes are then valid code.
 #[derive(Debug, Default)]
 pub struct Program {
-    /// `None` where the bytes are no instruction, which is a fault only for a call that gets there.
+    /// The decoded instructions. An entry is `None` if the bytes are not a valid instruction, which halts only a call that
+    /// reaches that entry.
     pub(crate) instructions: Vec<Option<Instruction>>,
-    /// The values of `SET`.
+    /// The constants that `SET` instructions store.
     pub(crate) constants: Vec<Value>,
-    /// Where each instruction begins in the bytecode.
+    /// The byte offset in the bytecode of each entry in `instructions`.
     pub(crate) offsets: Vec<u32>,
 }
 
@@ -26,23 +27,25 @@ pub(crate) struct Instruction {
     pub(crate) tag: Tag,
     pub(crate) mode: u16,
     pub(crate) addresses: [u16; MAX_ADDRESSES],
-    /// L2 gas of the opcode and its addressing.
+    /// The L2 gas cost of the opcode plus its addressing mode.
     pub(crate) gas: u32,
-    /// For jumps the target's place in the program, for `SET` that of its constant.
+    /// The immediate operand. For a jump it is the target's index in `Program::instructions`, and for `SET` it is an index into
+    /// `Program::constants`.
     pub(crate) immediate: u32,
-    /// The place of the instruction behind it, if it can get there.
+    /// The index of the following instruction. It is unused if execution cannot fall through to that instruction.
     pub(crate) next: u32,
 }
 
-/// Gives byte offsets their places in the program, in the order in which they are reached.
+/// A table that assigns instruction indices to bytecode offsets, in the order in which the decoder reaches the offsets.
 struct Reached {
     offsets: Vec<usize>,
-    /// By offset. The last one stands for all beyond the code.
+    /// The instruction index assigned to each bytecode offset. The last entry represents all offsets beyond the end of the
+    /// bytecode.
     places: Vec<Option<u32>>,
 }
 
 impl Program {
-    /// Decodes any bytes, in time and memory in proportion to their number.
+    /// Decodes bytecode. It accepts any bytes, and uses time and memory proportional to their length.
     pub fn decode(bytecode: &[u8]) -> Self {
         let mut program = Self::default();
         let mut reached = Reached { offsets: Vec::new(), places: vec![None; bytecode.len() + 1] };
@@ -57,7 +60,7 @@ impl Program {
         program
     }
 
-    /// Bytes that it takes in memory.
+    /// Returns the program's size in memory, in bytes.
     pub fn footprint(&self) -> usize {
         size_of::<Self>() + size_of_val(&*self.instructions) + size_of_val(&*self.constants) + size_of_val(&*self.offsets)
     }

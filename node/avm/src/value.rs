@@ -1,31 +1,32 @@
-//! What a cell of memory holds.
+//! Defines the typed values that AVM memory cells hold.
 
 use alloy_primitives::U256;
 use ollin_protocol::field::Fr;
 
 use crate::halt::Halt;
 
-/// The type of a value, numbered as in bytecode.
+/// The type of a value in AVM memory. The variants are numbered as in the bytecode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tag {
-    /// An element of the BN254 scalar field.
+    /// The value is an element of the BN254 scalar field.
     #[default]
     Field,
-    /// A bit: conditions and verdicts.
+    /// The value is a single bit, as used for conditions and comparison results.
     U1,
-    /// A byte.
+    /// The value is an 8-bit integer.
     U8,
-    /// 16 bits.
+    /// The value is a 16-bit integer.
     U16,
-    /// 32 bits: addresses, sizes and gas.
+    /// The value is a 32-bit integer, as used for addresses, sizes and gas.
     U32,
-    /// 64 bits: times and leaf indices.
+    /// The value is a 64-bit integer, as used for timestamps and leaf indices.
     U64,
-    /// 128 bits.
+    /// The value is a 128-bit integer.
     U128,
 }
 
-/// A number below the modulus of its tag. The default is what a cell holds before it is written.
+/// The content of a memory cell, which is a type tag and a number within that type's range. An unwritten cell holds the default
+/// value.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Value {
     pub(crate) number: U256,
@@ -33,14 +34,14 @@ pub(crate) struct Value {
 }
 
 impl Tag {
-    /// By their numbers.
+    /// All tags, indexed by their number in the bytecode.
     pub const ALL: [Self; 7] = [Self::Field, Self::U1, Self::U8, Self::U16, Self::U32, Self::U64, Self::U128];
 
     pub(crate) const fn bytes(self) -> u32 {
         [32, 1, 1, 2, 4, 8, 16][self as usize]
     }
 
-    /// The bits of a `u128` that it keeps.
+    /// Returns the mask that truncates a `u128` to the width of this type.
     const fn mask(self) -> u128 {
         const MASKS: &[u128; 7] = &[u128::MAX, 1, 0xff, 0xffff, 0xffff_ffff, 0xffff_ffff_ffff_ffff, u128::MAX];
         MASKS[self as usize]
@@ -49,13 +50,13 @@ impl Tag {
 
 #[allow(clippy::cast_possible_truncation, reason = "numbers are cut into limbs, or are as narrow as their tags say")]
 impl Value {
-    /// `number` must be below p.
+    /// Creates a field element. `number` must be below the field modulus.
     #[inline]
     pub(crate) const fn field(number: U256) -> Self {
         Self { number, tag: Tag::Field }
     }
 
-    /// As many of the low bits as the tag has.
+    /// Creates a value of the type `tag`, truncating `number` to the width of that type.
     #[inline]
     pub(crate) fn wrapping(tag: Tag, number: impl Into<u128>) -> Self {
         let number = number.into() & tag.mask();
@@ -67,7 +68,7 @@ impl Value {
         if tag == Tag::Field { Self::field(self.number) } else { Self::wrapping(tag, self.low()) }
     }
 
-    /// The low 128 bits: all of an integer.
+    /// Returns the low 128 bits, which are the whole value for every integer type.
     #[inline]
     pub(crate) fn low(&self) -> u128 {
         let limbs = self.number.as_limbs();

@@ -1,4 +1,5 @@
-//! The committee's attestations as L1 stores them: a bitmap, then a signature or an address per member.
+//! Packs, unpacks and validates a committee's attestations in the rollup contract's format. The format is a bitmap of signers,
+//! followed by a signature or an address for each member.
 
 use alloy_primitives::{Address, B256, keccak256};
 use alloy_sol_types::SolType;
@@ -10,88 +11,80 @@ use crate::units::SigningRoot;
 
 const SIGNATURE_BYTES: usize = 65;
 const ADDRESS_BYTES: usize = 20;
-/// Five times the largest committee of any known rollup.
+/// The maximum number of entries that `CommitteeAttestations::signatures` reads. It is five times the largest committee of any
+/// known rollup.
 const MOST_ENTRIES_READ: usize = 256;
 
-/// Domain of the attestations-and-signers message. Source: npm @aztec/stdlib 4.1.2, `src/p2p/signature_utils.ts`.
+/// The domain separator for the message in which the proposer signs the attestations and their signers. Source: npm @aztec/stdlib
+/// 4.1.2, `src/p2p/signature_utils.ts`.
 const ATTESTATIONS_AND_SIGNERS_DOMAIN: u8 = 2;
 
-/// Packed attestations, byte for byte as in calldata.
+/// A committee's attestations in packed form, exactly as they appear in L1 calldata.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/block/proposal/attestations_and_signers.ts`; npm @aztec/l1-artifacts 4.1.2, `AttestationLib`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitteeAttestations {
-    /// Bit 7-(i mod 8) of byte i/8 is set when member i signed.
+    /// The bitmap of signers. Bit 7-(i mod 8) of byte i/8 is set if committee member i signed.
     pub signature_indices: Vec<u8>,
-    /// Per member 65 bytes (v, r, s) if it signed, else its 20-byte address.
+    /// One entry per committee member, concatenated. An entry is a 65-byte signature (v, r, s) if the member signed, and
+    /// otherwise its 20-byte address.
     pub signatures_or_addresses: Vec<u8>,
 }
 
-/// One member's place.
+/// One committee member's entry in the packed attestations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitteeEntry {
-    /// The member signed; its address is the recovered one.
+    /// The member signed. Its address is not stored, because it can be recovered from the signature.
     Signed(Signature),
     /// The member did not sign.
     Unsigned(Address),
 }
 
-/// Why packed bytes cannot be taken apart for a committee of the given size.
+/// An error from unpacking attestations for a committee of a given size.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AttestationsError {
-    /// The bitmap has another length than the committee needs.
+    /// The bitmap's length does not match the committee size.
     #[error("bitmap of {found} bytes for a committee of {members}")]
-    Bitmap {
-        /// Bytes of the bitmap.
-        found: usize,
-        /// Size of the committee.
-        members: usize,
-    },
-    /// The entries have another total length than the bitmap says.
+    Bitmap { found: usize, members: usize },
+    /// The total length of the entries does not match the bitmap.
     #[error("{found} bytes of entries, the bitmap needs {expected}")]
-    Entries {
-        /// Bytes given.
-        found: usize,
-        /// Bytes that the bitmap needs.
-        expected: usize,
-    },
-    /// A signature that nobody can have made.
+    Entries { found: usize, expected: usize },
+    /// A member's signature is malformed.
     #[error("signature of member {index}: {source}")]
     Signature {
-        /// Place in the committee.
+        /// The member's index in the committee.
         index: usize,
-        /// What is wrong.
         source: SignatureError,
     },
 }
 
-/// Why a checkpoint's attestations do not count. The first fault wins, in committee order.
+/// The reason that a checkpoint's attestations are invalid. Only the first fault in committee order is reported.
 ///
 /// Source: npm @aztec/archiver 4.1.2, `src/modules/validation.ts`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AttestationFault {
-    /// The bytes do not fit the committee; the contract refuses such a proposal.
+    /// The packed bytes do not match the committee size. The rollup contract rejects such a proposal.
     #[error(transparent)]
     Malformed(AttestationsError),
-    /// A signature that does not recover, or recovers to somebody else; or another address.
-    #[error("attestation {index} is not of member {expected}")]
+    /// An entry does not belong to the committee member at its index. Its signature is unrecoverable or from another key, or its
+    /// address is wrong.
+    #[error("attestation {index} does not belong to committee member {expected}")]
     Invalid {
-        /// Place in the committee: the argument of an invalidation on L1.
+        /// The entry's index in the committee, which the invalidation call on L1 takes as an argument.
         index: usize,
-        /// The member of that place.
+        /// The address of the committee member at that index.
         expected: Address,
     },
-    /// Fewer signatures than two thirds and one.
+    /// The signatures are valid, but do not come from more than two thirds of the committee.
     #[error("{have} signatures, {needed} needed")]
     Insufficient {
-        /// Valid signatures.
         have: usize,
-        /// [`required_signatures`] of the committee.
+        /// The number of signatures that the committee must provide, from [`required_signatures`].
         needed: usize,
     },
 }
 
-/// An entry with a signature that is not checked.
+/// One committee member's entry in the packed attestations, before its signature is validated.
 enum RawEntry {
     Signature(RawSignature),
     Address(Address),
@@ -113,10 +106,11 @@ impl CommitteeAttestations {
         packed
     }
 
-    /// Takes the entries of a committee of `members` apart.
+    /// Unpacks the entries for a committee of size `members`.
     ///
     /// # Errors
-    /// [`AttestationsError`]: other lengths, as the contract refuses them, or a malformed signature.
+    /// [`AttestationsError`] if a signature is malformed, or the lengths do not match the committee. The rollup contract also
+    /// rejects such lengths.
     pub fn unpack(&self, members: usize) -> Result<Vec<CommitteeEntry>, AttestationsError> {
         let parse = |(index, entry)| match entry {
             RawEntry::Address(address) => Ok(CommitteeEntry::Unsigned(address)),
@@ -127,17 +121,18 @@ impl CommitteeAttestations {
         self.raw_entries(members)?.into_iter().enumerate().map(parse).collect()
     }
 
-    /// `keccak256(abi.encode(attestations))`: the hash in the event and in L1's storage.
+    /// Computes `keccak256(abi.encode(attestations))`, which is the hash that the rollup contract stores and emits for a
+    /// checkpoint.
     pub fn attestations_hash(&self) -> B256 {
         let parts = (self.signature_indices.as_slice(), self.signatures_or_addresses.as_slice());
         keccak256(<(sol_data::Bytes, sol_data::Bytes)>::abi_encode(&parts))
     }
 
-    /// Checks the attestations of a checkpoint whose attestation root is `root`; gives the number of signatures.
-    /// A rollup without committee needs none.
+    /// Validates the attestations against `committee` and the signing root `root`, and returns the number of signatures. A rollup
+    /// without a committee requires no attestations.
     ///
     /// # Errors
-    /// [`AttestationFault`], the first one.
+    /// The first [`AttestationFault`] that is found.
     pub fn validate(&self, committee: &[Address], root: &SigningRoot) -> Result<usize, AttestationFault> {
         if committee.is_empty() {
             return Ok(0);
@@ -160,8 +155,9 @@ impl CommitteeAttestations {
         if have < needed { Err(AttestationFault::Insufficient { have, needed }) } else { Ok(have) }
     }
 
-    /// The signatures in it, unchecked, whatever the committee's size is. While the escape hatch is open, the rollup takes a list of any
-    /// length, so only the first 256 entries are read.
+    /// Returns the signatures without validating them, and without needing the committee size. Only the first 256 entries are
+    /// read, because the rollup contract accepts a list of any length while its escape hatch (proposing without a committee) is
+    /// open.
     pub fn signatures(&self) -> Vec<RawSignature> {
         let mut rest = self.signatures_or_addresses.as_slice();
         let mut found = Vec::new();
@@ -206,13 +202,14 @@ const fn mask(index: usize) -> u8 {
     0x80 >> (index % 8)
 }
 
-/// Signatures that a committee of `members` must give: floor(2n/3) + 1.
+/// Returns the number of signatures required from a committee of size n = `members`, which is floor(2n/3) + 1.
 pub const fn required_signatures(members: usize) -> usize {
-    // Written so that no committee size overflows.
+    // Dividing before multiplying avoids overflow for any committee size.
     members / 3 * 2 + members % 3 * 2 / 3 + 1
 }
 
-/// What the proposer signs over its bundle: `abi.encode(uint8 2, (bytes, bytes), address[])`.
+/// Returns the message in which the proposer signs the attestations and their signers, which is `abi.encode(uint8 2, (bytes,
+/// bytes), address[])`.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/block/proposal/attestations_and_signers.ts`.
 pub fn attestations_and_signers_message(attestations: &CommitteeAttestations, signers: &[Address]) -> Vec<u8> {

@@ -1,4 +1,5 @@
-//! A checkpoint's blobs: fields packed 4096 to a blob, their KZG commitments, and the block data in the fields.
+//! Packs a checkpoint's data into EIP-4844 blobs of 4096 field elements each, decodes such blobs into blocks, and computes their
+//! KZG commitments.
 
 mod batch;
 mod checkpoint;
@@ -21,107 +22,69 @@ use alloy_primitives::B256;
 use crate::field::{FIELD_BYTES, FieldError, Fr};
 use crate::hash::{SpongeFull, sha256_to_field};
 
-/// Bytes of a blob.
+/// The size of a blob in bytes.
 pub const BLOB_BYTES: usize = 131_072;
 
-/// Field elements of a blob.
+/// The number of field elements in a blob.
 pub const FIELDS_PER_BLOB: usize = 4096;
 
-/// The most blobs of a checkpoint. Source: npm @aztec/constants 4.1.2, `BLOBS_PER_CHECKPOINT`.
+/// The maximum number of blobs in a checkpoint. Source: npm @aztec/constants 4.1.2, `BLOBS_PER_CHECKPOINT`.
 pub const MAX_BLOBS: usize = 6;
 
-/// Bytes of a commitment.
+/// The size of a KZG commitment in bytes.
 const COMMITMENT_BYTES: usize = 48;
 
-/// One EIP-4844 blob. Every field takes a whole 32-byte element, big-endian.
+/// One EIP-4844 blob. Each Aztec field element occupies one 32-byte blob element, in big-endian order.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Blob(Box<[u8; BLOB_BYTES]>);
 
-/// Why fields make no blobs, or blobs hold no checkpoint.
+/// An error from packing field elements into blobs, or from decoding a checkpoint from blobs.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BlobError {
-    /// Not the length of a blob.
+    /// The input does not have the length of a blob.
     #[error("a blob has {BLOB_BYTES} bytes, got {0}")]
     Length(usize),
-    /// No field, so no blob and no checkpoint.
+    /// The input is empty, but a checkpoint needs at least one field element and one blob.
     #[error("no blob fields")]
     Empty,
-    /// More blobs than allowed.
-    #[error("{count} blobs exceed {limit}")]
-    TooManyBlobs {
-        /// Blobs given or needed.
-        count: usize,
-        /// Most allowed.
-        limit: usize,
-    },
-    /// An element is not below the field's modulus.
+    /// The number of blobs exceeds the limit.
+    #[error("{count} blobs exceed the limit of {limit}")]
+    TooManyBlobs { count: usize, limit: usize },
+    /// A blob element is not below the field modulus.
     #[error("element {index} of the blobs: {source}")]
     Element {
-        /// Its position over all blobs.
+        /// The element's index, counted across all blobs.
         index: usize,
-        /// What is wrong.
         source: FieldError,
     },
-    /// The number of blobs before the commitments disagrees with their length.
-    #[error("blob input of {found} bytes announces {count} blobs")]
-    Input {
-        /// Announced blobs.
-        count: usize,
-        /// Bytes given.
-        found: usize,
-    },
-    /// The fields end within an item.
-    #[error("{wanted} fields wanted for {what}, {left} left")]
-    Truncated {
-        /// Which item.
-        what: &'static str,
-        /// Fields it needs.
-        wanted: usize,
-        /// Fields left.
-        left: usize,
-    },
-    /// A field that should be a marker is none.
-    #[error("field {index} is no {what}")]
-    Marker {
-        /// Which marker.
-        what: &'static str,
-        /// Position of the field.
-        index: usize,
-    },
-    /// A count in a marker disagrees with what was read.
-    #[error("marker says {expected} {what}, {found} were read")]
-    Count {
-        /// Which items.
-        what: &'static str,
-        /// By the marker.
-        expected: usize,
-        /// As read.
-        found: usize,
-    },
-    /// Something behind the end of the checkpoint.
-    #[error("field {index} behind the checkpoint's end is not zero")]
-    Padding {
-        /// Position of the field.
-        index: usize,
-    },
-    /// A number has no room in its marker.
+    /// The blob count at the start of `blobInput` does not match the length of the commitments that follow.
+    #[error("the blob input declares {count} blobs, which does not match its length of {found} bytes")]
+    Input { count: usize, found: usize },
+    /// The blob fields end in the middle of an item.
+    #[error("{wanted} fields are needed for {what}, but only {left} remain")]
+    Truncated { what: &'static str, wanted: usize, left: usize },
+    /// A field does not hold the marker that the format requires at its position.
+    #[error("field {index} is not a valid {what}")]
+    Marker { what: &'static str, index: usize },
+    /// A count stored in a marker differs from the number of items that were read.
+    #[error("the marker declares {expected} {what}, but {found} were read")]
+    Count { what: &'static str, expected: usize, found: usize },
+    /// The padding after the end of the checkpoint contains a non-zero field.
+    #[error("field {index} after the end of the checkpoint is not zero")]
+    Padding { index: usize },
+    /// A number is too large for the bits reserved for it in a marker.
     #[error("{what} {number} does not fit its marker")]
-    TooLarge {
-        /// Which number.
-        what: &'static str,
-        /// Its value.
-        number: u64,
-    },
-    /// More fields than a checkpoint may have.
+    TooLarge { what: &'static str, number: u64 },
+    /// The checkpoint has more blob fields than the protocol allows.
     #[error(transparent)]
     Sponge(#[from] SpongeFull),
-    /// The KZG library refuses the blob: an element is not below its scalar modulus.
+    /// The KZG library rejected the blob, because an element is not below the scalar modulus of BLS12-381.
     #[error("no commitment can be made: an element of the blob is not below the scalar modulus of BLS12-381")]
     Kzg,
 }
 
 impl Blob {
-    /// Takes exactly 131072 bytes; elements are not checked before they are read.
+    /// Creates a blob from exactly 131072 bytes. The elements are not validated until they are read.
     ///
     /// # Errors
     /// [`BlobError::Length`].
@@ -130,12 +93,12 @@ impl Blob {
         boxed.try_into().map(Self).map_err(|_| BlobError::Length(bytes.len()))
     }
 
-    /// The bytes, as L1 carries them.
+    /// Returns the blob's bytes, as they are sent to L1.
     pub fn as_bytes(&self) -> &[u8; BLOB_BYTES] {
         &self.0
     }
 
-    /// A blob that begins with `fields` (at most 4096, the rest of the bytes zero).
+    /// Creates a blob from at most 4096 `fields`, padded with zeros.
     fn from_fields(fields: &[Fr]) -> Self {
         let mut bytes = vec![0; BLOB_BYTES];
         for (place, field) in bytes.chunks_exact_mut(FIELD_BYTES).zip(fields) {
@@ -166,7 +129,7 @@ pub fn blobs_from_fields(fields: &[Fr]) -> Result<Vec<Blob>, BlobError> {
     }
 }
 
-/// All elements of the blobs, padding included.
+/// Returns all field elements of the blobs, including the padding.
 ///
 /// # Errors
 /// [`BlobError::Element`] for an element that is not canonical, also in the padding; [`BlobError::Empty`],
@@ -184,14 +147,15 @@ pub fn fields_from_blobs(blobs: &[Blob]) -> Result<Vec<Fr>, BlobError> {
         .collect()
 }
 
-/// The header's `blobsHash`: [`sha256_to_field`] over the versioned hashes.
+/// Computes the checkpoint header's `blobsHash`, which is [`sha256_to_field`] of the blobs' versioned hashes.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/hash.ts`.
 pub fn blobs_hash(versioned_hashes: &[B256]) -> Fr {
     sha256_to_field(&versioned_hashes.iter().flat_map(|hash| hash.0).collect::<Vec<u8>>())
 }
 
-/// L1's running hash over the commitments of an epoch: `previous` is `None` for the epoch's first checkpoint.
+/// Extends the running hash that the rollup contract keeps over an epoch's blob commitments. `previous` is `None` for the epoch's
+/// first checkpoint.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `BlobLib.calculateBlobCommitmentsHash`.
 pub fn blob_commitments_hash(previous: Option<Fr>, commitments: &[BlobCommitment]) -> Option<Fr> {
@@ -201,7 +165,8 @@ pub fn blob_commitments_hash(previous: Option<Fr>, commitments: &[BlobCommitment
     })
 }
 
-/// The `blobInput` argument of `propose`: the number of blobs, then their commitments.
+/// Encodes the `blobInput` argument of the rollup's `propose` function, which is the number of blobs followed by their
+/// commitments.
 ///
 /// # Errors
 /// [`BlobError::Empty`] without commitments, [`BlobError::TooManyBlobs`] above 255.
@@ -265,7 +230,8 @@ mod tests {
         for place in 0..fields.len() {
             let mut changed = fields.clone();
             changed[place] = Fr::from_u64(77);
-            // Roots may be anything; every marker is load-bearing. A small state field is a valid one.
+            // Only fields 1 to 6 may change, because the others are markers. A root can have any value, and 77 is also a valid
+            // packed state field.
             assert_eq!(decode_checkpoint(&changed).is_ok(), (1..7).contains(&place), "field {place}");
         }
     }

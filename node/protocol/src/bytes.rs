@@ -1,44 +1,34 @@
-//! Fixed-width reading of big-endian buffers: the official serialisation of headers and effects.
+//! Reads the fixed-width, big-endian values from which the official serialization of headers and effects is built.
 
 use alloy_primitives::Address;
 
 use crate::field::{FieldError, Fr};
 
-/// A cursor over hostile bytes; every read is bounded.
+/// A cursor over untrusted bytes. Every read is bounds-checked.
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
-    /// Whether every flag other than 0 reads as 1, as official decoders read it.
+    /// True if any non-zero flag value is read as 1, which is how the official decoders behave.
     pub(crate) is_tolerant: bool,
 }
 
-/// Why a buffer could not be read.
+/// An error from reading a serialized value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// The buffer ended early.
     #[error("{wanted} more bytes expected, {left} left")]
-    Truncated {
-        /// Bytes that the next item needs.
-        wanted: usize,
-        /// Bytes left.
-        left: usize,
-    },
-    /// The buffer did not end with the last item.
-    #[error("{0} bytes behind the last item")]
+    Truncated { wanted: usize, left: usize },
+    /// The buffer has extra bytes after the last item.
+    #[error("{0} unexpected bytes after the last item")]
     Trailing(usize),
-    /// A field element is not canonical.
+    /// A field element is not below the field modulus.
     #[error(transparent)]
     Field(#[from] FieldError),
-    /// A slot exceeds the four bytes that block headers have for it.
+    /// A slot number does not fit the four bytes that a block header has for it.
     #[error("slot exceeds 32 bits")]
     SlotTooLarge,
     /// A list or a text is longer than the protocol allows.
     #[error("a length of {count} exceeds the limit of {limit}")]
-    TooMany {
-        /// The length that was read.
-        count: usize,
-        /// The most that is allowed.
-        limit: usize,
-    },
+    TooMany { count: usize, limit: usize },
 }
 
 impl<'a> Reader<'a> {
@@ -46,7 +36,7 @@ impl<'a> Reader<'a> {
         Self { rest: bytes, is_tolerant: false }
     }
 
-    /// Returns a reader for a peer's bytes, which accepts every spelling that official nodes accept.
+    /// Returns a reader for bytes from a peer. It accepts every non-canonical encoding that official nodes accept.
     pub(crate) const fn tolerant(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, is_tolerant: true }
     }
@@ -98,16 +88,17 @@ impl<'a> Reader<'a> {
         Ok(Address::new(self.array()?))
     }
 
-    /// Ends the reading.
+    /// Finishes reading, and fails if any bytes remain.
     pub(crate) fn finish(self) -> Result<(), ReadError> {
         if self.rest.is_empty() { Ok(()) } else { Err(ReadError::Trailing(self.rest.len())) }
     }
 }
 
-/// A number of the wire that has four bytes there.
+/// Encodes a number that the official format stores in four bytes.
 ///
-/// Nothing that is decoded or built by this crate exceeds them ([`crate::header::BlockHeader::check`],
-/// [`crate::payload::DutyPayload::check`]); a value made by hand that does is written as the largest, so that writing stays total.
+/// Values that this crate decodes or builds always fit (see [`crate::header::BlockHeader::check`] and
+/// [`crate::payload::DutyPayload::check`]). A larger value constructed by hand is written as `u32::MAX`, so that encoding never
+/// fails.
 pub(crate) fn wire_u32(number: u64) -> [u8; 4] {
     u32::try_from(number).unwrap_or(u32::MAX).to_be_bytes()
 }

@@ -1,4 +1,4 @@
-//! The chain's state between blocks, and checkpoints built on it.
+//! Tracks the chain's state between blocks, and builds checkpoints on top of that state.
 
 mod builder;
 mod checkpoint;
@@ -16,10 +16,11 @@ pub use checkpoint::{BuiltBlock, BuiltCheckpoint, CheckpointInputs};
 pub use content::BlockContent;
 pub use error::ChainError;
 
-/// The trees by which one block follows another. The archive and the messages are kept by their edges; of the trees that transactions
-/// write only root and size are known here.
+/// The state of the chain's Merkle trees that is needed to build the next block. The archive tree (of block hashes) and the
+/// L1-to-L2 message tree are stored as frontiers, which is enough to append leaves. Only the root and size are stored for the
+/// trees that transactions write.
 ///
-/// Invariants between blocks: the archive has one leaf more than there are blocks, the message tree 1024 leaves per checkpoint.
+/// Between blocks, the archive has one more leaf than there are blocks, and the message tree has 1024 leaves per checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChainState {
     messages: Frontier,
@@ -28,14 +29,14 @@ pub struct ChainState {
 }
 
 impl ChainState {
-    /// The state before the first block of a rollup without prefilled public data.
+    /// Returns the state before the first block, for a rollup without prefilled public data.
     ///
     /// Source: npm @aztec/constants 4.1.2, `GENESIS_ARCHIVE_ROOT`; npm @aztec/world-state 4.1.2.
     pub fn genesis() -> Self {
         Self::genesis_with(genesis_partial_state())
     }
 
-    /// The state before the first block, with other trees than the default ones (prefilled public data).
+    /// Returns the state before the first block, with the given initial trees. Use this for a rollup with prefilled public data.
     pub fn genesis_with(partial: PartialState) -> Self {
         let messages = Frontier::new(MESSAGE_TREE_HEIGHT);
         let state = StateReference { l1_to_l2_message: messages.snapshot(), partial };
@@ -44,32 +45,33 @@ impl ChainState {
         Self { messages, archive, partial }
     }
 
-    /// The archive: one leaf per block, genesis included.
+    /// Returns the root and size of the archive tree, which has one leaf per block, including genesis.
     pub fn archive(&self) -> Snapshot {
         self.archive.snapshot()
     }
 
-    /// The tree of messages from L1.
+    /// Returns the root and size of the L1-to-L2 message tree.
     pub fn messages(&self) -> Snapshot {
         self.messages.snapshot()
     }
 
-    /// The trees that transactions write.
+    /// Returns the roots and sizes of the note hash, nullifier and public data trees.
     pub const fn partial(&self) -> &PartialState {
         &self.partial
     }
 
-    /// All four state trees.
+    /// Returns the roots and sizes of all four state trees.
     pub fn state_reference(&self) -> StateReference {
         StateReference { l1_to_l2_message: self.messages(), partial: self.partial }
     }
 
-    /// Number of the block that follows.
+    /// Returns the number of the next block.
     pub fn next_block(&self) -> BlockNumber {
         BlockNumber::new(self.archive.size())
     }
 
-    /// The numbers asked for are the ones that the trees say are next.
+    /// Checks that the checkpoint number and first block number in `inputs` directly follow this state, judging by the sizes of
+    /// the trees.
     fn check_order(&self, inputs: &CheckpointInputs) -> Result<(), ChainError> {
         let per_checkpoint = u64::try_from(MESSAGES_PER_CHECKPOINT).unwrap_or(u64::MAX);
         let checkpoints = self.messages.size() / per_checkpoint;
@@ -84,7 +86,8 @@ impl ChainState {
     }
 }
 
-/// The trees at genesis: no notes, 128 padding leaves in each indexed tree.
+/// Returns the default genesis trees. The note hash tree is empty, and the nullifier and public data trees each start with 128
+/// padding leaves.
 fn genesis_partial_state() -> PartialState {
     let snapshot = |root: &str, next_available_leaf_index| Snapshot {
         root: root.parse().expect("the roots below are canonical"),

@@ -1,21 +1,21 @@
-//! Which validators serve an epoch, and whose turn a slot is.
+//! Selects the committee of an epoch and the proposer of a slot, in the same way as the rollup contract.
 
 use alloy_primitives::{Address, B256, U256, keccak256};
 use alloy_sol_types::{SolType, SolValue, sol_data};
 
 use crate::units::{Epoch, Slot};
 
-/// A committee cannot be larger than the set it is drawn from.
+/// An error from requesting a committee that is larger than the validator set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a committee of {size} cannot be drawn from {validators} validators")]
 pub struct SampleTooLarge {
-    /// Wanted size.
+    /// The requested committee size.
     pub size: usize,
-    /// Size of the set.
+    /// The number of validators in the set.
     pub validators: usize,
 }
 
-/// Indices of the committee's members in the validator set, in committee order: `size` of `validators`, without replacement.
+/// Samples `size` of the `validators` without replacement. Returns their indices in the validator set, in committee order.
 ///
 /// # Errors
 /// [`SampleTooLarge`].
@@ -28,7 +28,7 @@ pub fn sample_committee(seed: U256, validators: usize, size: usize) -> Result<Ve
     let mut places: Vec<usize> = (0..validators).collect();
     let mut drawn = Vec::with_capacity(size);
     for draw in 0..size {
-        // Each draw takes the last free place's content into the hole.
+        // Each draw removes one candidate and moves the last remaining candidate into its position.
         let free = places.len();
         let hole = if free <= 1 { 0 } else { reduce(keccak256((seed, U256::from(draw)).abi_encode()), free) };
         drawn.push(places.swap_remove(hole));
@@ -36,7 +36,7 @@ pub fn sample_committee(seed: U256, validators: usize, size: usize) -> Result<Ve
     Ok(drawn)
 }
 
-/// Index of the slot's proposer in the committee; `None` for an empty one.
+/// Returns the index of the slot's proposer in a committee of `size` members, or `None` if the committee is empty.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `ValidatorSelectionLib.computeProposerIndex`.
 pub fn proposer_index(epoch: Epoch, slot: Slot, seed: U256, size: usize) -> Option<usize> {
@@ -44,7 +44,7 @@ pub fn proposer_index(epoch: Epoch, slot: Slot, seed: U256, size: usize) -> Opti
     (size > 0).then(|| reduce(digest, size))
 }
 
-/// The epoch's sample seed from the randao value in force for it (its low 224 bits).
+/// Derives the seed for sampling an epoch's committee, from the low 224 bits of the RANDAO value that applies to the epoch.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `ValidatorSelectionLib.getSampleSeed`.
 pub fn seed(epoch: Epoch, randao: U256) -> U256 {
@@ -52,7 +52,7 @@ pub fn seed(epoch: Epoch, randao: U256) -> U256 {
     keccak256((U256::from(epoch.get()), low).abi_encode()).into()
 }
 
-/// L1's commitment to a committee: `keccak256(abi.encode(address[]))`.
+/// Computes the commitment that the rollup contract stores for a committee, which is `keccak256(abi.encode(address[]))`.
 pub fn committee_commitment(committee: &[Address]) -> B256 {
     keccak256(sol_data::Array::<sol_data::Address>::abi_encode(committee))
 }

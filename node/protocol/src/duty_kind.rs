@@ -1,4 +1,4 @@
-//! What an attester signs.
+//! Defines the kinds of message that an attester signs.
 
 use std::fmt;
 
@@ -6,27 +6,28 @@ use serde::{Deserialize, Serialize};
 
 use crate::units::BlockIndex;
 
-/// The kinds of duty, as the official HA key tells them apart.
+/// The kind of a duty. The variants match the duty types of the official high-availability signer.
 ///
-/// The position of a variant is part of the log's and the snapshot's format: append, never reorder.
+/// The order of the variants is part of the format of the signing log and its snapshots. Append new variants, and never reorder
+/// them.
 ///
 /// Source: npm @aztec/validator-ha-signer 4.1.2, `src/types.ts` (`DutyType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum DutyKind {
-    /// A block of the proposer's checkpoint; each index is a duty of its own.
+    /// The proposer signs one block of its checkpoint. Each block index is a separate duty.
     BlockProposal {
         /// Position of the block in its checkpoint, from 0.
         index: BlockIndex,
     },
-    /// The proposer's checkpoint of the slot.
+    /// The proposer signs the slot's checkpoint.
     CheckpointProposal,
-    /// A committee member's attestation to the slot's checkpoint.
+    /// A committee member attests to the slot's checkpoint.
     Attestation,
-    /// The proposer's signature under the collected attestations and their signers.
+    /// The proposer signs the collected attestations together with the list of their signers.
     AttestationsAndSigners,
-    /// A vote in a governance round.
+    /// The proposer votes in a governance round.
     GovernanceVote,
-    /// A vote in a slashing round.
+    /// The proposer votes in a slashing round.
     SlashingVote,
 }
 

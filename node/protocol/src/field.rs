@@ -1,4 +1,4 @@
-//! The BN254 scalar field as 32 canonical big-endian bytes.
+//! Represents elements of the BN254 scalar field as 32 canonical big-endian bytes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,7 +7,7 @@ use alloy_primitives::{Address, B256, U256};
 use ark_ff::{BigInt, PrimeField};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// Bytes of an element everywhere: buffers, blobs, ABI words.
+/// The size of a field element in bytes. It is the same in serialized buffers, blobs and ABI words.
 pub const FIELD_BYTES: usize = 32;
 
 /// The modulus p, big-endian.
@@ -24,16 +24,16 @@ const MODULUS: [u8; FIELD_BYTES] = [
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Fr([u8; FIELD_BYTES]);
 
-/// Why bytes or text are no field element.
+/// An error from parsing a field element from bytes or text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FieldError {
-    /// The integer is p or more.
+    /// The integer is not below the field modulus.
     #[error("0x{} is not below the field modulus", alloy_primitives::hex::encode(.0))]
     NotCanonical([u8; FIELD_BYTES]),
-    /// Not 32 bytes.
+    /// The input is not 32 bytes long.
     #[error("a field element has 32 bytes, got {0}")]
     Length(usize),
-    /// Not hexadecimal text.
+    /// The text is not valid hexadecimal.
     #[error("field element is not hexadecimal: {0}")]
     Hex(#[from] alloy_primitives::hex::FromHexError),
 }
@@ -59,7 +59,7 @@ impl Fr {
         Self::from_be_bytes(array)
     }
 
-    /// A small integer.
+    /// Converts a `u64` to a field element.
     pub const fn from_u64(number: u64) -> Self {
         let tail = number.to_be_bytes();
         let mut bytes = [0; FIELD_BYTES];
@@ -71,46 +71,46 @@ impl Fr {
         Self(bytes)
     }
 
-    /// A 128-bit integer, as gas fees are.
+    /// Converts a `u128`, such as a gas fee, to a field element.
     pub fn from_u128(number: u128) -> Self {
         let mut bytes = [0; FIELD_BYTES];
         bytes[16..].copy_from_slice(&number.to_be_bytes());
         Self(bytes)
     }
 
-    /// The 20 bytes of an L1 address as an integer.
+    /// Converts an L1 address to a field element, by reading its 20 bytes as a big-endian integer.
     pub fn from_address(address: Address) -> Self {
         let mut bytes = [0; FIELD_BYTES];
         bytes[12..].copy_from_slice(address.as_slice());
         Self(bytes)
     }
 
-    /// The canonical big-endian bytes.
+    /// Returns the canonical big-endian bytes.
     pub const fn to_be_bytes(&self) -> [u8; FIELD_BYTES] {
         self.0
     }
 
-    /// Whether this is zero.
+    /// Checks whether the element is zero.
     pub fn is_zero(&self) -> bool {
         *self == Self::ZERO
     }
 
-    /// The value if it fits 64 bits.
+    /// Returns the value as a `u64`, or `None` if it does not fit.
     pub fn to_u64(&self) -> Option<u64> {
         u64::try_from(self.to_u256()).ok()
     }
 
-    /// The value as an integer.
+    /// Returns the value as a 256-bit integer.
     pub fn to_u256(&self) -> U256 {
         U256::from_be_bytes(self.0)
     }
 
-    /// The ABI word of this value.
+    /// Returns the value as a 32-byte Solidity ABI word.
     pub const fn to_word(&self) -> B256 {
         B256::new(self.0)
     }
 
-    /// Reads an integer.
+    /// Converts a 256-bit integer to a field element.
     ///
     /// # Errors
     /// [`FieldError::NotCanonical`] at p or above.
@@ -118,14 +118,14 @@ impl Fr {
         Self::from_be_bytes(&number.to_be_bytes())
     }
 
-    /// 31 bytes behind a zero byte: always below the modulus.
+    /// Converts 31 big-endian bytes to a field element. This cannot fail, because every such number is below the modulus.
     pub(crate) fn from_31_bytes(tail: &[u8; 31]) -> Self {
         let mut bytes = [0; FIELD_BYTES];
         bytes[1..].copy_from_slice(tail);
         Self(bytes)
     }
 
-    /// The element in the arithmetic library's form.
+    /// Converts the element to the `ark_bn254` type, which is used for arithmetic.
     pub(crate) fn to_ark(self) -> ark_bn254::Fr {
         let mut limbs = [0u64; 4];
         for (limb, chunk) in limbs.iter_mut().rev().zip(self.0.chunks_exact(8)) {
@@ -134,7 +134,7 @@ impl Fr {
         ark_bn254::Fr::from_bigint(BigInt::new(limbs)).expect("an Fr is below the modulus")
     }
 
-    /// The element from the arithmetic library's form.
+    /// Converts an element back from the `ark_bn254` type.
     pub(crate) fn from_ark(element: ark_bn254::Fr) -> Self {
         let mut bytes = [0; FIELD_BYTES];
         for (chunk, limb) in bytes.chunks_exact_mut(8).zip(element.into_bigint().0.iter().rev()) {
@@ -144,12 +144,12 @@ impl Fr {
     }
 }
 
-/// Field elements one behind the other.
+/// Concatenates the big-endian bytes of the field elements.
 pub fn fields_to_bytes(fields: &[Fr]) -> Vec<u8> {
     fields.iter().flat_map(Fr::to_be_bytes).collect()
 }
 
-/// Reads what [`fields_to_bytes`] wrote.
+/// Parses concatenated field elements, as written by [`fields_to_bytes`].
 ///
 /// # Errors
 /// [`FieldError`] for an element that is cut off or not below the modulus.
@@ -158,7 +158,7 @@ pub fn fields_from_bytes(bytes: &[u8]) -> Result<Vec<Fr>, FieldError> {
 }
 
 impl std::iter::Sum for Fr {
-    /// The sum modulo p.
+    /// Adds the elements modulo the field modulus.
     fn sum<I: Iterator<Item = Self>>(elements: I) -> Self {
         Self::from_ark(elements.map(Self::to_ark).sum())
     }

@@ -1,5 +1,5 @@
-//! Hostile bytes for every decoder of this crate. What is read back from an accepted input must be what was read, and where the
-//! bytes are hashed, signed or compared, the very bytes.
+//! Fuzzes the decoders of this crate with arbitrary bytes. An accepted input must decode to the same value after it is encoded
+//! again. Formats that are hashed, signed or compared must also encode to exactly the input bytes.
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
@@ -22,7 +22,7 @@ use crate::signature::{Signature, recover};
 use crate::units::SigningRoot;
 use crate::vote::{decode_signal_call, decode_vote_call, pack_votes, unpack_votes};
 
-/// The golden vectors of one file.
+/// Loads the golden test vectors from a file in the fixtures.
 fn vectors(file: &str) -> Value {
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(file);
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
@@ -32,7 +32,7 @@ fn bytes(value: &Value) -> Vec<u8> {
     hex::decode(value.as_str().unwrap()).unwrap()
 }
 
-/// The words of an array, one after the other.
+/// Decodes a JSON array of hex strings, and concatenates the bytes.
 fn words(value: &Value) -> Vec<u8> {
     value.as_array().unwrap().iter().flat_map(bytes).collect()
 }
@@ -42,7 +42,8 @@ fn each(file: &str, section: &str, read: impl Fn(&Value) -> Vec<u8>) -> Vec<Vec<
     section.as_array().unwrap().iter().map(read).collect()
 }
 
-/// Fields from arbitrary bytes: what exceeds a field is cut, so that most inputs get past this.
+/// Converts arbitrary bytes to field elements. A value above the modulus has its top bits cleared, so that most inputs reach the
+/// decoder under test.
 fn fields(bytes: &[u8]) -> Vec<Fr> {
     let read = |word: &[u8; FIELD_BYTES]| {
         let mut word = *word;
@@ -88,7 +89,7 @@ fn a_stored_payload_has_one_spelling_and_its_root_can_be_computed() {
 fn calldata_of_propose_that_is_read_is_written_alike() {
     let l1 = vectors("l1.json");
     let seeds = ["propose1", "propose2"].map(|name| bytes(&l1[name]["proposeCalldata"]));
-    // Four dynamic arguments, each of which may point at the same bytes.
+    // The call has four dynamically sized arguments, and crafted calldata can make all of them point at the same bytes.
     Fuzz::new("propose").seeds(seeds).run(|bytes| {
         let with_selector = [&PROPOSE_SELECTOR[..], bytes.get(4..).unwrap_or_default()].concat();
         for calldata in [bytes, &with_selector] {
@@ -113,7 +114,7 @@ fn calldata_of_aggregate3_that_is_read_is_written_alike() {
     });
 }
 
-/// The first byte is the size of the committee, the second that of the bitmap.
+/// Fuzzes the unpacking of attestations. The first input byte is the committee size, and the second is the length of the bitmap.
 #[test]
 fn packed_attestations_are_unpacked_as_they_are_packed() {
     let seed = |vector: &Value| {
@@ -129,7 +130,7 @@ fn packed_attestations_are_unpacked_as_they_are_packed() {
         let _ = packed.attestations_hash();
         let Ok(unpacked) = packed.unpack(members) else { return };
         assert_eq!(unpacked.len(), members);
-        // Bits behind the last member are no member's: only they are lost.
+        // The bitmaps are not compared, because repacking drops the unused bits after the last committee member.
         let again = CommitteeAttestations::pack(&unpacked);
         assert_eq!(again.signatures_or_addresses, packed.signatures_or_addresses);
         assert_eq!(again.unpack(members).unwrap(), unpacked);
@@ -161,7 +162,7 @@ fn a_transaction_that_is_read_from_blob_fields_has_those_fields() {
     });
 }
 
-/// What is an effect is written with the same contents.
+/// Asserts that a transaction, if it is a valid effect, survives a round trip through blob fields and through bytes.
 fn judge(transaction: crate::blob::TxFields) {
     let Ok(effect) = TxEffect::try_from(transaction) else { return };
     let written = effect.to_fields().unwrap();
@@ -179,7 +180,7 @@ fn a_transaction_effect_is_read_as_it_is_written() {
     });
 }
 
-/// 16 bytes of input stand for the beginning of a blob: the rest is zero.
+/// Fuzzes the round trip between blobs and fields. The input is the start of a blob, and the rest is filled with zeros.
 #[test]
 fn blobs_give_the_fields_that_they_were_made_of() {
     let seeds = each("state.json", "blobDecoding/cases", |case| words(&case["fields"]));
@@ -260,7 +261,8 @@ fn calls_of_votes_are_read_or_refused() {
     });
 }
 
-/// The trees of a stored checkpoint: whatever was stored, they can be rooted, or are refused.
+/// Fuzzes the deserialization of a stored `ChainState`. Any input must either be rejected or give trees whose roots can be
+/// computed.
 #[test]
 fn stored_trees_are_read_as_they_are_written() {
     Fuzz::new("chain-state").seeds([postcard::to_allocvec(&ChainState::genesis()).unwrap()]).longest(2048).run(|bytes| {

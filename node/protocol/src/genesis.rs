@@ -1,4 +1,4 @@
-//! The state before the first block, which depends on the accounts that are funded in it.
+//! Computes the genesis state, which precedes the first block and depends on the set of pre-funded accounts.
 
 use std::collections::BTreeMap;
 
@@ -10,48 +10,51 @@ use crate::tree::{
     PUBLIC_DATA_TREE_HEIGHT,
 };
 
-/// Separator of a map entry's storage slot (`PUBLIC_STORAGE_MAP_SLOT`). Source: npm @aztec/constants 4.1.2.
+/// The hash domain separator for the storage slot of a map entry. Source: npm @aztec/constants 4.1.2, `PUBLIC_STORAGE_MAP_SLOT`.
 const PUBLIC_STORAGE_MAP_SLOT: u32 = 4_015_149_901;
 
-/// Separator of a public data slot (`PUBLIC_LEAF_SLOT`). Source: npm @aztec/constants 4.1.2.
+/// The hash domain separator for a key of the public data tree. Source: npm @aztec/constants 4.1.2, `PUBLIC_LEAF_SLOT`.
 const PUBLIC_LEAF_SLOT: u32 = 1_247_650_290;
 
-/// Address of the fee juice contract. Source: npm @aztec/constants 4.1.2.
+/// The address of the contract for fee juice, the asset in which L2 fees are paid. Source: npm @aztec/constants 4.1.2.
 const FEE_JUICE_ADDRESS: u64 = 5;
 
-/// Storage slot of its balances. Source: npm @aztec/constants 4.1.2.
+/// The storage slot of the balance map in the fee juice contract. Source: npm @aztec/constants 4.1.2.
 const FEE_JUICE_BALANCES_SLOT: u64 = 1;
 
-/// What each funded account owns: 10^22.
+/// The initial fee balance of each account that is funded at genesis, 10^22.
 const FUNDED_BALANCE: u128 = 10_000_000_000_000_000_000_000;
 
-/// Height of the subtree that the leaves of an indexed tree fill at genesis.
+/// The height of the subtree that holds the 128 initial leaves of the nullifier tree or the public data tree.
 const GENESIS_SUBTREE_HEIGHT: u8 = 7;
 
-/// The accounts that `TEST_ACCOUNTS` funds. Source: npm @aztec/accounts 4.1.2, `src/testing`.
+/// The accounts that are funded at genesis if the `TEST_ACCOUNTS` setting is on. Source: npm @aztec/accounts 4.1.2,
+/// `src/testing`.
 const TEST_ACCOUNTS: [&str; 3] = [
     "0x0a60414ee907527880b7a53d4dacdeb9ef768bb98d9d8d1e7200725c13763331",
     "0x00cedf87a800bd88274762d77ffd93e97bc881d1fc99570d62ba97953597914d",
     "0x1dd551228da3a56b5da5f5d73728e08d8114f59897c27136f1bcdd4c05028905",
 ];
 
-/// The fee payment contract that `SPONSORED_FPC` funds. Source: npm @aztec/aztec 4.1.2.
+/// The fee payment contract that is funded at genesis if the `SPONSORED_FPC` setting is on. Source: npm @aztec/aztec 4.1.2.
 const SPONSORED_FPC: &str = "0x09a4df73aa47f82531a038d1d51abfc85b27665c4b7ca751e2d4fa9f19caffb2";
 
-/// Who is funded before the first block, by the official settings. All members of a network must agree on them.
+/// The official node's settings that choose which accounts are funded at genesis. All nodes of a network must use the same
+/// values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GenesisSettings {
-    /// `TEST_ACCOUNTS`: the three test accounts.
+    /// True if the three test accounts are funded (the `TEST_ACCOUNTS` setting).
     pub test_accounts: bool,
-    /// `SPONSORED_FPC`: the sponsored fee payment contract.
+    /// True if the sponsored fee payment contract is funded (the `SPONSORED_FPC` setting).
     pub sponsored_fpc: bool,
-    /// `PREFUND_ADDRESSES`: further addresses.
+    /// Additional addresses to fund (the `PREFUND_ADDRESSES` setting).
     pub prefund_addresses: Vec<Fr>,
 }
 
 /// The state before the first block, computed from the funded accounts.
 ///
-/// L1 holds the archive's root as `archiveAt(0)`: a rollup with another one has another genesis.
+/// The rollup contract stores the genesis archive root as `archiveAt(0)`. A different root there means that the rollup has a
+/// different genesis state.
 ///
 /// Source: npm @aztec/world-state 4.1.2 (`src/testing.ts` and the native world state).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,22 +66,22 @@ pub struct Genesis {
     archive: Snapshot,
 }
 
-/// Why there is no such genesis.
+/// An error from computing the genesis state for a set of funded accounts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GenesisError {
-    /// The official tree takes each slot once.
+    /// An address is listed twice. The official public data tree accepts each key only once.
     #[error("{0} is funded twice at genesis")]
     FundedTwice(Fr),
-    /// The tree begins with 128 leaves, and the first one is always key 0.
-    #[error("{0} accounts are funded at genesis, which has room for 127")]
+    /// More than 127 accounts are funded. The public data tree starts with 128 leaves, and the first is reserved for key 0.
+    #[error("{0} accounts are funded at genesis, but at most 127 are allowed")]
     TooMany(usize),
 }
 
 impl GenesisSettings {
-    /// The three test accounts and nobody else.
+    /// The settings that fund only the three test accounts.
     pub const TEST_ACCOUNTS: Self = Self { test_accounts: true, sponsored_fpc: false, prefund_addresses: Vec::new() };
 
-    /// The funded addresses.
+    /// Returns all addresses that these settings fund.
     pub fn addresses(&self) -> impl Iterator<Item = Fr> {
         let known = |address: &str| address.parse().expect("the addresses above are canonical");
         let test_accounts = TEST_ACCOUNTS.into_iter().filter(|_| self.test_accounts);
@@ -88,10 +91,10 @@ impl GenesisSettings {
 }
 
 impl Genesis {
-    /// The genesis of a network with these settings.
+    /// Computes the genesis state of a network with these settings.
     ///
     /// # Errors
-    /// [`GenesisError`]: an address twice, or more than 127 of them.
+    /// [`GenesisError`] if an address is funded twice, or more than 127 addresses are funded.
     pub fn new(settings: &GenesisSettings) -> Result<Self, GenesisError> {
         let mut balances = BTreeMap::new();
         for address in settings.addresses() {
@@ -102,8 +105,9 @@ impl Genesis {
         if balances.len() >= GENESIS_LEAVES { Err(GenesisError::TooMany(balances.len())) } else { Ok(Self::with(&balances)) }
     }
 
-    /// The genesis that has this archive root, and its settings: the given ones, or else others that can be guessed. The root commits
-    /// to every leaf, so that a guess which fits is right.
+    /// Finds the genesis state whose archive root is `root`, and the settings that produce it. Tries `given` first, and then
+    /// every combination of the two flags, with and without the given addresses. The root commits to every leaf, so a matching
+    /// guess is correct.
     pub fn with_root(root: Fr, given: &GenesisSettings) -> Option<(Self, GenesisSettings)> {
         let guesses =
             [given.prefund_addresses.as_slice(), &[]].into_iter().flat_map(|addresses| {
@@ -116,7 +120,8 @@ impl Genesis {
             .find_map(|settings| Some((Self::new(&settings).ok().filter(|genesis| genesis.archive.root == root)?, settings)))
     }
 
-    /// The genesis with this public data: fewer than 128 slots, all of them behind the padding's.
+    /// Builds the genesis state with the given public data. `prefilled` must have fewer than 128 entries, and its keys must be
+    /// greater than those of the padding leaves.
     fn with(prefilled: &BTreeMap<Fr, Fr>) -> Self {
         let padding = |count: usize| (0..).map(Fr::from_u64).take(count);
         let nullifiers: Vec<_> = padding(GENESIS_LEAVES).map(|key| (key, None)).collect();
@@ -137,45 +142,46 @@ impl Genesis {
         Self { nullifiers, public_data, state, block_hash, archive: archive.snapshot() }
     }
 
-    /// The 128 leaves of the nullifier tree, by index.
+    /// Returns the 128 initial leaves of the nullifier tree, in index order.
     pub fn nullifiers(&self) -> &[IndexedLeaf] {
         &self.nullifiers
     }
 
-    /// The 128 leaves of the public data tree, by index: padding, then the funded balances.
+    /// Returns the 128 initial leaves of the public data tree, in index order. The padding leaves come first, followed by the
+    /// funded balances.
     pub fn public_data(&self) -> &[IndexedLeaf] {
         &self.public_data
     }
 
-    /// The four state trees.
+    /// Returns the roots and sizes of the four state trees.
     pub const fn state(&self) -> &StateReference {
         &self.state
     }
 
-    /// The header of block 0: nothing but the state.
+    /// Returns the header of block 0, in which everything except the state trees is zero.
     pub fn header(&self) -> BlockHeader {
         BlockHeader { state: self.state, ..BlockHeader::default() }
     }
 
-    /// The hash of block 0: the first leaf of the archive.
+    /// Returns the hash of block 0, which is the first leaf of the archive tree.
     pub const fn block_hash(&self) -> Fr {
         self.block_hash
     }
 
-    /// The archive with block 0 in it.
+    /// Returns the root and size of the archive tree that holds only block 0.
     pub const fn archive(&self) -> Snapshot {
         self.archive
     }
 }
 
 impl Default for Genesis {
-    /// The genesis without funded accounts, as on public networks.
+    /// Returns the genesis state without funded accounts, as used by public networks.
     fn default() -> Self {
         Self::with(&BTreeMap::new())
     }
 }
 
-/// The public data slot of an account's fee juice.
+/// Returns the key in the public data tree for an account's balance of fee juice, the asset in which L2 fees are paid.
 ///
 /// Source: npm @aztec/protocol-contracts 4.1.2, `src/fee-juice`; npm @aztec/stdlib 4.1.2, `src/hash`.
 pub fn fee_juice_balance_slot(owner: Fr) -> Fr {
@@ -183,7 +189,7 @@ pub fn fee_juice_balance_slot(owner: Fr) -> Fr {
     public_data_slot(Fr::from_u64(FEE_JUICE_ADDRESS), storage_slot)
 }
 
-/// Where the public data tree has a contract's storage slot.
+/// Returns the key in the public data tree for a contract's storage slot.
 pub fn public_data_slot(contract: Fr, storage_slot: Fr) -> Fr {
     poseidon2_hash_with_separator(&[contract, storage_slot], PUBLIC_LEAF_SLOT)
 }

@@ -1,7 +1,7 @@
-//! The messages that Aztec nodes gossip: their topics, their bytes and the roots that are signed over them.
+//! Defines the messages that Aztec nodes gossip, with their topics, wire formats and signing roots.
 //!
-//! The decoders accept everything that official decoders accept, trailing bytes included. Official nodes forward the first spelling of
-//! a message that they hear, so a stricter decoder would punish honest peers.
+//! The decoders accept everything that the official decoders accept, including trailing bytes. Official nodes forward whichever
+//! encoding of a message they receive first, so a stricter decoder would penalize honest peers.
 
 mod domain;
 #[cfg(test)]

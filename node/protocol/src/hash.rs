@@ -1,4 +1,5 @@
-//! Poseidon2, the truncated SHA-256 and the sponge over a checkpoint's blob fields.
+//! Implements Aztec's hash functions: Poseidon2, SHA-256 truncated to a field element, and the running hash over a checkpoint's
+//! blob fields.
 
 use alloy_primitives::U256;
 use sha2::{Digest, Sha256};
@@ -6,16 +7,17 @@ use sha2::{Digest, Sha256};
 use crate::field::Fr;
 use crate::poseidon2::{State, add, permute, permute_all};
 
-/// Separator of the block hash (`BLOCK_HEADER_HASH`). Source: npm @aztec/constants 4.1.2.
+/// The hash domain separator for block headers. Source: npm @aztec/constants 4.1.2, `BLOCK_HEADER_HASH`.
 pub const BLOCK_HEADER_HASH: u32 = 4_195_546_849;
 
-/// The most fields a checkpoint's blobs hold: 6 blobs of 4096.
+/// The maximum number of blob fields in a checkpoint, which is 6 blobs of 4096 fields.
 pub const MAX_CHECKPOINT_FIELDS: u32 = 24_576;
 
-/// Elements absorbed per permutation.
+/// The rate of the Poseidon2 sponge, which is the number of elements absorbed per permutation.
 const RATE: usize = 3;
 
-/// Poseidon2 over BN254 with width 4, rate 3; the number of inputs is the capacity's initial value, times 2^64.
+/// Hashes field elements with the Poseidon2 sponge over BN254, with width 4 and rate 3. The capacity element is initialized to
+/// the number of inputs times 2^64.
 ///
 /// Source: npm @aztec/foundation 4.1.2, `src/crypto/poseidon`.
 pub fn poseidon2_hash(inputs: &[Fr]) -> Fr {
@@ -24,7 +26,8 @@ pub fn poseidon2_hash(inputs: &[Fr]) -> Fr {
     sponge.squeeze()
 }
 
-/// Returns the [`poseidon2_hash`] of each list. Where the processor can, this is several times faster than hashing them one by one.
+/// Returns the [`poseidon2_hash`] of each list. On processors with the required vector instructions, this is several times faster
+/// than hashing the lists separately.
 pub fn poseidon2_hashes<const N: usize>(lists: &[[Fr; N]]) -> Vec<Fr> {
     let mut states = vec![Sponge::new(N as u64).state; lists.len()];
     for start in (0..N.max(1)).step_by(RATE) {
@@ -38,7 +41,7 @@ pub fn poseidon2_hashes<const N: usize>(lists: &[[Fr; N]]) -> Vec<Fr> {
     states.iter().map(digest).collect()
 }
 
-/// [`poseidon2_hash`] of the separator followed by the inputs.
+/// Returns the [`poseidon2_hash`] of a domain separator followed by the inputs.
 pub fn poseidon2_hash_with_separator(inputs: &[Fr], separator: u32) -> Fr {
     let mut sponge = Sponge::new(length(inputs).saturating_add(1));
     sponge.absorb(Fr::from_u64(u64::from(separator)));
@@ -46,7 +49,8 @@ pub fn poseidon2_hash_with_separator(inputs: &[Fr], separator: u32) -> Fr {
     sponge.squeeze()
 }
 
-/// [`poseidon2_hash`] of the bytes cut into little-endian integers of 31 bytes (the last one shorter).
+/// Returns the [`poseidon2_hash`] of `bytes`, split into little-endian integers of 31 bytes each. The last integer may be
+/// shorter.
 pub fn poseidon2_hash_bytes(bytes: &[u8]) -> Fr {
     let inputs: Vec<Fr> = bytes
         .chunks(31)
@@ -61,14 +65,15 @@ pub fn poseidon2_hash_bytes(bytes: &[u8]) -> Fr {
     poseidon2_hash(&inputs)
 }
 
-/// SHA-256 without its last byte, behind a zero byte: always a field element.
+/// Hashes bytes to a field element. The result is a zero byte followed by the first 31 bytes of the SHA-256 digest, so it is
+/// always below the modulus.
 ///
 /// Source: npm @aztec/foundation 4.1.2, `src/crypto/sha256`; npm @aztec/l1-artifacts 4.1.2, `Hash.sha256ToField`.
 pub fn sha256_to_field(bytes: &[u8]) -> Fr {
     truncate(Sha256::digest(bytes).into())
 }
 
-/// [`sha256_to_field`] of two elements' bytes: a node of every SHA tree.
+/// Hashes two field elements with [`sha256_to_field`]. This is the node hash of Aztec's SHA-256 Merkle trees.
 pub fn sha256_pair(left: Fr, right: Fr) -> Fr {
     truncate(Sha256::new().chain_update(left.to_be_bytes()).chain_update(right.to_be_bytes()).finalize().into())
 }
@@ -87,7 +92,8 @@ fn length(inputs: &[Fr]) -> u64 {
     u64::try_from(inputs.len()).unwrap_or(u64::MAX)
 }
 
-/// The duplex sponge: absorbed elements wait until another follows, so that n inputs cost max(1, ceil(n / 3)) permutations.
+/// A Poseidon2 duplex sponge. A full group of three inputs is permuted only when another input arrives or the hash is read, so n
+/// inputs cost max(1, ceil(n / 3)) permutations.
 #[derive(Clone, Debug)]
 struct Sponge {
     state: State,
@@ -115,7 +121,8 @@ impl Sponge {
     }
 }
 
-/// The sponge over the blob fields of one checkpoint: its initial value is that of a full checkpoint, whatever is absorbed.
+/// A running Poseidon2 hash over the blob fields of one checkpoint. The sponge is always initialized with the maximum number of
+/// fields, however many it actually absorbs.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/sponge_blob.ts`.
 #[derive(Clone, Debug)]
@@ -124,18 +131,18 @@ pub struct SpongeBlob {
     absorbed: u32,
 }
 
-/// More fields than a checkpoint may have.
+/// An error from absorbing more blob fields than a checkpoint may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{absorbed} fields absorbed and {more} more exceed {MAX_CHECKPOINT_FIELDS}")]
+#[error("adding {more} blob fields to {absorbed} exceeds the checkpoint's limit of {MAX_CHECKPOINT_FIELDS}")]
 pub struct SpongeFull {
-    /// Fields absorbed before.
+    /// The number of fields that were already absorbed.
     pub absorbed: u32,
-    /// Fields that were to follow.
+    /// The number of additional fields, which did not fit.
     pub more: usize,
 }
 
 impl SpongeBlob {
-    /// A sponge that has absorbed nothing.
+    /// Creates an empty sponge.
     pub fn new() -> Self {
         Self { sponge: Sponge::new(u64::from(MAX_CHECKPOINT_FIELDS)), absorbed: 0 }
     }
@@ -153,7 +160,7 @@ impl SpongeBlob {
         Ok(())
     }
 
-    /// The hash of what was absorbed so far; absorbing may go on.
+    /// Returns the hash of the fields absorbed so far. More fields may be absorbed afterwards.
     pub fn squeeze(&self) -> Fr {
         self.sponge.squeeze()
     }

@@ -1,4 +1,4 @@
-//! Block and checkpoint headers and the snapshots in them.
+//! Defines block headers, checkpoint headers and the tree snapshots (root and size) that they contain.
 
 mod block;
 mod checkpoint;
@@ -14,7 +14,7 @@ mod tests {
 
     use super::*;
 
-    /// Bytes whose elements at `offsets` are below the modulus.
+    /// Returns a copy of `noise` in which the field elements at `offsets` are masked to be below the modulus.
     fn canonical(noise: &[u8], offsets: &[usize]) -> Vec<u8> {
         let mut bytes = noise.to_vec();
         offsets.iter().for_each(|offset| bytes[*offset] &= 0x1f);

@@ -1,4 +1,4 @@
-//! The call that takes a checkpoint with bad attestations out of the pending chain.
+//! Encodes the L1 call that removes a checkpoint with bad attestations from the rollup's pending chain.
 
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolCall;
@@ -20,24 +20,26 @@ mod abi {
     }
 }
 
-/// What makes the rollup drop a checkpoint whose attestations do not hold, and all that stand on it. L1 takes such a checkpoint without a
-/// look at them, and this call from anybody.
+/// A call to the rollup contract that removes a checkpoint with invalid or insufficient attestations, and all later checkpoints.
+/// The contract does not verify attestations when a checkpoint is proposed, so anyone may make this call afterwards.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `InvalidateLib`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invalidation {
-    /// The checkpoint.
+    /// The number of the checkpoint to invalidate.
     pub checkpoint: CheckpointNumber,
-    /// Its attestations, as they were published.
+    /// The checkpoint's attestations, exactly as they were published on L1.
     pub attestations: CommitteeAttestations,
-    /// The committee of its epoch.
+    /// The committee of the checkpoint's epoch.
     pub committee: Vec<Address>,
-    /// Place in the committee of an attestation that is not its member's; `None`: there are too few.
+    /// The committee index of an attestation that was not signed by the member at that index. `None` means that the checkpoint
+    /// has too few attestations instead.
     pub wrong_attestation: Option<u64>,
 }
 
 impl Invalidation {
-    /// What answers a fault; `None` for bytes that do not fit the committee: no rollup has taken those.
+    /// Builds the invalidation call for `fault`. Returns `None` if the attestations are malformed for this committee, because the
+    /// rollup contract cannot have accepted such a checkpoint.
     pub fn of(
         fault: &AttestationFault,
         checkpoint: CheckpointNumber,
@@ -52,7 +54,7 @@ impl Invalidation {
         Some(Self { checkpoint, attestations, committee, wrong_attestation })
     }
 
-    /// The calldata, selector first.
+    /// Returns the calldata, starting with the function selector.
     pub fn encode(&self) -> Vec<u8> {
         let (number, committee) = (U256::from(self.checkpoint.get()), self.committee.clone());
         let attestations = abi::CommitteeAttestations {
@@ -79,8 +81,8 @@ mod tests {
     use super::*;
     use crate::attestations::AttestationsError;
 
-    /// Selectors as in the ABI of npm @aztec/l1-artifacts 4.1.2, `RollupAbi`. That the contract takes the calls is shown by the publisher's
-    /// tests on the real one.
+    /// Checks the selectors against `RollupAbi` in npm @aztec/l1-artifacts 4.1.2. The publisher's tests show that the real
+    /// contract accepts the calls.
     #[test]
     fn each_fault_is_answered_by_its_own_call() {
         let of = |fault: &AttestationFault| {

@@ -1,10 +1,19 @@
-//! Aztec 4.1.2 as data: number types, fields, hashes, trees, headers, blobs, signing roots, calldata, the messages of the p2p
-//! network and the slot schedule.
+//! The data types, encodings and hashes of the Aztec 4.1.2 protocol. The crate does no IO, reads no clock and holds no keys.
 //!
-//! No IO, no clock, no keys. Everything that reads bytes refuses what the official decoders refuse.
-//! With `default-features = false` only [`units`] and [`duty_kind`] remain, for crates that compare and never compute.
+//! A transaction passes through its modules in these steps:
 //!
-//! Left to others: the trees' nodes and leaves on disk, executing transactions, compression and transport.
+//! 1. `tx` decodes the transaction that a wallet or a peer sent, and computes its hash.
+//! 2. Other crates execute the transaction, within the deadlines that `schedule` computes. The result is a `blob::TxEffect`.
+//! 3. `chain::CheckpointBuilder` adds the effect to a block, and computes the headers (`header`), Merkle roots (`tree`) and blobs
+//!    (`blob`) of the checkpoint.
+//! 4. `payload::DutyPayload` holds the block or checkpoint that is claimed in the signing log, and computes the signing root.
+//! 5. `gossip` encodes the signed proposals for peers, and decodes the committee's attestations.
+//! 6. `attestations`, `propose` and `multicall` encode the L1 transaction that publishes the checkpoint.
+//!
+//! Every decoder rejects the inputs that the official decoders reject. With `default-features = false`, only [`units`] and
+//! [`duty_kind`] are built, for crates that compare values but never compute hashes.
+//!
+//! Other crates store the Merkle trees on disk, execute transactions, and compress and transport messages.
 
 pub mod duty_kind;
 pub mod units;

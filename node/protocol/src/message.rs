@@ -1,4 +1,4 @@
-//! Messages between L1 and L2, as their trees hold them.
+//! Defines the messages between L1 and L2, and the hashes under which they are stored in Merkle trees.
 
 use alloy_primitives::{Address, B256, FixedBytes, U256, keccak256};
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::field::Fr;
 use crate::hash::sha256_to_field;
 
-/// A message that L1's inbox took for L2.
+/// An L1-to-L2 message, as accepted by the inbox contract on L1.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/messaging/l1_to_l2_message.ts`; npm @aztec/l1-artifacts 4.1.2, `Hash.sha256ToField(L1ToL2Msg)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,11 +19,11 @@ pub struct InboxMessage {
     pub recipient: Fr,
     /// The rollup's version.
     pub version: u64,
-    /// Content.
+    /// The message's content, which is one field element.
     pub content: Fr,
-    /// Hash of the secret that consumes it.
+    /// The hash of the secret that is needed to consume the message on L2.
     pub secret_hash: Fr,
-    /// Index over all messages: 1024 per checkpoint.
+    /// The message's index among all L1-to-L2 messages. Each checkpoint has a range of 1024 indices.
     pub index: u64,
 }
 
@@ -40,12 +40,12 @@ pub struct OutboxMessage {
     pub recipient: Address,
     /// L1 chain id.
     pub chain_id: u64,
-    /// Content.
+    /// The message's content, which is one field element.
     pub content: Fr,
 }
 
 impl InboxMessage {
-    /// The leaf: seven words, hashed.
+    /// Computes the message's leaf in the L1-to-L2 message tree, by hashing its seven fields as 32-byte words.
     pub fn leaf(&self) -> Fr {
         let words = [
             Fr::from_address(self.sender),
@@ -61,7 +61,8 @@ impl InboxMessage {
 }
 
 impl OutboxMessage {
-    /// The message hash: 148 bytes, the recipient in twenty of them.
+    /// Computes the message's hash. The preimage has 148 bytes, because the recipient takes 20 bytes and each other field takes
+    /// 32.
     pub fn hash(&self) -> Fr {
         let mut bytes = Vec::with_capacity(148);
         bytes.extend(self.sender.to_be_bytes());
@@ -73,7 +74,8 @@ impl OutboxMessage {
     }
 }
 
-/// The inbox's rolling hash after one more leaf: the first 16 bytes of `keccak256(previous ‖ leaf)`, from 16 zero bytes on.
+/// Extends the inbox contract's rolling hash by one message leaf. The result is the first 16 bytes of `keccak256(previous ‖
+/// leaf)`, and the initial value is 16 zero bytes.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `Inbox.sendL2Message`.
 pub fn rolling_hash(previous: FixedBytes<16>, leaf: Fr) -> FixedBytes<16> {

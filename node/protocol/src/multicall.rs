@@ -1,11 +1,11 @@
-//! Multicall3's `aggregate3`: how a slot's bundle travels in one L1 transaction.
+//! Encodes and decodes calls to Multicall3's `aggregate3`, which sends all calls of a slot's bundle in one L1 transaction.
 
 use alloy_primitives::{Address, address};
 use alloy_sol_types::abi::decode_params;
 use alloy_sol_types::abi::token::{DynSeqToken, PackedSeqToken, WordToken};
 use alloy_sol_types::{SolCall, SolValue};
 
-/// Where Multicall3 stands on every chain.
+/// The address of the Multicall3 contract, which is the same on every chain.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/multicall.ts`.
 pub const MULTICALL3: Address = address!("cA11bde05977b3631167028862bE2a173976CA11");
@@ -21,37 +21,33 @@ mod abi {
 /// The selector of `aggregate3`.
 pub const AGGREGATE3_SELECTOR: [u8; 4] = abi::aggregate3Call::SELECTOR;
 
-/// One call of a bundle. All are sent with `allowFailure`, so that a vote lands although the proposal fails.
+/// One contract call inside an `aggregate3` bundle. All calls are sent with `allowFailure`, so that a vote takes effect even if
+/// the proposal reverts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BundledCall {
-    /// The contract.
+    /// The address of the contract to call.
     pub target: Address,
-    /// Whether the bundle goes on when this call reverts.
+    /// True if the remaining calls still run when this call reverts.
     pub allow_failure: bool,
-    /// Selector and arguments.
+    /// The function selector followed by the encoded arguments.
     pub calldata: Vec<u8>,
 }
 
-/// Why calldata is no bundle.
+/// An error from decoding the calldata of `aggregate3`.
 #[derive(Debug, thiserror::Error)]
 pub enum MulticallError {
-    /// Another selector.
+    /// The calldata does not start with the selector of `aggregate3`.
     #[error("not a call of aggregate3")]
     Selector,
-    /// Not the ABI encoding.
+    /// The arguments are not valid ABI encoding.
     #[error("calldata of aggregate3: {0}")]
     Abi(#[from] alloy_sol_types::Error),
-    /// The calls overlap: together they are longer than the calldata, which no honest encoder makes.
-    #[error("{calls} bytes of calls in {calldata} bytes of calldata")]
-    Overlapping {
-        /// Bytes of all calls.
-        calls: usize,
-        /// Bytes given.
-        calldata: usize,
-    },
+    /// The inner calls are together longer than the whole calldata, so they must overlap. No honest encoder produces this.
+    #[error("the inner calls overlap: they total {calls} bytes in {calldata} bytes of calldata")]
+    Overlapping { calls: usize, calldata: usize },
 }
 
-/// The calldata of `aggregate3`, selector first.
+/// Encodes `calls` as the calldata of `aggregate3`, starting with the function selector.
 pub fn encode_aggregate3(calls: &[BundledCall]) -> Vec<u8> {
     let calls = calls.iter().map(|call| abi::Call3 {
         target: call.target,
@@ -61,14 +57,14 @@ pub fn encode_aggregate3(calls: &[BundledCall]) -> Vec<u8> {
     abi::aggregate3Call { calls: calls.collect() }.abi_encode()
 }
 
-/// The calls in calldata of `aggregate3`, selector first.
+/// Decodes the inner calls from the calldata of `aggregate3`, which must start with the function selector.
 ///
 /// # Errors
 /// [`MulticallError`].
 pub fn decode_aggregate3(calldata: &[u8]) -> Result<Vec<BundledCall>, MulticallError> {
     let body = calldata.strip_prefix(&AGGREGATE3_SELECTOR).ok_or(MulticallError::Selector)?;
     let (tokens,): (DynSeqToken<(WordToken, WordToken, PackedSeqToken<'_>)>,) = decode_params(body)?;
-    // Nothing is copied before the sum is known: many entries may point at the same long bytes.
+    // The total length is checked before anything is copied, because many entries may point at the same long byte string.
     let total = tokens.0.iter().fold(0usize, |sum, (_, _, bytes)| sum.saturating_add(bytes.0.len()));
     if total > calldata.len() {
         return Err(MulticallError::Overlapping { calls: total, calldata: calldata.len() });
@@ -93,7 +89,8 @@ mod tests {
     fn entries_that_share_bytes_are_refused_before_they_are_copied() {
         let calls = vec![BundledCall { target: MULTICALL3, allow_failure: true, calldata: vec![7; 320] }; 3];
         let mut encoded = encode_aggregate3(&calls);
-        // Words behind selector and array head: three offsets. All now point at the first entry.
+        // The offsets of the three entries follow the selector and the array header. The test makes all three point at the first
+        // entry.
         let first: Vec<u8> = encoded[4 + 64..4 + 96].to_vec();
         for entry in 1..3 {
             encoded[4 + 64 + 32 * entry..4 + 96 + 32 * entry].copy_from_slice(&first);

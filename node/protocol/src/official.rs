@@ -1,4 +1,4 @@
-//! What official nodes of 4.x, 5 and 6 have signed, as their database and their remote signer see it.
+//! Describes how official nodes of 4.x, 5 and 6 sign their duties, as seen by the database and the remote signer that they use.
 //!
 //! Source: npm @aztec/validator-client 4.1.2, `src/key_store/ha_key_store.ts`; aztec-node v6.0.0-nightly.20260822,
 //! `stdlib/src/p2p/signature_utils.ts`, `ethereum/src/contracts/slashing_proposer.ts`.
@@ -14,48 +14,51 @@ use crate::duty_kind::DutyKind;
 use crate::signature::eip191;
 use crate::units::SigningRoot;
 
-/// The releases whose signers speak alike. A position is part of the log's format: append, never reorder.
+/// A group of official node releases that use the same signing formats. The order of the variants is part of the signing log's
+/// format. Append new variants, and never reorder them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Family {
-    /// 4.1.2 and later releases of version 4.
+    /// The family consists of 4.1.2 and later releases of version 4.
     #[serde(rename = "4.x")]
     V4,
-    /// Versions 5 and 6.
+    /// The family consists of versions 5 and 6.
     #[serde(rename = "5/6")]
     V5,
 }
 
-/// A name that no family bears.
+/// An error from parsing a string that is not the name of a family of official nodes.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("there is no family {0:?} of official nodes: expected 4.x or 5/6")]
 pub struct UnknownFamily(String);
 
-/// How a message hash becomes the root that is signed. A position is part of the stored form: append, never reorder.
+/// The rule that turns an official node's message hash into the signing root. The order of the variants is part of the stored
+/// format. Append new variants, and never reorder them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HashForm {
-    /// By EIP-191.
+    /// The signing root is the message hash, hashed again with the EIP-191 prefix.
     Prefixed,
-    /// The hash is an EIP-712 digest, and the root itself.
+    /// The message hash is already an EIP-712 digest, and is used directly as the signing root.
     Digest,
 }
 
-/// The typed data of 5 and 6 in the rollup's own domain, each with the one field `bytes32 payloadHash`.
+/// An EIP-712 type that official nodes of versions 5 and 6 sign in the rollup contract's domain. Each type has the single field
+/// `bytes32 payloadHash`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RollupType {
-    /// A block.
+    /// The signed data is a block proposal.
     BlockProposal,
-    /// A checkpoint.
+    /// The signed data is a checkpoint proposal.
     CheckpointProposal,
-    /// An attestation.
+    /// The signed data is an attestation to a checkpoint.
     CheckpointAttestation,
-    /// The bundle.
+    /// The signed data is the collected attestations and the list of their signers.
     AttestationsAndSigners,
-    /// Transactions that travel with a proposal; no duty.
+    /// The signed data is the transactions attached to a proposal. Signing them is not a duty.
     SignedTxs,
 }
 
 impl Family {
-    /// The version of the database's schema without which its nodes do not start.
+    /// Returns the database schema version that official nodes of this family require in order to start.
     pub const fn schema_version(self) -> i32 {
         match self {
             Self::V4 => 1,
@@ -63,7 +66,7 @@ impl Family {
         }
     }
 
-    /// How many slots beyond that of the next L1 block its nodes build.
+    /// Returns how many slots ahead this family's nodes build, counted from the slot of the next L1 block.
     pub const fn slots_ahead(self) -> u64 {
         match self {
             Self::V4 => 0,
@@ -71,7 +74,7 @@ impl Family {
         }
     }
 
-    /// The form of the message hash of a duty.
+    /// Returns the rule by which this family turns the message hash of a `kind` duty into its signing root.
     pub const fn form(self, kind: DutyKind) -> HashForm {
         match (self, kind) {
             (Self::V5, _) | (Self::V4, DutyKind::GovernanceVote | DutyKind::SlashingVote) => HashForm::Digest,
@@ -79,7 +82,7 @@ impl Family {
         }
     }
 
-    /// The name in the domain of a slashing vote.
+    /// Returns the EIP-712 domain name under which this family signs slashing votes.
     pub const fn slashing_domain(self) -> &'static str {
         match self {
             Self::V4 => "TallySlashingProposer",
@@ -106,7 +109,7 @@ impl FromStr for Family {
 }
 
 impl HashForm {
-    /// The 32 bytes that enter ECDSA.
+    /// Converts a message hash to the signing root, which is the 32 bytes that ECDSA signs.
     pub fn root(self, hash: B256) -> SigningRoot {
         match self {
             Self::Prefixed => eip191(hash),
@@ -116,9 +119,10 @@ impl HashForm {
 }
 
 impl RollupType {
-    /// The name in the rollup's domain.
+    /// The name of the rollup contract's EIP-712 domain.
     pub const DOMAIN: &str = "Aztec Rollup";
-    /// All that a node asks for. `AttesterExit` has the same domain, and withdraws the stake.
+    /// All types that an official node requests signatures for. `AttesterExit` uses the same domain but is left out, because it
+    /// withdraws the stake.
     pub const ALL: [Self; 5] = [
         Self::BlockProposal,
         Self::CheckpointProposal,
@@ -127,7 +131,7 @@ impl RollupType {
         Self::SignedTxs,
     ];
 
-    /// The primary type.
+    /// Returns the name of the EIP-712 primary type.
     pub const fn name(self) -> &'static str {
         match self {
             Self::BlockProposal => "BlockProposal",
@@ -138,7 +142,7 @@ impl RollupType {
         }
     }
 
-    /// The type of a duty; `None` for votes, which have domains of their own.
+    /// Returns the EIP-712 type that is signed for a duty, or `None` for votes, which have their own domains.
     pub const fn of(kind: DutyKind) -> Option<Self> {
         match kind {
             DutyKind::BlockProposal { .. } => Some(Self::BlockProposal),
@@ -149,7 +153,7 @@ impl RollupType {
         }
     }
 
-    /// The EIP-712 digest.
+    /// Computes the signing root for `payload_hash`, which is its EIP-712 digest under this type.
     pub fn root(self, chain_id: u64, rollup: Address, payload_hash: B256) -> SigningRoot {
         let domain =
             Eip712Domain::new(Some(Self::DOMAIN.into()), Some("1".into()), Some(U256::from(chain_id)), Some(rollup), None);
@@ -165,7 +169,7 @@ mod tests {
 
     use super::*;
 
-    /// Computed by viem, for the rollup of version 6 on mainnet.
+    /// Compares the digests with values that the viem library computed for the version 6 rollup on mainnet.
     #[test]
     fn the_digests_of_version_6_are_those_of_its_own_library() {
         let rollup = address!("e37a2663cc9c119ba41572c40fab0bbb23a5402f");

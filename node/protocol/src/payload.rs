@@ -1,4 +1,5 @@
-//! What a claim stores: enough for a successor to go on byte for byte, and the root that is signed over it.
+//! Defines the payloads that claims store in the signing log, and computes their signing roots. A payload holds enough data for
+//! the next leader to continue with exactly the same bytes.
 
 mod checked;
 
@@ -22,128 +23,134 @@ use crate::vote::{GovernanceSignal, SlashingVote};
 pub(crate) use checked::tests::samples;
 pub use checked::{MAX_PAYLOAD_BYTES, MAX_SIGNERS, MAX_TX_HASHES, MAX_VOTE_BYTES, PAYLOAD_VERSION, PayloadError};
 
-/// The payload of a guarded message. A position is part of the stored form: append, never reorder.
+/// The content of the message that is signed for a duty, as stored in the signing log. The order of the variants is part of the
+/// stored format. Append new variants, and never reorder them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant, reason = "a few per slot, and shared behind an Arc")]
 pub enum DutyPayload {
-    /// A block proposal.
+    /// The payload is a block proposal.
     Block(BlockPayload),
-    /// A checkpoint proposal.
+    /// The payload is a checkpoint proposal.
     Checkpoint(CheckpointPayload),
-    /// An attestation to a checkpoint.
+    /// The payload is an attestation to a checkpoint.
     Attestation(AttestationPayload),
-    /// Attestations and signers, and with them the whole call of `propose` but for one signature.
+    /// The payload is the collected attestations and their signers. It includes all arguments of the L1 `propose` call, except
+    /// the proposer's signature over this payload.
     Bundle(BundlePayload),
-    /// A signal in a governance round: its full typed data.
+    /// The payload is the EIP-712 typed data of a signal (a vote) in a governance round.
     GovernanceVote(GovernanceSignal),
-    /// A vote in a slashing round: its full typed data.
+    /// The payload is the EIP-712 typed data of a vote in a slashing round.
     SlashingVote(SlashingVote),
-    /// What an official node has built: only its hash is known here.
+    /// The payload is a message built by an official node, of which only the hash is known.
     Opaque(OpaquePayload),
 }
 
-/// A message by its hash. Slot and kind are the word of the node that has built it (safety rule R26).
+/// A message built by an official node, of which only the hash is known. The slot and duty kind are as stated by that node, and
+/// cannot be verified from the hash (safety rule R26).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpaquePayload {
     /// The slot of the duty.
     pub slot: Slot,
     /// The kind of duty.
     pub kind: DutyKind,
-    /// The official message hash.
+    /// The message hash that the official node computed.
     pub hash: B256,
-    /// How the hash becomes the root.
+    /// The rule that turns `hash` into the signing root.
     pub form: HashForm,
 }
 
-/// A block of a checkpoint.
+/// The payload that a claim stores for one block proposal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockPayload {
     /// The block's header.
     pub header: BlockHeader,
-    /// Its place in the checkpoint.
+    /// The block's position in its checkpoint, from 0.
     pub index: BlockIndex,
-    /// Root over the checkpoint's messages from L1.
+    /// The Merkle root over the checkpoint's L1-to-L2 messages.
     pub in_hash: Fr,
     /// Archive root after the block.
     pub archive: Fr,
-    /// The transactions, in order.
+    /// The hashes of the block's transactions, in order.
     pub tx_hashes: Vec<Fr>,
-    /// Whether it is claimed with its checkpoint, and travels in that proposal. Where the last sub-slot stays empty, no block does.
+    /// True if the block is claimed together with its checkpoint, and is sent inside the checkpoint proposal. If the last
+    /// sub-slot produces no block, no block of the checkpoint has this flag.
     pub is_last: bool,
-    /// The checkpoint's number.
+    /// The number of the checkpoint that contains the block.
     pub checkpoint: CheckpointNumber,
-    /// What the checkpoint was begun on: there exactly for index 0.
+    /// The inputs with which the checkpoint was started. They are present for block index 0, and for no other block.
     pub start: Option<CheckpointStart>,
 }
 
-/// What a checkpoint was begun on.
+/// The parent state and the L1 inputs with which a checkpoint was started. They are stored with the checkpoint's first block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckpointStart {
-    /// Archive root of the parent.
+    /// The archive root of the parent checkpoint.
     pub parent_archive: Fr,
-    /// The L1 block at which inputs were read.
+    /// The number of the L1 block at which the checkpoint's inputs were read.
     pub l1_block: L1BlockNumber,
-    /// Its hash.
+    /// The hash of the L1 block `l1_block`.
     pub l1_block_hash: B256,
     /// L1 recipient of rewards.
     pub coinbase: Address,
     /// L2 recipient of fees.
     pub fee_recipient: Fr,
-    /// Prices.
+    /// The gas prices for all blocks of the checkpoint.
     pub gas_fees: GasFees,
-    /// Start of the slot, seconds.
+    /// The start time of the slot, in Unix seconds.
     pub timestamp: u64,
 }
 
-/// A checkpoint with its last block.
+/// The payload that a claim stores for a checkpoint proposal, including the checkpoint's last block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckpointPayload {
     /// The checkpoint's header.
     pub header: CheckpointHeader,
-    /// Archive root after it.
+    /// The archive root after the checkpoint.
     pub archive: Fr,
-    /// Change of the fee-asset price, basis points.
+    /// The proposed change to the fee asset's price, in basis points.
     pub fee_asset_price_modifier: i64,
-    /// Number of blocks.
+    /// The number of blocks in the checkpoint.
     pub block_count: u32,
-    /// The last one. The signature does not cover it.
+    /// The checkpoint's last block. The signature of the checkpoint proposal does not cover it.
     pub last_block: BlockPayload,
     /// The checkpoint's number.
     pub checkpoint: CheckpointNumber,
 }
 
-/// An attestation, the same for all attesters of a batch.
+/// The payload that a claim stores for an attestation. It names no attester, so all attesters that are claimed in one batch share
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttestationPayload {
     /// The checkpoint's header.
     pub header: CheckpointHeader,
-    /// Archive root after it.
+    /// The archive root after the checkpoint.
     pub archive: Fr,
-    /// Change of the fee-asset price, basis points.
+    /// The proposed change to the fee asset's price, in basis points.
     pub fee_asset_price_modifier: i64,
-    /// The proposer's signature of the checkpoint proposal, which every attestation repeats.
+    /// The proposer's signature of the checkpoint proposal. Every gossiped attestation includes a copy.
     pub proposer_signature: Signature,
 }
 
-/// The bundle that goes to L1.
+/// The payload that a claim stores for a slot's bundle, which is the attested checkpoint in the form in which it is sent to L1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BundlePayload {
-    /// The committee's attestations, packed.
+    /// The committee's attestations, in the rollup contract's packed format.
     pub attestations: CommitteeAttestations,
-    /// The members that signed, in committee order.
+    /// The committee members that signed, in committee order.
     pub signers: Vec<Address>,
-    /// What is proposed.
+    /// The proposed checkpoint, as the first argument of the L1 `propose` call.
     pub propose: ProposeArgs,
-    /// Number of blobs and their commitments.
+    /// The `blobInput` argument of `propose`, which is the number of blobs followed by their commitments.
     pub blob_input: Vec<u8>,
     /// The checkpoint's number.
     pub checkpoint: CheckpointNumber,
-    /// What makes room for it on L1, in the same transaction. No signature covers it: L1 takes it from anybody.
+    /// An optional call that removes an earlier checkpoint with bad attestations, sent before `propose` in the same L1
+    /// transaction. No signature covers it, because the rollup contract accepts it from anyone.
     pub invalidation: Option<Invalidation>,
 }
 
 impl DutyPayload {
-    /// The bytes whose keccak-256 is the official message hash; `None` of an opaque payload.
+    /// Returns the bytes whose keccak-256 hash is the official message hash, or `None` for an opaque payload.
     pub fn message(&self) -> Option<Vec<u8>> {
         Some(match self {
             Self::Block(block) => block.message(),
@@ -156,7 +163,7 @@ impl DutyPayload {
         })
     }
 
-    /// The official message hash: what the official HA log stores.
+    /// Returns the message hash, which is the value that the official high-availability signer stores for a duty.
     pub fn message_hash(&self) -> B256 {
         if let Self::Opaque(opaque) = self {
             return opaque.hash;
@@ -164,7 +171,8 @@ impl DutyPayload {
         keccak256(self.message().expect("only an opaque payload has no message"))
     }
 
-    /// The 32 bytes that enter ECDSA: EIP-191 of the message hash, or for votes the EIP-712 digest, which is the message hash itself.
+    /// Returns the signing root, which is the 32 bytes that ECDSA signs. For most duties it is the EIP-191 hash of the message
+    /// hash. For a vote it is the message hash itself, which is already an EIP-712 digest.
     ///
     /// Source for votes: npm @aztec/validator-client 4.1.2, `src/key_store/ha_key_store.ts` (`signTypedDataWithAddress`).
     pub fn signing_root(&self) -> SigningRoot {
@@ -176,7 +184,7 @@ impl DutyPayload {
         }
     }
 
-    /// The kind of duty.
+    /// Returns the kind of duty that this payload is for.
     pub const fn kind(&self) -> DutyKind {
         match self {
             Self::Block(block) => DutyKind::BlockProposal { index: block.index },
@@ -189,7 +197,7 @@ impl DutyPayload {
         }
     }
 
-    /// The slot of the duty.
+    /// Returns the slot of the duty that this payload is for.
     pub const fn slot(&self) -> Slot {
         match self {
             Self::Block(block) => block.header.global_variables.slot,
@@ -210,7 +218,7 @@ impl BlockPayload {
 }
 
 impl CheckpointPayload {
-    /// What L1's `propose` takes of it.
+    /// Returns the checkpoint as the first argument of the rollup contract's `propose` function.
     pub const fn propose_args(&self) -> ProposeArgs {
         ProposeArgs { archive: self.archive, fee_asset_price_modifier: self.fee_asset_price_modifier, header: self.header }
     }
@@ -221,7 +229,7 @@ impl CheckpointPayload {
 }
 
 impl BundlePayload {
-    /// The whole call of `propose`, with the proposer's signature over this bundle.
+    /// Builds the complete L1 `propose` call, by adding the proposer's `signature` over this bundle.
     pub fn propose_call(&self, signature: &Signature) -> ProposeCall {
         ProposeCall {
             args: self.propose,
@@ -234,14 +242,15 @@ impl BundlePayload {
 }
 
 impl AttestationPayload {
-    /// What L1's `propose` takes of it.
+    /// Returns the attested checkpoint as the first argument of the rollup contract's `propose` function.
     pub const fn propose_args(&self) -> ProposeArgs {
         ProposeArgs { archive: self.archive, fee_asset_price_modifier: self.fee_asset_price_modifier, header: self.header }
     }
 }
 
-/// The calldata of the slot's L1 transaction: `aggregate3` of Multicall3 around `propose` and what must go before it. Each may fail alone:
-/// somebody else may have sent the invalidation.
+/// Encodes the calldata of the slot's L1 transaction. This is a Multicall3 `aggregate3` call that holds the bundle's
+/// invalidation, if any, followed by `propose`. Each inner call may fail on its own, because someone else may already have sent
+/// the invalidation.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/multicall.ts`; npm @aztec/sequencer-client 4.1.2, `src/publisher/sequencer-publisher.ts`.
 pub fn encode_bundle_calldata(rollup: Address, bundle: &BundlePayload, signature: &Signature) -> Vec<u8> {

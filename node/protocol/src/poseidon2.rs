@@ -1,4 +1,5 @@
-//! The Poseidon2 permutation over BN254 with width 4. Transaction hashes, trees and the slowest opcode spend their time here.
+//! Implements the Poseidon2 permutation over BN254 with width 4. It dominates the cost of transaction hashes, Merkle trees and
+//! the slowest AVM opcode.
 
 mod constants;
 mod scalar;
@@ -7,15 +8,16 @@ mod vector;
 
 use alloy_primitives::U256;
 
-/// The four elements of a permutation, each below the modulus.
+/// The four field elements that the permutation transforms. Each must be below the modulus.
 pub type State = [U256; 4];
 
-/// Permutes one state.
+/// Applies the Poseidon2 permutation to one state.
 pub fn permute(state: State) -> State {
     scalar::permute(state)
 }
 
-/// Permutes independent states. On a processor with AVX-512 IFMA, eight of them take less time than two single ones.
+/// Applies the Poseidon2 permutation to each state. With AVX-512 IFMA, a group of eight states takes less time than two states
+/// permuted separately.
 pub(crate) fn permute_all(states: &mut [State]) {
     #[cfg(target_arch = "x86_64")]
     for group in states.chunks_mut(vector::LANES) {
@@ -27,7 +29,7 @@ pub(crate) fn permute_all(states: &mut [State]) {
     permute_each(states);
 }
 
-/// Adds two elements modulo p.
+/// Adds two field elements modulo the field modulus.
 pub(crate) fn add(left: U256, right: U256) -> U256 {
     let sum = left.wrapping_add(right);
     sum.checked_sub(constants::MODULUS).unwrap_or(sum)
@@ -55,7 +57,7 @@ mod tests {
     fn single_and_grouped_permutations_equal_those_of_the_library() {
         let edges = [U256::ZERO, U256::ONE, U256::MAX >> 3, MODULUS - U256::ONE];
         let mut states: Vec<State> = (0..256).map(|choice| [0, 2, 4, 6].map(|bits| edges[choice >> bits & 3])).collect();
-        // Each round permutes the results of the one before, in groups of another size.
+        // Each iteration permutes the results of the previous iteration, with a different group size.
         for group in 1..=20 {
             let expected: Vec<State> = states.iter().copied().map(of_library).collect();
             assert_eq!(states.iter().copied().map(permute).collect::<Vec<_>>(), expected);

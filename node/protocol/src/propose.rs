@@ -1,4 +1,4 @@
-//! The calldata of `Rollup.propose` and the digest that attesters sign.
+//! Encodes and decodes the calldata of `Rollup.propose`, and computes the digest that attesters sign.
 
 use alloy_primitives::{Address, B256, I256, U256, keccak256};
 use alloy_sol_types::SolCall;
@@ -12,7 +12,7 @@ use crate::header::{CheckpointHeader, GasFees};
 use crate::signature::{RawSignature, eip191};
 use crate::units::{SigningRoot, Slot};
 
-/// The greatest change of the fee-asset price in one checkpoint, basis points.
+/// The maximum change to the fee asset's price in one checkpoint, in basis points.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/fee_asset_price_oracle.ts`; npm @aztec/l1-artifacts 4.1.2, `FeeLib`.
 pub const MAX_FEE_ASSET_PRICE_MODIFIER: i64 = 100;
@@ -39,97 +39,92 @@ mod abi {
     }
 }
 
-/// What is proposed: the first argument of `propose`.
+/// The proposed checkpoint, as the first argument of the rollup contract's `propose` function.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProposeArgs {
     /// Archive root after the checkpoint.
     pub archive: Fr,
-    /// Change of the fee-asset price, basis points, -100..=100.
+    /// The proposed change to the fee asset's price, in basis points from -100 to 100.
     pub fee_asset_price_modifier: i64,
     /// The checkpoint's header.
     pub header: CheckpointHeader,
 }
 
-/// A whole call of `propose`.
+/// All arguments of a call to the rollup contract's `propose` function, which publishes a checkpoint.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `IRollupCore.propose`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProposeCall {
-    /// What is proposed.
+    /// The proposed checkpoint.
     pub args: ProposeArgs,
-    /// The committee's attestations, packed.
+    /// The committee's attestations, in the rollup contract's packed format.
     pub attestations: CommitteeAttestations,
-    /// The members that signed, in committee order.
+    /// The committee members that signed, in committee order.
     pub signers: Vec<Address>,
-    /// The proposer's signature over attestations and signers; all zero in a rollup without committee.
+    /// The proposer's signature over the attestations and signers. It is all zeros if the rollup has no committee.
     pub signature: RawSignature,
-    /// Number of blobs and their commitments.
+    /// The number of blobs, followed by their KZG commitments.
     pub blob_input: Vec<u8>,
 }
 
-/// A call of `propose` as L1 takes it. The rollup does not check that the archive and the header's words are field elements, so the
-/// attestations must be judged before the arguments are relied on.
+/// A decoded `propose` call whose checkpoint may be malformed. The rollup contract does not check that the archive root and the
+/// header's values are field elements, so callers must verify the attestations before they rely on the arguments.
 #[derive(Debug)]
 pub struct RawProposeCall {
-    /// The header's slot, which the rollup requires to be the current one.
+    /// The slot in the checkpoint header, which the rollup contract requires to be the current slot.
     pub slot: Slot,
-    /// The digest of the attested payload, computed from the raw words.
+    /// The digest that attesters sign, computed from the unvalidated ABI words.
     pub payload_digest: B256,
-    /// The arguments, or the reason why no node can follow them.
+    /// The parsed checkpoint, or the error that makes it unusable for any node.
     pub args: Result<ProposeArgs, ProposeError>,
-    /// The committee's attestations, packed.
+    /// The committee's attestations, in the rollup contract's packed format.
     pub attestations: CommitteeAttestations,
-    /// The members that are said to have signed. No hash on L1 covers this field or those below.
+    /// The committee members that the caller listed as signers. No hash stored on L1 covers `signers`, `signature` or
+    /// `blob_input`.
     pub signers: Vec<Address>,
     /// The proposer's signature over attestations and signers.
     pub signature: RawSignature,
-    /// Number of blobs and their commitments.
+    /// The number of blobs, followed by their KZG commitments.
     pub blob_input: Vec<u8>,
 }
 
-/// Why calldata is no `propose` that this node can follow.
+/// An error from decoding the calldata of the rollup contract's `propose` function.
 #[derive(Debug, thiserror::Error)]
 pub enum ProposeError {
-    /// Not the selector or not the ABI encoding.
+    /// The function selector is wrong, or the arguments are not valid ABI encoding.
     #[error("calldata of propose: {0}")]
     Abi(#[from] alloy_sol_types::Error),
-    /// A word of the header is no field element.
+    /// A 32-byte value that must be a field element is not below the modulus.
     #[error("{what} in calldata of propose: {source}")]
-    Field {
-        /// Which word.
-        what: &'static str,
-        /// What is wrong.
-        source: FieldError,
-    },
-    /// A number exceeds its type.
+    Field { what: &'static str, source: FieldError },
+    /// A number is too large for the Rust type that holds it.
     #[error("{what} in calldata of propose is out of range")]
-    Range {
-        /// Which number.
-        what: &'static str,
-    },
+    Range { what: &'static str },
 }
 
 impl ProposeArgs {
-    /// What an attester signs: four words, `uint8 1 | archive | int256 modifier | header hash`.
+    /// Returns the message that an attester signs, which is the four ABI words `uint8 1 | archive | int256 modifier | header
+    /// hash`.
     ///
     /// Source: npm @aztec/stdlib 4.1.2, `src/p2p/consensus_payload.ts`.
     pub fn attestation_message(&self) -> [u8; 128] {
         attestation_message(self.header.hash(), self.archive.to_word(), modifier_word(self.fee_asset_price_modifier))
     }
 
-    /// The digest in the event and in L1's storage: keccak-256 of [`Self::attestation_message`], not wrapped.
+    /// Returns the digest that the rollup contract stores and emits for the checkpoint. It is the keccak-256 hash of
+    /// [`Self::attestation_message`], without the EIP-191 prefix.
     pub fn payload_digest(&self) -> B256 {
         keccak256(self.attestation_message())
     }
 
-    /// The signing root of an attestation: EIP-191 of [`Self::payload_digest`].
+    /// Returns the signing root of an attestation, which is the EIP-191 hash of [`Self::payload_digest`].
     pub fn attestation_root(&self) -> SigningRoot {
         eip191(self.payload_digest())
     }
 }
 
 impl ProposeCall {
-    /// The calldata, selector first.
+    /// Returns the calldata, starting with the function selector.
     pub fn encode(&self) -> Vec<u8> {
         let call = abi::proposeCall {
             args: abi::ProposeArgs {
@@ -150,20 +145,21 @@ impl ProposeCall {
         call.abi_encode()
     }
 
-    /// Reads calldata, selector first, as leniently in its layout as L1 does.
+    /// Decodes calldata that starts with the function selector. It accepts every ABI layout that the rollup contract accepts.
     ///
     /// # Errors
-    /// [`ProposeError`]: not this call, a word that is no field element, a number out of range.
+    /// [`ProposeError`] if the call is not `propose`, a value is not a field element, or a number is out of range.
     pub fn decode(calldata: &[u8]) -> Result<Self, ProposeError> {
         RawProposeCall::decode(calldata)?.parse()
     }
 }
 
 impl RawProposeCall {
-    /// Reads calldata, selector first. It takes every call that the rollup can have accepted.
+    /// Decodes calldata that starts with the function selector. It succeeds for every call that the rollup contract can have
+    /// accepted.
     ///
     /// # Errors
-    /// [`ProposeError`]: not this call, or a slot or timestamp out of range.
+    /// [`ProposeError`] if the call is not `propose`, or its slot or timestamp is out of range.
     pub fn decode(calldata: &[u8]) -> Result<Self, ProposeError> {
         let call = abi::proposeCall::abi_decode(calldata)?;
         Ok(Self {
@@ -189,17 +185,17 @@ impl RawProposeCall {
         eip191(self.payload_digest)
     }
 
-    /// Returns the call with its arguments.
+    /// Converts the call to a `ProposeCall`, which requires a well-formed checkpoint.
     ///
     /// # Errors
-    /// [`ProposeError`] for a word that is no field element, or a number out of range.
+    /// [`ProposeError`] if a value is not a field element, or a number is out of range.
     pub fn parse(self) -> Result<ProposeCall, ProposeError> {
         let Self { args, attestations, signers, signature, blob_input, .. } = self;
         Ok(ProposeCall { args: args?, attestations, signers, signature, blob_input })
     }
 }
 
-/// Computes [`ProposeArgs::payload_digest`] without parsing the words.
+/// Computes [`ProposeArgs::payload_digest`] from the raw ABI words, without requiring them to be field elements.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `ProposeLib.digest` and `ProposedHeaderLib.hash`.
 fn raw_payload_digest(args: &abi::ProposeArgs) -> Result<B256, ProposeError> {
@@ -274,7 +270,7 @@ fn field(what: &'static str, word: B256) -> Result<Fr, ProposeError> {
     Fr::try_from(word).map_err(|source| ProposeError::Field { what, source })
 }
 
-/// The two's complement word of a signed number.
+/// Encodes a signed number as a 32-byte ABI word, in two's complement.
 pub(crate) fn modifier_word(modifier: i64) -> [u8; 32] {
     let mut word = if modifier < 0 { [0xff; 32] } else { [0; 32] };
     word[24..].copy_from_slice(&modifier.to_be_bytes());
@@ -297,7 +293,8 @@ mod tests {
             blob_input: Vec::new(),
         }
         .encode();
-        // Words behind the selector: 1 is the modifier, 7 the slot, 8 the timestamp.
+        // Counting 32-byte words from 0 after the selector, word 1 is the price modifier, word 7 the slot and word 8 the
+        // timestamp.
         for (word, name) in [(1, "feeAssetPriceModifier"), (7, "slotNumber"), (8, "timestamp")] {
             let mut wild = calldata.clone();
             wild[4 + 32 * word + 8] = 1;

@@ -1,4 +1,4 @@
-//! The requests that Aztec nodes send each other, and their responses, before compression.
+//! Encodes and decodes the requests and responses that Aztec nodes exchange directly. Compression happens elsewhere.
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/services/reqresp/protocols`.
 
@@ -13,32 +13,32 @@ use crate::units::BlockNumber;
 const MAX_VERSION_BYTES: usize = 64;
 const MAX_BLOCK_HASH_BYTES: usize = 128;
 
-/// The handshake that each side of a connection asks of the other. Official nodes compare only the version.
+/// The status message that two peers exchange as a handshake after they connect. Official nodes compare only the version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     /// The network's version string.
     pub version: String,
     /// Number of the node's newest block.
     pub latest_block: BlockNumber,
-    /// Hash of that block, as text.
+    /// The hash of the node's newest block, as text.
     pub latest_block_hash: String,
     /// Number of the node's newest finalized block.
     pub finalized_block: BlockNumber,
 }
 
-/// The handshake of a node that talks only to validators.
+/// The handshake request from a node that accepts only validators as peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthRequest {
-    /// The asking node's status.
+    /// The status of the node that sends the request.
     pub status: Status,
-    /// The value to sign: see [`crate::gossip::challenge_hash`].
+    /// The challenge that the peer must sign with an attester key. See [`crate::gossip::challenge_hash`].
     pub challenge: Fr,
 }
 
-/// The answer to an [`AuthRequest`].
+/// The response to an [`AuthRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthResponse {
-    /// The answering node's status.
+    /// The status of the responding node.
     pub status: Status,
     /// An attester's signature of the challenge.
     pub signature: Signature,
@@ -47,7 +47,7 @@ pub struct AuthResponse {
 /// A request for some transactions of one block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockTxsRequest {
-    /// Archive root after the block.
+    /// The archive root after the block, which identifies the block.
     pub archive: Fr,
     /// Hashes of the wanted transactions, for a peer that does not know the block. The list may be empty.
     pub tx_hashes: Vec<Fr>,
@@ -55,12 +55,12 @@ pub struct BlockTxsRequest {
     pub wanted: BitVector,
 }
 
-/// The answer to a [`BlockTxsRequest`].
+/// The response to a [`BlockTxsRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockTxsResponse {
-    /// Archive root of the request, or zero if the peer does not know the block.
+    /// The archive root from the request, or zero if the peer does not know the block.
     pub archive: Fr,
-    /// The wanted transactions that the peer has, with hashes that are only claimed.
+    /// The requested transactions that the peer has. The hashes that they declare have not been verified.
     pub txs: Vec<Tx>,
     /// One bit for each transaction of the block, set if the peer has it.
     pub available: BitVector,
@@ -143,7 +143,7 @@ impl BlockTxsRequest {
 }
 
 impl BlockTxsResponse {
-    /// Writes a response from transactions that are serialised already.
+    /// Encodes a response from transactions that are already serialized.
     pub fn encode(archive: Fr, bodies: &[Vec<u8>], available: &BitVector) -> Vec<u8> {
         let mut bytes = [&archive.to_be_bytes()[..], &encode_tx_response(bodies)].concat();
         available.write(&mut bytes);
@@ -160,7 +160,7 @@ impl BlockTxsResponse {
     }
 }
 
-/// Reads a request of the protocol `tx`, which is a list of transaction hashes.
+/// Decodes a request of the `tx` request-response protocol, which is a list of transaction hashes.
 ///
 /// # Errors
 /// [`WireError`].
@@ -168,7 +168,7 @@ pub fn decode_tx_request(bytes: &[u8]) -> Result<Vec<Fr>, WireError> {
     Ok(read_hashes(&mut Reader::new(bytes))?)
 }
 
-/// Writes a response of the protocol `tx` from transactions that are serialised already.
+/// Encodes a response of the `tx` request-response protocol, from transactions that are already serialized.
 pub fn encode_tx_response(bodies: &[Vec<u8>]) -> Vec<u8> {
     [wire_count(bodies.len()).to_vec(), bodies.concat()].concat()
 }
@@ -179,7 +179,7 @@ impl BitVector {
         &self.0
     }
 
-    /// Reads the number of bits, and then the bits from the least significant one of each byte.
+    /// Reads the number of bits, followed by the packed bits. Each byte starts with its least significant bit.
     fn read(reader: &mut Reader<'_>) -> Result<Self, ReadError> {
         let length = reader.count(MAX_TX_HASHES)?;
         let bytes = reader.take(length.div_ceil(8))?;

@@ -1,4 +1,5 @@
-//! Slots and epochs in time, and the deadlines within a slot. Times are given, never read.
+//! Converts between timestamps, slots and epochs, and computes the deadlines within a slot. The caller supplies the time, and
+//! this module never reads a clock.
 
 mod timetable;
 mod window;
@@ -8,53 +9,55 @@ pub use window::{SlotWindow, Timing};
 
 use crate::units::{Epoch, Slot};
 
-/// The rollup's clock. Seconds of L1 time; arithmetic saturates.
+/// The rollup's timing parameters, which map timestamps to slots and epochs. Times are L1 timestamps in seconds, and arithmetic
+/// saturates instead of overflowing.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `TimeLib`; npm @aztec/stdlib 4.1.2, `src/epoch-helpers`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Schedule {
-    /// Start of slot 0: `Rollup.getGenesisTime()`.
+    /// The Unix time at which slot 0 starts, from `Rollup.getGenesisTime()`.
     pub genesis_time: u64,
-    /// Seconds of a slot: `Rollup.getSlotDuration()`.
+    /// The length of a slot in seconds, from `Rollup.getSlotDuration()`.
     pub slot_duration: u64,
-    /// Slots of an epoch: `Rollup.getEpochDuration()`.
+    /// The number of slots in an epoch, from `Rollup.getEpochDuration()`.
     pub epoch_duration: u64,
-    /// Seconds of an L1 slot.
+    /// The length of an L1 slot in seconds.
     pub ethereum_slot_duration: u64,
 }
 
 impl Schedule {
-    /// The slot that contains `timestamp`; `None` before genesis (and for a slot duration of zero).
+    /// Returns the slot that contains `timestamp`, or `None` before genesis or if the slot duration is zero.
     pub fn slot_at(&self, timestamp: u64) -> Option<Slot> {
         timestamp.checked_sub(self.genesis_time)?.checked_div(self.slot_duration).map(Slot::new)
     }
 
-    /// The slot of an L1 block that comes one L1 slot after `timestamp`: the slot that is built at that time.
+    /// Returns the slot that contains the next L1 block, which comes one L1 slot after `timestamp`. Proposers build this slot at
+    /// `timestamp`.
     pub fn slot_of_next_block(&self, timestamp: u64) -> Option<Slot> {
         self.slot_at(timestamp.saturating_add(self.ethereum_slot_duration))
     }
 
-    /// First second of the slot: the timestamp of its headers.
+    /// Returns the time at which `slot` starts. This is also the timestamp in the slot's block and checkpoint headers.
     pub const fn slot_start(&self, slot: Slot) -> u64 {
         self.genesis_time.saturating_add(slot.get().saturating_mul(self.slot_duration))
     }
 
-    /// First second behind the slot.
+    /// Returns the time at which `slot` ends, which is the start of the next slot.
     pub const fn slot_end(&self, slot: Slot) -> u64 {
         self.slot_start(slot).saturating_add(self.slot_duration)
     }
 
-    /// When the proposer of the slot may begin: one L1 slot before it.
+    /// Returns the time at which the proposer may start building `slot`, which is one L1 slot before the slot starts.
     pub const fn build_start(&self, slot: Slot) -> u64 {
         self.slot_start(slot).saturating_sub(self.ethereum_slot_duration)
     }
 
-    /// The epoch of the slot (an epoch duration of zero counts as one).
+    /// Returns the epoch that contains `slot`. An epoch duration of zero is treated as one slot.
     pub fn epoch_of(&self, slot: Slot) -> Epoch {
         Epoch::new(slot.get() / self.epoch_duration.max(1))
     }
 
-    /// First slot of the epoch.
+    /// Returns the first slot of `epoch`.
     pub const fn epoch_start(&self, epoch: Epoch) -> Slot {
         Slot::new(epoch.get().saturating_mul(self.epoch_duration))
     }

@@ -1,4 +1,4 @@
-//! ECDSA signatures of attesters: their forms on the wire and the recovery of signers.
+//! Defines attesters' ECDSA signatures with their wire formats, and recovers the signer of a signature.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,13 +9,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::units::SigningRoot;
 
-/// Half of the curve's order: the greatest s that is accepted.
+/// Half the order of the secp256k1 curve, which is the largest accepted `s` value of a signature.
 const HALF_ORDER: B256 = B256::new([
     0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x5d, 0x57, 0x6e, 0x73, 0x57,
     0xa4, 0x50, 0x1d, 0xdf, 0xe9, 0x2f, 0x46, 0x68, 0x1b, 0x20, 0xa0,
 ]);
 
-/// A signature in the only form that L1 and the official nodes accept: v is 27 or 28, s is low.
+/// An ECDSA signature in the only form that L1 and official nodes accept, in which `v` is 27 or 28 and `s` is in the lower half
+/// of the curve order.
 ///
 /// Source: npm @aztec/foundation 4.1.2, `src/crypto/secp256k1-signer`, `src/eth-signature`; OpenZeppelin `ECDSA` on L1.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -26,44 +27,39 @@ pub struct Signature {
     v: u8,
 }
 
-/// A signature as calldata carries it: any values. All zero stands for an absent one.
+/// An unvalidated ECDSA signature, as it appears in calldata. All zeros means that the signature is absent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RawSignature {
     /// Recovery byte.
     pub v: u8,
-    /// First half.
+    /// The `r` component of the signature.
     pub r: B256,
-    /// Second half.
+    /// The `s` component of the signature.
     pub s: B256,
 }
 
-/// Why values are no signature, or a signature has no signer.
+/// An error from parsing a signature or recovering its signer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SignatureError {
     /// The recovery byte is neither 27 nor 28.
     #[error("signature v is {0}, expected 27 or 28")]
     RecoveryByte(u32),
-    /// s exceeds half of the order, so that a second signature of the same root would exist.
+    /// The `s` value exceeds half the curve order. Accepting it would allow two valid signatures for the same signing root.
     #[error("signature s is in the upper half of the order")]
     HighS,
-    /// Not the length of this form.
+    /// The input has the wrong length for the signature format.
     #[error("a signature of this form has {expected} bytes, got {found}")]
-    Length {
-        /// Bytes of the form.
-        expected: usize,
-        /// Bytes given.
-        found: usize,
-    },
-    /// Not hexadecimal text.
+    Length { expected: usize, found: usize },
+    /// The text is not valid hexadecimal.
     #[error("signature is not hexadecimal: {0}")]
     Hex(#[from] hex::FromHexError),
-    /// No public key gives this signature.
+    /// No public key can be recovered from the signature.
     #[error("no signer can be recovered")]
     Unrecoverable(#[source] secp256k1::Error),
 }
 
 impl Signature {
-    /// Checks v and s.
+    /// Creates a signature, after checking that `v` is 27 or 28 and that `s` is in the lower half of the curve order.
     ///
     /// # Errors
     /// [`SignatureError::RecoveryByte`], [`SignatureError::HighS`].
@@ -74,22 +70,22 @@ impl Signature {
         if s > HALF_ORDER { Err(SignatureError::HighS) } else { Ok(Self { r, s, v }) }
     }
 
-    /// First half.
+    /// Returns the `r` component.
     pub const fn r(&self) -> B256 {
         self.r
     }
 
-    /// Second half, low.
+    /// Returns the `s` component, which is in the lower half of the curve order.
     pub const fn s(&self) -> B256 {
         self.s
     }
 
-    /// 27 or 28.
+    /// Returns the recovery byte, which is 27 or 28.
     pub const fn v(&self) -> u8 {
         self.v
     }
 
-    /// The form of gossip messages: r, s, v as four bytes.
+    /// Encodes the signature in the 68-byte format of gossip messages, which is `r`, `s` and a four-byte `v`.
     pub fn to_wire68(&self) -> [u8; 68] {
         let mut bytes = [0; 68];
         bytes[..32].copy_from_slice(self.r.as_slice());
@@ -98,10 +94,10 @@ impl Signature {
         bytes
     }
 
-    /// Reads the form of gossip messages.
+    /// Decodes the 68-byte format of gossip messages.
     ///
     /// # Errors
-    /// [`SignatureError`] for another length or what [`Signature::new`] refuses.
+    /// [`SignatureError`] if the length is wrong, or [`Signature::new`] rejects the values.
     pub fn from_wire68(bytes: &[u8]) -> Result<Self, SignatureError> {
         let length = SignatureError::Length { expected: 68, found: bytes.len() };
         let (halves, v) = bytes.split_at_checked(64).ok_or_else(|| length.clone())?;
@@ -110,21 +106,21 @@ impl Signature {
         Self::new(B256::from_slice(&halves[..32]), B256::from_slice(&halves[32..]), byte)
     }
 
-    /// The form of packed committee attestations on L1: v, r, s.
+    /// Encodes the signature as 65 bytes in the order `v`, `r`, `s`, as used in packed committee attestations on L1.
     pub fn to_packed65(&self) -> [u8; 65] {
         RawSignature::from(*self).to_packed65()
     }
 
-    /// Reads the form of packed committee attestations.
+    /// Decodes 65 bytes in the order `v`, `r`, `s`, as used in packed committee attestations on L1.
     ///
     /// # Errors
-    /// [`SignatureError`] for another length or what [`Signature::new`] refuses.
+    /// [`SignatureError`] if the length is wrong, or [`Signature::new`] rejects the values.
     pub fn from_packed65(bytes: &[u8]) -> Result<Self, SignatureError> {
         let array: &[u8; 65] = bytes.try_into().map_err(|_| SignatureError::Length { expected: 65, found: bytes.len() })?;
         RawSignature::from_packed65(array).parse()
     }
 
-    /// The form of texts and logs: r, s, v in 65 bytes.
+    /// Encodes the signature as 65 bytes in the order `r`, `s`, `v`, as used in text and logs.
     pub fn to_rsv65(&self) -> [u8; 65] {
         let mut bytes = [0; 65];
         bytes[..32].copy_from_slice(self.r.as_slice());
@@ -133,10 +129,10 @@ impl Signature {
         bytes
     }
 
-    /// Reads the form of texts and logs.
+    /// Decodes 65 bytes in the order `r`, `s`, `v`, as used in text and logs.
     ///
     /// # Errors
-    /// [`SignatureError`] for another length or what [`Signature::new`] refuses.
+    /// [`SignatureError`] if the length is wrong, or [`Signature::new`] rejects the values.
     pub fn from_rsv65(bytes: &[u8]) -> Result<Self, SignatureError> {
         let array: &[u8; 65] = bytes.try_into().map_err(|_| SignatureError::Length { expected: 65, found: bytes.len() })?;
         Self::new(B256::from_slice(&array[..32]), B256::from_slice(&array[32..64]), array[64])
@@ -144,15 +140,15 @@ impl Signature {
 }
 
 impl RawSignature {
-    /// Checks v and s.
+    /// Validates `v` and `s`, and returns the checked signature.
     ///
     /// # Errors
-    /// As [`Signature::new`].
+    /// The same as for [`Signature::new`].
     pub fn parse(&self) -> Result<Signature, SignatureError> {
         Signature::new(self.r, self.s, self.v)
     }
 
-    /// v, r, s.
+    /// Encodes the signature as 65 bytes in the order `v`, `r`, `s`.
     pub fn to_packed65(&self) -> [u8; 65] {
         let mut bytes = [0; 65];
         bytes[0] = self.v;
@@ -161,7 +157,7 @@ impl RawSignature {
         bytes
     }
 
-    /// Reads v, r, s.
+    /// Decodes 65 bytes in the order `v`, `r`, `s`, without validating them.
     pub fn from_packed65(bytes: &[u8; 65]) -> Self {
         Self { v: bytes[0], r: B256::from_slice(&bytes[1..33]), s: B256::from_slice(&bytes[33..]) }
     }
@@ -182,7 +178,7 @@ impl TryFrom<RawSignature> for Signature {
 }
 
 impl fmt::Display for Signature {
-    /// `0x`, then r, s, v: 130 digits.
+    /// Formats the signature as `0x` followed by `r`, `s` and `v` in 130 hex digits.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&hex::encode_prefixed(self.to_rsv65()))
     }
@@ -202,7 +198,7 @@ impl FromStr for Signature {
     }
 }
 
-/// The signing root of an official message hash: `keccak256("\x19Ethereum Signed Message:\n32" ‖ hash)`.
+/// Returns the EIP-191 signing root of a message hash, which is `keccak256("\x19Ethereum Signed Message:\n32" ‖ hash)`.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/p2p/signature_utils.ts`.
 pub fn eip191(message_hash: B256) -> SigningRoot {
@@ -211,10 +207,10 @@ pub fn eip191(message_hash: B256) -> SigningRoot {
     SigningRoot::new(keccak256(preimage))
 }
 
-/// The address whose key signed `root`.
+/// Recovers the address whose key signed `root`.
 ///
 /// # Errors
-/// [`SignatureError::Unrecoverable`] if no key did.
+/// [`SignatureError::Unrecoverable`] if no public key can be recovered.
 pub fn recover(root: &SigningRoot, signature: &Signature) -> Result<Address, SignatureError> {
     let identifier = if signature.v == 27 { RecoveryId::Zero } else { RecoveryId::One };
     let mut compact = [0; 64];

@@ -1,4 +1,5 @@
-//! Merkle trees: the append-only Poseidon2 trees by their right edge, and the hashes of message and block lists.
+//! Implements Aztec's Merkle trees. These are the append-only Poseidon2 trees, stored as their right edge only, and the trees
+//! over lists of messages and block hashes.
 
 mod frontier;
 mod indexed;
@@ -20,7 +21,7 @@ pub const NULLIFIER_TREE_HEIGHT: u8 = 42;
 /// Height of the tree of public data.
 pub const PUBLIC_DATA_TREE_HEIGHT: u8 = 40;
 
-/// Height of the archive: a leaf per block, genesis included.
+/// The height of the archive tree, which has one leaf per block, including genesis.
 pub const ARCHIVE_HEIGHT: u8 = 30;
 
 /// Height of the tree of L1-to-L2 messages.

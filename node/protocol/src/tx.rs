@@ -1,4 +1,4 @@
-//! A transaction as wallets send it and peers pass it on, its hash, and the contracts that it publishes.
+//! Defines a transaction as wallets submit it and peers relay it, with its hash and the contracts that it publishes.
 
 mod calldata;
 mod contract_class;
@@ -39,86 +39,84 @@ use crate::field::{FIELD_BYTES, Fr};
 use crate::hash::poseidon2_hash;
 use crate::header::HeaderError;
 
-/// Root of the verification keys of 4.1.2. Source: npm @aztec/noir-protocol-circuits-types 4.1.2, `getVKTreeRoot()`.
+/// The Merkle root over the verification keys of the protocol circuits in 4.1.2. Source: npm @aztec/noir-protocol-circuits-types
+/// 4.1.2, `getVKTreeRoot()`.
 pub const VK_TREE_ROOT: B256 = b256!("1dd2644a17d1ddd8831287a78c5a1033b7ae35cdf2a3db833608856c062fc2ba");
 
 /// Hash of the protocol contracts of 4.1.2. Source: npm @aztec/protocol-contracts 4.1.2, `src/protocol_contract_data.ts`.
 pub const PROTOCOL_CONTRACTS_HASH: B256 = b256!("2672340d9a0107a7b81e6d10d25b854debe613f3272e8738e8df0ca2ff297141");
 
-/// The most bytes of a transaction. Source: npm @aztec/stdlib 4.1.2, `MAX_TX_SIZE_KB`.
+/// The maximum size of a serialized transaction in bytes. Source: npm @aztec/stdlib 4.1.2, `MAX_TX_SIZE_KB`.
 pub const MAX_TX_BYTES: usize = 512 << 10;
 
-/// Fields of a proof.
+/// The number of field elements in a transaction's proof.
 pub const PROOF_FIELDS: usize = 1935;
 
-/// Bytes of a proof and the count before it.
+/// The size of a serialized proof in bytes, including its length prefix.
 const PROOF_BYTES: usize = size_of::<u32>() + PROOF_FIELDS * FIELD_BYTES;
 
-/// Fields of a contract class log at its full width.
+/// The number of field elements in a contract class log, including padding.
 pub const CONTRACT_CLASS_LOG_FIELDS: usize = 3023;
 
-/// Fields of a transaction's proof, without its public inputs.
+/// A transaction's proof as field elements, without its public inputs.
 pub type Proof = Padded<Fr, PROOF_FIELDS>;
 
-/// Fields of a contract class log.
+/// The content of a contract class log, as field elements.
 pub type ContractClassLogFields = Padded<Fr, CONTRACT_CLASS_LOG_FIELDS>;
 
-/// A transaction.
+/// An Aztec transaction, as submitted by its sender.
 ///
-/// Its parts are as the sender gave them: whether hash, calldata and class logs belong to `data` is not known before it was validated.
+/// Decoding does not check that the hash, the calldata and the contract class logs match `data`. They must be validated before
+/// they are trusted.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/tx/tx.ts`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tx {
-    /// The hash that the sender claims. Whatever comes by JSON-RPC has the right one: it is computed there.
+    /// The transaction hash that the sender declared. It is always correct for a transaction received over JSON-RPC, because the
+    /// JSON decoder computes it.
     pub hash: TxHash,
     /// Public inputs of the proof.
     pub data: KernelOutput,
-    /// The proof.
+    /// The zero-knowledge proof of the transaction's private execution.
     pub proof: Proof,
     /// Fields of the contract class logs, in the order of their hashes in `data`.
     pub contract_class_logs: Vec<ContractClassLogFields>,
-    /// Calldata of the public calls, found by hash.
+    /// The calldata of the public calls. Each call refers to its calldata by hash.
     pub calldata: Vec<Calldata>,
 }
 
-/// The last second whose block can include a transaction.
+/// The latest block timestamp, in Unix seconds, at which a transaction can still be included.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Expiry(u64);
 
-/// Why bytes or text are no transaction.
+/// An error from decoding a transaction from bytes or JSON.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TxError {
-    /// The bytes cannot be read.
+    /// The serialized transaction is malformed.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The anchor is no block header.
+    /// The transaction's anchor, the header of the block that it was built against, is malformed.
     #[error(transparent)]
     Anchor(#[from] HeaderError),
-    /// A flag that is neither 0 nor 1.
+    /// A boolean byte is neither 0 nor 1.
     #[error("a flag is {0}, neither 0 nor 1")]
     Flag(u8),
-    /// The proof has another length than all proofs have. In official words.
+    /// The proof does not have the fixed length of a proof. The error message copies the official node's text.
     #[error("Invalid ChonkProof length: {0}")]
     ProofLength(usize),
-    /// A contract class log has another length than all of them have. In official words.
+    /// A contract class log does not have the required fixed length. The error message copies the official node's text.
     #[error("Invalid number of fields for ContractClassLog. Expected {CONTRACT_CLASS_LOG_FIELDS}, got {0}")]
     ContractClassLogLength(usize),
-    /// A list is longer than its one byte of length can say.
+    /// A list has more than 255 items, so its length does not fit in one byte.
     #[error("{count} {what} exceed 255")]
-    TooMany {
-        /// What the list holds.
-        what: &'static str,
-        /// How many.
-        count: usize,
-    },
+    TooMany { what: &'static str, count: usize },
 }
 
 impl Tx {
-    /// Reads the official serialisation; nothing may follow.
+    /// Deserializes a transaction from the official format, and accepts only the canonical encoding.
     ///
-    /// Official readers ignore what follows and take every flag that is not 0 for 1, so that one transaction has many spellings there.
-    /// Here it has one: what is read is written as the same bytes.
+    /// Official decoders ignore trailing bytes and read any non-zero flag as 1, so they accept many encodings of one transaction.
+    /// This function rejects both, so that an accepted input always serializes back to the same bytes.
     ///
     /// # Errors
     /// [`TxError`].
@@ -129,9 +127,10 @@ impl Tx {
         Ok(tx)
     }
 
-    /// Reads a peer's transaction in any spelling that official nodes accept.
+    /// Deserializes a transaction from a peer, and accepts every encoding that official nodes accept.
     ///
-    /// They forward the first spelling that they hear, so refusing one would punish an honest peer.
+    /// Official nodes forward whichever encoding they receive first, so rejecting a non-canonical encoding would penalize an
+    /// honest peer.
     ///
     /// # Errors
     /// [`TxError`].
@@ -149,7 +148,7 @@ impl Tx {
         })
     }
 
-    /// The official serialisation.
+    /// Serializes the transaction in the official format.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.size());
         self.hash.get().write(&mut bytes);
@@ -162,21 +161,22 @@ impl Tx {
         bytes
     }
 
-    /// Bytes of the official serialisation.
+    /// Returns the size of the serialized transaction in bytes.
     pub fn size(&self) -> usize {
         let logs = self.contract_class_logs.len() * CONTRACT_CLASS_LOG_FIELDS * FIELD_BYTES;
         let calldata: usize = self.calldata.iter().map(Calldata::size).sum();
         FIELD_BYTES + self.data.size() + PROOF_BYTES + 1 + logs + 1 + calldata
     }
 
-    /// The values whose hash is claimed to be `hash`; none if nobody claims it. Of two claims the later one counts.
+    /// Returns the calldata whose declared hash is `hash`, or an empty slice if there is none. If several entries declare that
+    /// hash, the last entry is used.
     pub fn calldata_of(&self, hash: Fr) -> &[Fr] {
         self.calldata.iter().rfind(|calldata| calldata.hash == hash).map_or(&[], |calldata| &calldata.values)
     }
 }
 
 impl ContractClassLogFields {
-    /// The log's hash, by which the kernels know it: it covers the full width.
+    /// Computes the hash by which the transaction's proof refers to this log. The hash covers the log padded to its full length.
     ///
     /// Source: npm @aztec/stdlib 4.1.2, `src/logs/contract_class_log.ts`.
     pub fn hash(&self) -> Fr {
@@ -187,17 +187,17 @@ impl ContractClassLogFields {
 }
 
 impl Expiry {
-    /// Wraps a time in seconds.
+    /// Creates an expiry from a Unix time in seconds.
     pub const fn new(timestamp: u64) -> Self {
         Self(timestamp)
     }
 
-    /// The time in seconds.
+    /// Returns the expiry as a Unix time in seconds.
     pub const fn timestamp(self) -> u64 {
         self.0
     }
 
-    /// Whether a block of this time comes too late.
+    /// Checks whether a block with this `timestamp` is too late to include the transaction.
     pub const fn is_past(self, timestamp: u64) -> bool {
         self.0 < timestamp
     }
@@ -213,7 +213,8 @@ fn write_proof(proof: &Proof, bytes: &mut Vec<u8>) {
     proof.write(bytes);
 }
 
-/// A count that both ways of reading have bounded; a transaction made by hand can exceed it, and is then written as one that is refused.
+/// Converts a list length to one byte. Decoded transactions always fit. A longer list constructed by hand is written with the
+/// length 255, which gives an encoding that is rejected when read.
 fn count_byte(count: usize) -> u8 {
     u8::try_from(count).unwrap_or(u8::MAX)
 }

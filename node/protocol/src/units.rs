@@ -1,4 +1,5 @@
-//! Number types that never mix: slots, epochs, heights, indices, replicas, roots.
+//! Defines distinct types for slots, epochs, block numbers, indices, replica ids and signing roots, so that they cannot be mixed
+//! up.
 
 use std::fmt;
 
@@ -19,27 +20,27 @@ macro_rules! number {
                 Self(number)
             }
 
-            /// The raw number.
+            /// Returns the raw number.
             pub const fn get(self) -> u64 {
                 self.0
             }
 
-            /// The following one, or `None` past `u64::MAX`.
+            /// Returns the next number, or `None` at `u64::MAX`.
             pub fn next(self) -> Option<Self> {
                 self.0.checked_add(1).map(Self)
             }
 
-            /// The one before, or `None` at zero.
+            /// Returns the previous number, or `None` at zero.
             pub fn previous(self) -> Option<Self> {
                 self.0.checked_sub(1).map(Self)
             }
 
-            /// `self + count`, or `u64::MAX`.
+            /// Adds `count`, saturating at `u64::MAX`.
             pub fn saturating_add(self, count: u64) -> Self {
                 Self(self.0.saturating_add(count))
             }
 
-            /// `self - count`, or zero.
+            /// Subtracts `count`, saturating at zero.
             pub fn saturating_sub(self, count: u64) -> Self {
                 Self(self.0.saturating_sub(count))
             }
@@ -54,11 +55,12 @@ macro_rules! number {
 }
 
 number!(
-    /// One proposing window, counted from the rollup's genesis. Its length is `Rollup.getSlotDuration()`, never a constant here.
+    /// The number of an L2 slot, the period in which one proposer may propose a checkpoint. Slots are counted from the rollup's
+    /// genesis, and their length always comes from `Rollup.getSlotDuration()`.
     Slot
 );
 number!(
-    /// A run of `Rollup.getEpochDuration()` slots that shares one committee.
+    /// The number of an epoch, which is a sequence of `Rollup.getEpochDuration()` slots that share one committee.
     Epoch
 );
 number!(
@@ -66,7 +68,8 @@ number!(
     BlockNumber
 );
 number!(
-    /// Height of a checkpoint, the unit that L1 sees (at most one a slot); genesis is 0.
+    /// The number of a checkpoint, the group of blocks that is published to L1. There is at most one checkpoint per slot, and
+    /// genesis is 0.
     CheckpointNumber
 );
 number!(
@@ -78,22 +81,24 @@ number!(
     L1BlockNumber
 );
 number!(
-    /// The name that an operator gave a replica in `cluster.json`. Its Raft id is another number.
+    /// The number that the operator assigned to a replica in `cluster.json`. It is separate from the replica's Raft id.
     ReplicaId
 );
 
-/// The 32 bytes that enter ECDSA: EIP-191 of the official message hash, or the EIP-712 digest of a vote.
+/// The 32 bytes that ECDSA signs for a duty. They are the EIP-191 hash of the official message hash, or the EIP-712 digest of a
+/// vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct SigningRoot(B256);
 
 impl SigningRoot {
-    /// Wraps the digest. Only code that computed it from a payload, or decodes a stored one, should call this.
+    /// Wraps a digest as a signing root. Call this only with a digest that was computed from a payload, or when decoding a stored
+    /// root.
     pub const fn new(digest: B256) -> Self {
         Self(digest)
     }
 
-    /// The digest.
+    /// Returns the 32-byte digest.
     pub const fn get(&self) -> &B256 {
         &self.0
     }

@@ -1,4 +1,4 @@
-//! Votes of the slot's proposer on L1: EIP-712 digests, which are the signing roots themselves.
+//! Defines the governance and slashing votes that a slot's proposer casts on L1. A vote's signing root is its EIP-712 digest.
 
 use alloy_primitives::{Address, U256, keccak256};
 use alloy_sol_types::{Eip712Domain, SolCall, SolStruct};
@@ -8,7 +8,7 @@ use crate::official::Family;
 use crate::signature::RawSignature;
 use crate::units::{SigningRoot, Slot};
 
-/// Bytes of an EIP-712 message.
+/// The size of the preimage of an EIP-712 digest, in bytes.
 const MESSAGE_BYTES: usize = 66;
 
 mod abi {
@@ -22,7 +22,7 @@ mod abi {
     }
 }
 
-/// A signal for a governance payload.
+/// A proposer's signal (vote) in support of a governance payload, which is the L1 contract that describes a proposal.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/empire_base.ts`; npm @aztec/l1-artifacts 4.1.2, `EmpireBase`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,15 +31,15 @@ pub struct GovernanceSignal {
     pub chain_id: u64,
     /// The governance proposer contract.
     pub verifying_contract: Address,
-    /// The payload signalled for.
+    /// The address of the governance payload contract that the signal supports.
     pub payload: Address,
-    /// The slot in which the signal lands.
+    /// The slot in which the signal must be included on L1.
     pub slot: Slot,
-    /// The rollup.
+    /// The address of the rollup contract.
     pub instance: Address,
 }
 
-/// A vote of the tally slashing proposer.
+/// A proposer's vote on which validators to slash, as cast in the `TallySlashingProposer` contract on L1.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/tally_slashing_proposer.ts`; npm @aztec/l1-artifacts 4.1.2, `TallySlashingProposer`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,35 +48,35 @@ pub struct SlashingVote {
     pub chain_id: u64,
     /// The slashing proposer contract.
     pub verifying_contract: Address,
-    /// Packed votes: see [`pack_votes`].
+    /// The slash level for each validator, packed by [`pack_votes`].
     pub votes: Vec<u8>,
-    /// The slot in which the vote lands.
+    /// The slot in which the vote must be included on L1.
     pub slot: Slot,
 }
 
-/// How severely a validator should be slashed.
+/// The penalty that a slashing vote proposes for one validator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlashLevel {
-    /// Not at all.
+    /// The validator is not slashed.
     None,
-    /// The small amount.
+    /// The validator is slashed by the small amount.
     Small,
-    /// The medium amount.
+    /// The validator is slashed by the medium amount.
     Medium,
-    /// The large amount.
+    /// The validator is slashed by the large amount.
     Large,
 }
 
 impl GovernanceSignal {
-    /// The name in its domain.
+    /// The EIP-712 domain name for governance signals.
     pub const DOMAIN: &str = "EmpireBase";
 
-    /// The EIP-712 digest.
+    /// Returns the signing root, which is the signal's EIP-712 digest.
     pub fn signing_root(&self) -> SigningRoot {
         SigningRoot::new(keccak256(self.message()))
     }
 
-    /// `0x1901 ‖ domain separator ‖ struct hash`, whose keccak-256 is the digest.
+    /// Returns the preimage of the EIP-712 digest, which is `0x1901 ‖ domain separator ‖ struct hash`.
     pub fn message(&self) -> [u8; MESSAGE_BYTES] {
         let signal = abi::Signal { payload: self.payload, slot: U256::from(self.slot.get()), instance: self.instance };
         message(&signal, &domain(Self::DOMAIN, self.chain_id, self.verifying_contract))
@@ -84,17 +84,18 @@ impl GovernanceSignal {
 }
 
 impl SlashingVote {
-    /// The EIP-712 digest.
+    /// Returns the signing root on a 4.x rollup, which is the vote's EIP-712 digest.
     pub fn signing_root(&self) -> SigningRoot {
         SigningRoot::new(keccak256(self.message()))
     }
 
-    /// `0x1901 ‖ domain separator ‖ struct hash`, whose keccak-256 is the digest.
+    /// Returns the preimage of the EIP-712 digest on a 4.x rollup, which is `0x1901 ‖ domain separator ‖ struct hash`.
     pub fn message(&self) -> [u8; MESSAGE_BYTES] {
         self.message_in(Family::V4)
     }
 
-    /// The digest on a rollup of `family`: the domain's name has changed with version 5.
+    /// Returns the vote's signing root on a rollup of `family`. The root depends on the family, because the EIP-712 domain name
+    /// changed in version 5.
     pub fn signing_root_in(&self, family: Family) -> SigningRoot {
         SigningRoot::new(keccak256(self.message_in(family)))
     }
@@ -105,10 +106,11 @@ impl SlashingVote {
     }
 }
 
-/// The payload that calldata of `signalWithSig` signals for, and its signature. L1 adds the rest of what was signed.
+/// Decodes the governance payload address and the signature from the calldata of `signalWithSig`. The other signed values are not
+/// in the calldata, because the contract supplies them.
 ///
 /// # Errors
-/// Not the selector or not the ABI encoding.
+/// Fails if the function selector is wrong, or the arguments are not valid ABI encoding.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/empire_base.ts`.
 pub fn decode_signal_call(calldata: &[u8]) -> alloy_sol_types::Result<(Address, RawSignature)> {
@@ -116,10 +118,11 @@ pub fn decode_signal_call(calldata: &[u8]) -> alloy_sol_types::Result<(Address, 
     Ok((call.payload, call.signature.into()))
 }
 
-/// The packed votes in calldata of `vote`, and their signature. L1 adds the rest of what was signed.
+/// Decodes the packed slashing votes and the signature from the calldata of `vote`. The other signed values are not in the
+/// calldata, because the contract supplies them.
 ///
 /// # Errors
-/// Not the selector or not the ABI encoding.
+/// Fails if the function selector is wrong, or the arguments are not valid ABI encoding.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/tally_slashing_proposer.ts`.
 pub fn decode_vote_call(calldata: &[u8]) -> alloy_sol_types::Result<(Vec<u8>, RawSignature)> {
@@ -133,14 +136,15 @@ impl From<abi::Signature> for RawSignature {
     }
 }
 
-/// Packs levels, epoch by epoch in committee order: two bits each, four to a byte, the first in the low bits.
+/// Packs slash levels into two bits each, filling each byte from its low bits. `levels` must be ordered by epoch, and then by
+/// position in the committee.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/slashing/tally.ts`.
 pub fn pack_votes(levels: &[SlashLevel]) -> Vec<u8> {
     levels.chunks(4).map(|four| four.iter().rev().fold(0, |byte, level| (byte << 2) | level.bits())).collect()
 }
 
-/// Reads packed levels; every byte holds four.
+/// Unpacks slash levels, four from each byte.
 pub fn unpack_votes(votes: &[u8]) -> Vec<SlashLevel> {
     votes.iter().flat_map(|byte| [0, 2, 4, 6].map(|shift| SlashLevel::from_bits(byte >> shift))).collect()
 }

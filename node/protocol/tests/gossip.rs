@@ -1,4 +1,4 @@
-//! The bytes of gossip messages and requests, compared with those of the official packages: see `fixtures/README.md`.
+//! Tests the encoding of gossip messages and peer requests against vectors from the official packages. See `fixtures/README.md`.
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
 
@@ -90,7 +90,8 @@ fn auth(entry: &Value) {
     assert_eq!(response.encode(), bytes(&entry["responseBytes"]));
 }
 
-/// Checks that a peer may append bytes to a transaction and spell its first flag, the byte behind the hash, with any value.
+/// Checks that only the decoder for peers accepts a transaction with trailing bytes and a non-canonical first flag, which is the
+/// byte after the hash.
 fn other_spellings(tx: &Tx) {
     let mut spelling = [tx.to_bytes(), vec![1, 2, 3]].concat();
     spelling[32] *= 7;

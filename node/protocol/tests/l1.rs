@@ -1,4 +1,5 @@
-//! Golden vectors of the L1 side, made with the official packages and contracts: see `fixtures/README.md`.
+//! Tests the L1 encodings and hashes against golden vectors made with the official packages and contracts. See
+//! `fixtures/README.md`.
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
 
@@ -352,18 +353,18 @@ fn proposal(entry: &Value, rollup: Address) {
     } else {
         assert_eq!(input, calldata);
     }
-    // The last word of a call may be cut by its padding; nothing else may.
+    // Truncating the calldata may be accepted only within the padding of its last 32-byte word, so those lengths are not tested.
     for cut in 0..calldata.len() - 31 {
         assert!(ProposeCall::decode(&calldata[..cut]).is_err(), "{cut} bytes were accepted");
     }
-    // L1 ignores bytes behind the arguments, so a reader of L1 must too.
+    // The rollup contract ignores bytes after the arguments, so the decoder must ignore them too.
     assert_eq!(ProposeCall::decode(&[calldata.clone(), vec![0xff; 64]].concat()).unwrap(), call);
     let mut wild = calldata;
     wild[4] = 0xff;
     assert!(ProposeCall::decode(&wild).is_err(), "an archive above the modulus was accepted");
 }
 
-/// Calls that the contract took, for the two faults that there are.
+/// Checks the invalidation calls for both kinds of attestation fault against calls that the real contract accepted.
 fn invalidations(vectors: &mut Fixture) {
     let section = vectors.at("invalidations");
     let (few, bad) = (section["insufficient"].clone(), section["badAttestation"].clone());
@@ -373,7 +374,8 @@ fn invalidations(vectors: &mut Fixture) {
         let (checkpoint, committee) = (CheckpointNumber::new(3), committee.clone());
         if entry["calldata"].is_string() {
             let calldata = bytes(&entry["calldata"]);
-            // One byte of bitmap, then three addresses and a signature, each behind its length.
+            // These ranges of the calldata hold a one-byte bitmap, and then three addresses and one signature. Each range follows
+            // its ABI length word.
             let attestations = CommitteeAttestations {
                 signature_indices: calldata[196..197].to_vec(),
                 signatures_or_addresses: calldata[260..385].to_vec(),

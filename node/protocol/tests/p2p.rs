@@ -1,4 +1,4 @@
-//! Signing roots of every guarded message, with signatures of the official packages: see `fixtures/README.md`.
+//! Tests the signing root of every kind of duty against signatures made by the official packages. See `fixtures/README.md`.
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
 
@@ -87,7 +87,8 @@ fn signature_rule(entry: &Value) {
     }
 }
 
-/// Message, message hash, signing root and signer of a payload; and its stored form, whole, cut and extended.
+/// Checks a payload's message, message hash, signing root and signer against a vector. Also checks that its stored form decodes,
+/// and that truncated or extended copies do not.
 fn signed(entry: &Value, payload: &DutyPayload) {
     assert_eq!(payload.message().unwrap(), bytes(&entry["payloadToSign"]));
     assert_eq!(payload.message_hash(), word(&entry["payloadHash"]));
@@ -131,7 +132,7 @@ fn checkpoint_proposal(entry: &Value) -> CheckpointPayload {
     let archive = fr(&entry["archive"]);
     let last = &entry["lastBlock"];
     let last_block = if last.is_null() {
-        // The official proposer may omit it; the signature does not cover it.
+        // The official proposer may omit the last block. The signature does not cover that block, so a placeholder is enough.
         BlockPayload {
             header: BlockHeader::default(),
             index: BlockIndex::new(1),
@@ -208,7 +209,8 @@ fn attestations_and_signers(entry: &Value) {
     signed(entry, &payload);
 }
 
-/// Digest, message and signer of a vote; and its stored form, whole, cut and extended.
+/// Checks a vote's digest, message and signer against a vector. Also checks that its stored form decodes, and that truncated or
+/// extended copies do not.
 fn voted(entry: &Value, kind: DutyKind, payload: &DutyPayload) {
     let root = payload.signing_root();
     assert_eq!((payload.kind(), payload.slot().get()), (kind, number(&entry["slot"])));

@@ -1,4 +1,4 @@
-//! Golden vectors of state, headers and blob fields, made with the official packages: see `fixtures/README.md`.
+//! Tests state trees, headers and blob fields against golden vectors made with the official packages. See `fixtures/README.md`.
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
 
@@ -132,7 +132,8 @@ fn headers(vectors: &mut Fixture) {
     vectors.each("blockHeadersHash", |entry| assert_eq!(blocks_root(&frs(&entry["blockHashes"])), fr(&entry["out"])));
 }
 
-/// An element of 32 bytes of ones at each offset must be refused.
+/// Asserts that the input is rejected when the field element at any of `offsets` is overwritten with 0xff bytes, which exceed the
+/// modulus.
 fn refuses_wild_elements(written: &[u8], offsets: &[usize], refused: impl Fn(&[u8]) -> bool) {
     for offset in offsets {
         let mut wild = written.to_vec();

@@ -1,4 +1,5 @@
-//! Whole chains made by the official builder and by an official node: see `fixtures/README.md`.
+//! Rebuilds whole chains that the official builder and an official node produced, and compares the results. See
+//! `fixtures/README.md`.
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
 
@@ -30,7 +31,8 @@ fn main() {
     vectors.finish(&[]);
 }
 
-/// A chain that is built again from its messages and effects, each checkpoint on the state that the one before gave.
+/// The state of a test that rebuilds a recorded chain from its messages and effects. Each checkpoint is built on the state that
+/// the previous checkpoint produced.
 struct Replay {
     chain_id: u64,
     rollup_version: u64,
@@ -104,7 +106,7 @@ impl Replay {
         assert_eq!(self.commitments_hash, Some(fr(&expected["blobCommitmentsHashAfter"])));
     }
 
-    /// The same blocks with one thing changed.
+    /// Checks that the builder rejects the checkpoint when one of its inputs is made invalid.
     fn refusals(&self, inputs: &CheckpointInputs, contents: &[BlockContent], built: &BuiltCheckpoint) {
         let twice = CheckpointBuilder::begin(&built.state, inputs.clone());
         assert!(matches!(twice, Err(ChainError::Order { .. })), "a checkpoint was built twice");
@@ -126,7 +128,8 @@ impl Replay {
     }
 }
 
-/// What the official software executed. The trees are computed elsewhere: they are taken from the header.
+/// Reads the content of a block that the official software executed. The trees are copied from the recorded header, because this
+/// crate does not compute them.
 fn content(block: &Value) -> BlockContent {
     let header = block_header(&block["header"]);
     let effect = |tx: &Value| {
@@ -160,7 +163,7 @@ fn compare_header(built: &BuiltCheckpoint, expected: &Value) {
     assert_eq!(built.state.archive(), built.last_block.archive);
 }
 
-/// From the blobs back to what the blocks hold.
+/// Decodes the content of each block from a checkpoint's blobs.
 fn contents_of(blobs: &[Blob]) -> Vec<BlockContent> {
     let decoded = decode_checkpoint(&fields_from_blobs(blobs).unwrap()).unwrap();
     decoded.blocks.into_iter().map(|block| BlockContent::try_from(block).unwrap()).collect()

@@ -1,4 +1,4 @@
-//! Transactions and the contracts they publish, with values of the official packages: see `fixtures/README.md`.
+//! Tests transactions and the contracts that they publish against vectors from the official packages. See `fixtures/README.md`.
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
 
@@ -88,7 +88,7 @@ fn transaction(entry: &Value) {
     refuses_other_lengths(&tx.data.to_bytes(), KernelOutput::from_bytes);
 }
 
-/// Flags and counts that are not what follows.
+/// Checks that a transaction is rejected if a flag or a count does not match the data that follows.
 fn refuses_lies(tx: &Tx, written: &[u8]) {
     let with = |offset: usize, bytes: &[u8]| {
         let mut lie = written.to_vec();

@@ -1,7 +1,7 @@
-//! Checks many blobs against their commitments for the price of one commitment.
+//! Checks many blobs against their KZG commitments for the cost of computing a single commitment.
 //!
-//! Commitments are linear: the commitment to a weighted sum of blobs is the same weighted sum of their commitments. The weights have 128
-//! bits and are drawn from a hash of all inputs, so whoever supplies a wrong blob cannot make its error cancel out.
+//! Commitments are linear, so the commitment to a weighted sum of blobs equals the same weighted sum of their commitments. The
+//! 128-bit weights are derived from a hash of all inputs, so an attacker cannot choose wrong blobs whose errors cancel out.
 
 use alloy_primitives::{U256, U512, uint};
 use blst::MultiPoint;
@@ -15,13 +15,13 @@ use crate::field::FIELD_BYTES;
 const BLS_MODULUS: U256 = uint!(0x73eda753299d7d483339d80809a1d80553bda402fffe5bfeffffffff00000001_U256);
 const WEIGHT_BYTES: usize = 16;
 
-/// A little-endian number.
+/// The 128-bit weight of one blob in the weighted sum, in little-endian order.
 type Weight = [u8; WEIGHT_BYTES];
 
-/// Tells whether every blob has the commitment beside it.
+/// Checks whether every blob matches the commitment paired with it.
 ///
-/// It also answers `false` for an empty list, and if a blob holds only zeros, which no checkpoint's does. After `false`, check the blobs
-/// one by one with [`Blob::commitment`].
+/// Also returns `false` for an empty list, or if a blob is all zeros, which never happens in a checkpoint. After `false`, check
+/// the blobs individually with [`Blob::commitment`].
 pub fn commitments_match(pairs: &[(&Blob, BlobCommitment)]) -> bool {
     let points: Result<Vec<G1Point>, _> =
         pairs.iter().map(|(_, commitment)| G1Point::key_validate(commitment.as_bytes())).collect();
@@ -43,9 +43,10 @@ fn weights(pairs: &[(&Blob, BlobCommitment)]) -> Vec<Weight> {
     (0..).map(weight).take(pairs.len()).collect()
 }
 
-/// Returns `None` if an element is not below the modulus. Such a blob has no commitment, although it sums like one that has.
+/// Returns the weighted sum of the blobs, or `None` if an element is not below the BLS12-381 modulus. Such a blob has no
+/// commitment, but modular reduction would make its sum equal to that of a valid blob.
 fn weighted_sum(pairs: &[(&Blob, BlobCommitment)], weights: &[Weight]) -> Option<Blob> {
-    // Each product has 383 bits, so the sums are reduced only once.
+    // Each product has at most 383 bits, so the 512-bit sums need to be reduced only once, at the end.
     let mut sums = vec![U512::ZERO; FIELDS_PER_BLOB];
     for ((blob, _), weight) in pairs.iter().zip(weights) {
         let weight = U256::from(u128::from_le_bytes(*weight));

@@ -1,18 +1,18 @@
-//! A checkpoint's block data in its blob fields.
+//! Encodes a checkpoint's blocks as the field elements of its blobs, and decodes them again.
 
 use super::{BlobError, BlockEndMarker, BlockEndState, TxFields, checkpoint_end_marker, parse_checkpoint_end_marker};
 use crate::field::Fr;
 use crate::header::{BlockHeader, StateReference};
 use crate::units::{BlockIndex, BlockNumber};
 
-/// What stands behind a block's transactions: the state after it.
+/// The fields that follow a block's transactions in a blob. They describe the state after the block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockEnd {
-    /// Number of transactions, block number, timestamp.
+    /// The block's transaction count, number and timestamp.
     pub marker: BlockEndMarker,
-    /// Sizes of the trees, mana.
+    /// The sizes of the state trees after the block, and the mana (Aztec's gas) that the block used.
     pub state: BlockEndState,
-    /// Archive root before the block.
+    /// The root of the archive tree before the block.
     pub last_archive_root: Fr,
     /// Root of the note hash tree.
     pub note_hash_root: Fr,
@@ -20,38 +20,38 @@ pub struct BlockEnd {
     pub nullifier_root: Fr,
     /// Root of the public data tree.
     pub public_data_root: Fr,
-    /// Root of the message tree: in the first block of a checkpoint only.
+    /// The root of the L1-to-L2 message tree. Only the first block of a checkpoint has this field.
     pub l1_to_l2_message_root: Option<Fr>,
 }
 
-/// A block as its fields say it.
+/// A block as decoded from blob fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecodedBlock {
-    /// The transactions, not yet judged.
+    /// The block's transactions. They have been split into their parts, but not validated.
     pub transactions: Vec<TxFields>,
-    /// The state after them.
+    /// The state after the block's transactions.
     pub end: BlockEnd,
 }
 
-/// A checkpoint as its fields say it: at least one block.
+/// A checkpoint as decoded from blob fields. It has at least one block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecodedCheckpoint {
     /// The blocks, in order.
     pub blocks: Vec<DecodedBlock>,
-    /// Number of fields, the end marker included and padding not.
+    /// The number of blob fields in the checkpoint, including the end marker and excluding the padding.
     pub num_fields: u32,
 }
 
 impl DecodedBlock {
-    /// Height of the block.
+    /// Returns the block number.
     pub const fn number(&self) -> BlockNumber {
         self.end.marker.block_number
     }
 
-    /// The block's fields, as they stand in the blobs.
+    /// Encodes the block as blob fields.
     ///
     /// # Errors
-    /// [`BlobError::TooLarge`] if a number was changed to one that has no room.
+    /// [`BlobError::TooLarge`] if a number was modified after decoding and no longer fits its marker.
     pub fn to_fields(&self) -> Result<Vec<Fr>, BlobError> {
         let mut fields: Vec<Fr> = self.transactions.iter().flat_map(TxFields::to_fields).collect();
         fields.extend(block_end_fields(&self.end)?);
@@ -60,7 +60,7 @@ impl DecodedBlock {
 }
 
 impl BlockEnd {
-    /// The end of the block with this header, as the one of `index` in its checkpoint.
+    /// Builds the block-end fields from the block's header. `index` is the block's position in its checkpoint.
     ///
     /// # Errors
     /// [`BlobError::TooLarge`] for mana above 64 bits.
@@ -89,10 +89,10 @@ impl BlockEnd {
     }
 }
 
-/// The fields of a block's end: seven with the message root, else six.
+/// Encodes the end of a block as blob fields. There are seven fields if the message tree root is present, and otherwise six.
 ///
 /// # Errors
-/// [`BlobError::TooLarge`] for a number that has no room.
+/// [`BlobError::TooLarge`] if a number does not fit its marker.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/encoding/block_blob_data.ts`.
 pub fn block_end_fields(end: &BlockEnd) -> Result<Vec<Fr>, BlobError> {
@@ -108,7 +108,7 @@ pub fn block_end_fields(end: &BlockEnd) -> Result<Vec<Fr>, BlobError> {
     Ok(fields)
 }
 
-/// A checkpoint's fields from those of its blocks: the end marker behind them.
+/// Returns all blob fields of a checkpoint, by appending the checkpoint end marker to the fields of its blocks.
 ///
 /// # Errors
 /// [`BlobError::TooLarge`] for a count above 32 bits.
@@ -122,7 +122,7 @@ pub fn checkpoint_fields(block_fields: Vec<Fr>) -> Result<Vec<Fr>, BlobError> {
     Ok(fields)
 }
 
-/// Reads the fields of all blobs of a checkpoint, padding included.
+/// Decodes a checkpoint from the fields of all its blobs, including the padding.
 ///
 /// # Errors
 /// [`BlobError`], wherever the official decoder fails.
@@ -155,10 +155,10 @@ pub fn decode_checkpoint(fields: &[Fr]) -> Result<DecodedCheckpoint, BlobError> 
     }
 }
 
-/// Reads one transaction's fields, and nothing else.
+/// Decodes a single transaction from blob fields.
 ///
 /// # Errors
-/// [`BlobError`], also for fields behind it.
+/// [`BlobError`] if the fields are malformed, or if any fields follow the transaction.
 pub fn decode_transaction(fields: &[Fr]) -> Result<TxFields, BlobError> {
     let (transaction, rest) = TxFields::read(fields, 0)?;
     if rest.is_empty() {

@@ -8,18 +8,19 @@ use sha2::{Digest, Sha256};
 
 use super::{BLOB_BYTES, Blob, BlobError, COMMITMENT_BYTES};
 
-/// No tables are precomputed: they speed up cell proofs only and take 100 MB.
+/// The precomputation level of the KZG library, which is off. The tables speed up only cell proofs, and take 100 MB.
 const PRECOMPUTE: u64 = 0;
 
 /// Version byte of a versioned hash. Source: EIP-4844.
 const VERSIONED_HASH_VERSION_KZG: u8 = 0x01;
 
-/// A KZG commitment: a compressed BLS12-381 point.
+/// A KZG commitment to a blob, as a compressed BLS12-381 point.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct BlobCommitment([u8; COMMITMENT_BYTES]);
 
 impl BlobCommitment {
-    /// The commitment to a blob of zeros: the point at infinity, compressed. All proofs of such a blob are the same bytes.
+    /// The commitment to an all-zero blob, which is the compressed point at infinity. Every KZG proof for such a blob also
+    /// consists of these bytes.
     pub const OF_ZEROS: Self = {
         let mut point = [0; COMMITMENT_BYTES];
         point[0] = 0xc0;
@@ -31,12 +32,13 @@ impl BlobCommitment {
         Self(bytes)
     }
 
-    /// The bytes.
+    /// Returns the commitment's 48 bytes.
     pub const fn as_bytes(&self) -> &[u8; COMMITMENT_BYTES] {
         &self.0
     }
 
-    /// The hash by which L1 knows the blob: SHA-256 of the commitment, its first byte replaced by the version.
+    /// Returns the EIP-4844 versioned hash that identifies the blob on L1. It is the SHA-256 of the commitment, with the first
+    /// byte replaced by the version.
     pub fn versioned_hash(&self) -> B256 {
         let mut digest: [u8; 32] = Sha256::digest(self.0).into();
         digest[0] = VERSIONED_HASH_VERSION_KZG;
@@ -51,7 +53,8 @@ impl fmt::Debug for BlobCommitment {
 }
 
 impl Blob {
-    /// The commitment to the blob. The first call of a process loads the setup: see [`warm_up`].
+    /// Computes the blob's KZG commitment. The first call in a process is slow unless [`warm_up`] has already loaded the trusted
+    /// setup.
     ///
     /// # Errors
     /// [`BlobError::Kzg`] for an element that is not below the BLS12-381 scalar modulus.
@@ -61,21 +64,22 @@ impl Blob {
         Ok(BlobCommitment(commitment.to_bytes().into_inner()))
     }
 
-    /// The hash by which L1 knows the blob.
+    /// Computes the EIP-4844 versioned hash that identifies the blob on L1.
     ///
     /// # Errors
-    /// As [`Self::commitment`].
+    /// The same as for [`Self::commitment`].
     pub fn versioned_hash(&self) -> Result<B256, BlobError> {
         Ok(self.commitment()?.versioned_hash())
     }
 }
 
-/// Loads the trusted setup, which takes seconds: call it when a process starts, away from the hot path.
+/// Loads the KZG trusted setup. Loading takes seconds, so call this at process start, outside any time-critical path.
 pub fn warm_up() {
     kzg_settings();
 }
 
-/// The trusted setup, loaded once per process: give it to everything that makes proofs, so that no second one is loaded.
+/// Returns the KZG trusted setup, which is loaded once per process. Pass it to all code that makes proofs, so that no second copy
+/// is loaded.
 pub fn kzg_settings() -> &'static KzgSettings {
     const { assert!(c_kzg::BYTES_PER_BLOB == BLOB_BYTES) };
     ethereum_kzg_settings(PRECOMPUTE)

@@ -1,4 +1,5 @@
-//! Marker fields: integers of packed counts that separate transactions, blocks and checkpoints in a blob.
+//! Encodes and decodes the markers that separate transactions, blocks and checkpoints in a blob. A marker is one field element
+//! into which several counts are packed.
 
 use alloy_primitives::U256;
 
@@ -10,14 +11,16 @@ const TX_START_PREFIX: u64 = 2_624_615_704;
 const BLOCK_END_PREFIX: u64 = 3_951_939_007;
 const CHECKPOINT_END_PREFIX: u64 = 2_355_328_067;
 
-/// Counts of one transaction, before its fields.
+/// The first blob field of a transaction, which holds the counts and lengths of the data that follows.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/encoding/tx_start_marker.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TxStartMarker {
-    /// Fields of the transaction, this marker included. Not checked against the rest by the official decoder.
+    /// The number of blob fields of the transaction, including this marker. The official decoder does not check it against the
+    /// other counts.
     pub num_blob_fields: u32,
-    /// How much of the transaction was reverted.
+    /// The code for the parts of the transaction that reverted: 0 for none, 1 for the application logic, 2 for the teardown, 3
+    /// for both.
     pub revert_code: u8,
     /// Number of note hashes.
     pub num_note_hashes: u16,
@@ -29,45 +32,45 @@ pub struct TxStartMarker {
     pub num_public_data_writes: u16,
     /// Number of private logs.
     pub num_private_logs: u16,
-    /// Fields of all private logs, without their lengths. Not checked by the official decoder.
+    /// The total number of fields in all private logs, excluding their length prefixes. The official decoder does not check it.
     pub private_logs_length: u16,
-    /// Fields of all public logs, with their headers.
+    /// The total number of fields in all public logs, including their headers.
     pub public_logs_length: u32,
-    /// Fields of the contract class log, without its address; zero means none.
+    /// The number of fields in the contract class log, excluding its contract address. Zero means that there is no such log.
     pub contract_class_log_length: u16,
 }
 
-/// The first field of a block's end.
+/// The blob field that directly follows a block's last transaction.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/encoding/block_end_marker.ts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockEndMarker {
-    /// Transactions of the block.
+    /// The number of transactions in the block.
     pub num_txs: u16,
-    /// The block's number; 32 bits in the marker.
+    /// The block number, which must fit in 32 bits.
     pub block_number: BlockNumber,
-    /// Start of the slot, seconds.
+    /// The start time of the block's slot, in Unix seconds.
     pub timestamp: u64,
 }
 
-/// The second field of a block's end: sizes of the trees after it.
+/// The blob field that follows the block end marker. It holds the sizes of the state trees after the block, and the mana used.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/encoding/block_end_state_field.ts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockEndState {
-    /// Leaves of the message tree, 36 bits.
+    /// The number of leaves in the L1-to-L2 message tree, packed into 36 bits.
     pub l1_to_l2_message_size: u64,
-    /// Leaves of the note hash tree, 42 bits.
+    /// The number of leaves in the note hash tree, packed into 42 bits.
     pub note_hash_size: u64,
-    /// Leaves of the nullifier tree, 42 bits.
+    /// The number of leaves in the nullifier tree, packed into 42 bits.
     pub nullifier_size: u64,
-    /// Leaves of the public data tree, 40 bits.
+    /// The number of leaves in the public data tree, packed into 40 bits.
     pub public_data_size: u64,
-    /// Mana of the block, 48 bits.
+    /// The mana (Aztec's gas) used by the block, packed into 48 bits.
     pub total_mana_used: u64,
 }
 
-/// Packs numbers into one integer, the first in the highest bits.
+/// A builder that packs numbers into one integer, with the first number in the highest bits.
 struct Packer(U256);
 
 impl Packer {
@@ -75,7 +78,7 @@ impl Packer {
         Self(U256::from_limbs([prefix, 0, 0, 0]))
     }
 
-    /// Appends a number that fits `bits`.
+    /// Appends `number` as the lowest `bits` bits. The caller must ensure that it fits.
     fn push(self, number: u64, bits: usize) -> Self {
         Self((self.0 << bits) | U256::from(number))
     }
@@ -85,7 +88,7 @@ impl Packer {
     }
 }
 
-/// Takes numbers out of an integer, the lowest bits first.
+/// A reader that extracts packed numbers from an integer, starting with the lowest bits.
 struct Unpacker(U256);
 
 impl Unpacker {
@@ -109,7 +112,7 @@ impl Unpacker {
 }
 
 impl TxStartMarker {
-    /// The marker as a field.
+    /// Packs the marker into a field element.
     pub fn to_field(&self) -> Fr {
         Packer::new(TX_START_PREFIX)
             .push(self.num_note_hashes.into(), 16)
@@ -125,7 +128,7 @@ impl TxStartMarker {
             .field()
     }
 
-    /// Reads a marker; `None` for a field that is none.
+    /// Unpacks a transaction start marker, or returns `None` if `field` is not such a marker.
     pub fn from_field(field: Fr) -> Option<Self> {
         let mut rest = Unpacker(field.to_u256());
         let marker = Self {
@@ -145,7 +148,7 @@ impl TxStartMarker {
 }
 
 impl BlockEndMarker {
-    /// The marker as a field.
+    /// Packs the marker into a field element.
     ///
     /// # Errors
     /// [`BlobError::TooLarge`] for a block number above 32 bits.
@@ -154,7 +157,7 @@ impl BlockEndMarker {
         Ok(Packer::new(BLOCK_END_PREFIX).push(self.timestamp, 64).push(number, 32).push(self.num_txs.into(), 16).field())
     }
 
-    /// Reads a marker; `None` for a field that is none.
+    /// Unpacks a block end marker, or returns `None` if `field` is not such a marker.
     pub fn from_field(field: Fr) -> Option<Self> {
         let mut rest = Unpacker(field.to_u256());
         let num_txs = rest.pull_u16();
@@ -165,10 +168,10 @@ impl BlockEndMarker {
 }
 
 impl BlockEndState {
-    /// The state as a field.
+    /// Packs the tree sizes and the mana into a field element.
     ///
     /// # Errors
-    /// [`BlobError::TooLarge`] for a number above its bits.
+    /// [`BlobError::TooLarge`] if a number exceeds the bits reserved for it.
     pub fn to_field(&self) -> Result<Fr, BlobError> {
         Ok(Packer::new(fit("message tree size", self.l1_to_l2_message_size, 36)?)
             .push(fit("note hash tree size", self.note_hash_size, 42)?, 42)
@@ -178,7 +181,7 @@ impl BlockEndState {
             .field())
     }
 
-    /// Reads a state; `None` if the message tree size exceeds 36 bits.
+    /// Unpacks the tree sizes and the mana, or returns `None` if the message tree size exceeds 36 bits.
     pub fn from_field(field: Fr) -> Option<Self> {
         let mut rest = Unpacker(field.to_u256());
         let total_mana_used = rest.pull(48);
@@ -196,14 +199,15 @@ impl BlockEndState {
     }
 }
 
-/// The last field of a checkpoint: the number of its fields, this one included.
+/// Returns the marker that ends a checkpoint's blob fields. `num_blob_fields` is the number of those fields, including the
+/// marker.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/encoding/checkpoint_end_marker.ts`.
 pub fn checkpoint_end_marker(num_blob_fields: u32) -> Fr {
     Packer::new(CHECKPOINT_END_PREFIX).push(num_blob_fields.into(), 32).field()
 }
 
-/// The number of fields in a checkpoint end marker; `None` for a field that is none.
+/// Returns the field count stored in a checkpoint end marker, or `None` if `field` is not such a marker.
 pub fn parse_checkpoint_end_marker(field: Fr) -> Option<u32> {
     let mut rest = Unpacker(field.to_u256());
     let num_blob_fields = rest.pull_u32();

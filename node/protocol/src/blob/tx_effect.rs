@@ -1,4 +1,4 @@
-//! The effects of one transaction, as a blob and as an archive hold them.
+//! Defines the effects of one transaction, with two encodings: blob fields, and the official byte serialization.
 
 use super::tx_fields::field_of;
 use super::{TxFields, TxStartMarker};
@@ -17,26 +17,27 @@ const PUBLIC_LOGS_FIELDS: usize = 4096;
 const PUBLIC_LOG_HEADER_FIELDS: usize = 2;
 const MAX_REVERT_CODE: u8 = 3;
 
-/// The effects of one transaction.
+/// The state changes, messages and logs that result from executing one transaction.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/tx/tx_effect.ts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TxEffect {
-    /// 0 none, 1 application logic, 2 teardown, 3 both reverted.
+    /// The code for the parts of the transaction that reverted: 0 for none, 1 for the application logic, 2 for the teardown, 3
+    /// for both.
     pub revert_code: u8,
     /// Hash of the transaction.
     pub tx_hash: Fr,
-    /// Its fee.
+    /// The fee that the transaction paid.
     pub transaction_fee: Fr,
-    /// Note hashes, none zero.
+    /// The new note hashes. None of them may be zero.
     pub note_hashes: Vec<Fr>,
-    /// Nullifiers, none zero.
+    /// The new nullifiers. None of them may be zero.
     pub nullifiers: Vec<Fr>,
-    /// Hashes of messages to L1, none zero.
+    /// The hashes of the messages sent to L1. None of them may be zero.
     pub l2_to_l1_messages: Vec<Fr>,
     /// Public data writes.
     pub public_data_writes: Vec<PublicDataWrite>,
-    /// Private logs: the emitted fields of each.
+    /// The private logs, each as the fields that were emitted, without padding.
     pub private_logs: Vec<Vec<Fr>>,
     /// Public logs.
     pub public_logs: Vec<PublicLog>,
@@ -47,69 +48,58 @@ pub struct TxEffect {
 /// A write to the public data tree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PublicDataWrite {
-    /// Key of the leaf.
+    /// The key of the leaf in the public data tree.
     pub leaf_slot: Fr,
-    /// Its new value.
+    /// The new value of the leaf.
     pub value: Fr,
 }
 
-/// A log of a public function.
+/// A log emitted by a public function.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicLog {
-    /// The contract.
+    /// The address of the contract that emitted the log.
     pub contract_address: Fr,
-    /// What it emitted.
+    /// The content of the log.
     pub fields: Vec<Fr>,
 }
 
 /// A contract class's code, published as a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContractClassLog {
-    /// The contract.
+    /// The address of the contract that emitted the log.
     pub contract_address: Fr,
-    /// What it emitted.
+    /// The content of the log, without padding.
     pub fields: Vec<Fr>,
 }
 
-/// Why decoded fields or bytes are no transaction effect.
+/// An error from decoding or validating the effects of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EffectError {
-    /// An unknown revert code.
+    /// The revert code is unknown.
     #[error("invalid revert code {0}")]
     RevertCode(u8),
-    /// More items than a transaction may have.
-    #[error("{count} {what} exceed {limit}")]
-    TooMany {
-        /// Which items.
-        what: &'static str,
-        /// How many.
-        count: usize,
-        /// Most allowed.
-        limit: usize,
-    },
-    /// An item that must not be empty.
+    /// A list has more items than a transaction may have.
+    #[error("{count} {what} exceed the limit of {limit}")]
+    TooMany { what: &'static str, count: usize, limit: usize },
+    /// A list contains a zero or empty item, which is not allowed.
     #[error("{what} {index} is empty")]
-    Empty {
-        /// Which item.
-        what: &'static str,
-        /// Its place.
-        index: usize,
-    },
-    /// The public logs do not fill their announced length.
-    #[error("public logs do not end at their length of {0} fields")]
+    Empty { what: &'static str, index: usize },
+    /// The lengths of the individual public logs do not add up to their declared total.
+    #[error("the public logs do not match their declared length of {0} fields")]
     PublicLogs(usize),
-    /// A padding field behind a log's emitted fields is not zero.
+    /// The padding after a log's content contains a non-zero field.
     #[error("padding of a log is not zero")]
     Padding,
-    /// The marker announces other lengths than the effect has. The official decoder does not compare them.
-    #[error("marker {announced:?} stands before what has {found:?}")]
+    /// The transaction's start marker declares lengths that differ from the decoded data. The official decoder does not check
+    /// this.
+    #[error("the transaction's marker declares {announced:?}, but its data gives {found:?}")]
     Marker {
-        /// As it was read.
+        /// The marker that was read from the blob.
         announced: TxStartMarker,
-        /// As the effect gives it.
+        /// The marker recomputed from the decoded data.
         found: TxStartMarker,
     },
-    /// The bytes cannot be read.
+    /// The serialized bytes are malformed.
     #[error(transparent)]
     Read(#[from] ReadError),
 }
@@ -117,7 +107,8 @@ pub enum EffectError {
 impl TryFrom<TxFields> for TxEffect {
     type Error = EffectError;
 
-    /// Judges decoded fields as the official archiver does when it rebuilds the effect.
+    /// Validates a transaction's decoded blob fields, with the checks that the official archiver makes when it rebuilds the
+    /// effect.
     fn try_from(fields: TxFields) -> Result<Self, EffectError> {
         let public_logs = read_public_logs(&fields.public_logs)?;
         let contract_class_logs = match fields.contract_class_log.split_first() {
@@ -157,7 +148,7 @@ fn read_public_logs(flat: &[Fr]) -> Result<Vec<PublicLog>, EffectError> {
 }
 
 impl TxEffect {
-    /// The fields of the effect in a blob, marker first.
+    /// Converts the effect to its blob fields, including the start marker.
     ///
     /// # Errors
     /// [`EffectError`] if the effect exceeds what a transaction may have.
@@ -200,7 +191,7 @@ impl TxEffect {
         Ok(fields)
     }
 
-    /// The official serialisation, logs padded to their full width.
+    /// Serializes the effect in the official format, which pads private logs and contract class logs to their maximum length.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = vec![self.revert_code];
         push_fields(&mut bytes, &[self.tx_hash, self.transaction_fee]);
@@ -230,7 +221,7 @@ impl TxEffect {
         bytes
     }
 
-    /// Reads the official serialisation; nothing may follow.
+    /// Deserializes an effect from the official format, and rejects trailing bytes.
     ///
     /// # Errors
     /// [`EffectError`].
@@ -277,7 +268,7 @@ impl TxEffect {
         Ok(effect)
     }
 
-    /// The limits of a transaction, and what must not be zero.
+    /// Checks the per-transaction limits, and that no list contains a forbidden zero or empty item.
     fn check(&self) -> Result<(), EffectError> {
         if self.revert_code > MAX_REVERT_CODE {
             return Err(EffectError::RevertCode(self.revert_code));
@@ -313,7 +304,7 @@ fn none_empty<T>(what: &'static str, items: &[T], empty: impl Fn(&T) -> bool) ->
     items.iter().position(empty).map_or(Ok(()), |index| Err(EffectError::Empty { what, index }))
 }
 
-/// A count that [`TxEffect::check`] has bounded.
+/// Converts a count to `u16`. [`TxEffect::check`] has already ensured that it fits.
 fn count(number: usize) -> u16 {
     u16::try_from(number).unwrap_or(u16::MAX)
 }
@@ -340,7 +331,8 @@ fn read_list(reader: &mut Reader<'_>) -> Result<Vec<Fr>, ReadError> {
     (0..reader.byte()?).map(|_| reader.field()).collect()
 }
 
-/// Padding, then the number of emitted fields; what was not emitted must be zero, so that writing gives the same bytes.
+/// Reads a log that is padded to `width` fields and followed by its real length. The padding must be zero, so that serializing
+/// the log again gives the same bytes.
 fn read_padded(reader: &mut Reader<'_>, width: usize) -> Result<Vec<Fr>, EffectError> {
     let mut fields = (0..width).map(|_| reader.field()).collect::<Result<Vec<_>, ReadError>>()?;
     let emitted = usize::try_from(reader.u32()?).unwrap_or(usize::MAX);

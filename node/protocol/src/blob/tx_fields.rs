@@ -1,18 +1,19 @@
-//! The fields of one transaction in a blob.
+//! Splits the blob fields of one transaction into their parts, and joins them again.
 
 use super::{BlobError, PublicDataWrite, TxStartMarker};
 use crate::field::Fr;
 
-/// The fields of a transaction in a blob, cut apart by their marker and not yet judged.
+/// The blob fields of one transaction, split into parts by the counts in its start marker. The contents have not been validated
+/// yet.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/encoding/tx_blob_data.ts`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TxFields {
-    /// The marker as it stands in the blob.
+    /// The start marker, exactly as it appears in the blob.
     pub marker: TxStartMarker,
     /// Hash of the transaction.
     pub tx_hash: Fr,
-    /// Its fee.
+    /// The fee that the transaction paid.
     pub transaction_fee: Fr,
     /// Note hashes.
     pub note_hashes: Vec<Fr>,
@@ -22,23 +23,24 @@ pub struct TxFields {
     pub l2_to_l1_messages: Vec<Fr>,
     /// Public data writes.
     pub public_data_writes: Vec<PublicDataWrite>,
-    /// Private logs, each its emitted fields.
+    /// The private logs, each as the fields that were emitted, without padding.
     pub private_logs: Vec<Vec<Fr>>,
-    /// Public logs, flat.
+    /// All public logs, concatenated. Each consists of its length, its contract address and its content.
     pub public_logs: Vec<Fr>,
-    /// Address and fields of the contract class log, or nothing.
+    /// The contract class log's address followed by its content. It is empty if there is no such log.
     pub contract_class_log: Vec<Fr>,
 }
 
 impl TxFields {
-    /// Reads one transaction from the front; gives the rest.
+    /// Reads one transaction from the start of `fields`, and returns it with the remaining fields.
     pub(super) fn read(fields: &[Fr], index: usize) -> Result<(Self, &[Fr]), BlobError> {
         let (first, mut rest) = take(fields, 1, "tx start marker")?;
         let marker = first
             .first()
             .and_then(|field| TxStartMarker::from_field(*field))
             .ok_or(BlobError::Marker { what: "tx start marker", index })?;
-        // Only an upper bound, as in the official decoder: the counts decide how much is read.
+        // The declared total is only checked against the available fields, as in the official decoder. The individual counts
+        // decide how much is read.
         let announced = usize::try_from(marker.num_blob_fields).unwrap_or(usize::MAX).saturating_sub(1);
         take(rest, announced, "tx effect")?;
         let mut next = |count: usize, what| {
@@ -84,7 +86,7 @@ impl TxFields {
         Ok((tx, rest))
     }
 
-    /// The fields as they stand in a blob, the marker unchanged.
+    /// Joins the parts into blob fields. The marker is written as it is, and not recomputed.
     pub fn to_fields(&self) -> Vec<Fr> {
         let mut fields = vec![self.marker.to_field(), self.tx_hash, self.transaction_fee];
         fields.extend(&self.note_hashes);
@@ -105,7 +107,7 @@ fn take<'a>(fields: &'a [Fr], wanted: usize, what: &'static str) -> Result<(&'a 
     fields.split_at_checked(wanted).ok_or(BlobError::Truncated { what, wanted, left: fields.len() })
 }
 
-/// A count as a field.
+/// Converts a count to a field element.
 pub(super) fn field_of(count: usize) -> Fr {
     Fr::from_u64(u64::try_from(count).unwrap_or(u64::MAX))
 }

@@ -1,4 +1,4 @@
-//! A checkpoint, block by block: headers, hashes and blobs.
+//! Assembles a checkpoint block by block, and computes its headers, hashes and blobs.
 
 use super::{BlockContent, BuiltBlock, BuiltCheckpoint, ChainError, ChainState, CheckpointInputs};
 use crate::blob::{self, Blob, BlobCommitment, BlobError, BlockEnd};
@@ -11,17 +11,17 @@ use crate::tree::{
 };
 use crate::units::{BlockIndex, BlockNumber};
 
-/// The most blocks of a checkpoint. Source: npm @aztec/constants 4.1.2, `MAX_BLOCKS_PER_CHECKPOINT`.
+/// The maximum number of blocks in a checkpoint. Source: npm @aztec/constants 4.1.2, `MAX_BLOCKS_PER_CHECKPOINT`.
 pub const MAX_BLOCKS_PER_CHECKPOINT: usize = 72;
 
-/// Leaves that a transaction appends to the note hash tree and to the nullifier tree, padding included.
+/// The number of leaves that every transaction appends to the note hash tree, and also to the nullifier tree, including padding.
 ///
 /// Source: npm @aztec/constants 4.1.2, `MAX_NOTE_HASHES_PER_TX`, `MAX_NULLIFIERS_PER_TX`.
 const LEAVES_PER_TRANSACTION: u32 = 64;
 
-/// Makes a checkpoint of blocks that were executed elsewhere.
+/// A builder that assembles a checkpoint from blocks that have already been executed.
 ///
-/// A block that is refused leaves the builder as it was: the checkpoint can go on with another one, or end before it.
+/// A rejected block leaves the builder unchanged, so the caller can add a different block or finish the checkpoint without it.
 ///
 /// Source: npm @aztec/prover-client 4.1.2, `src/light/lightweight_checkpoint_builder.ts`.
 #[derive(Clone, Debug)]
@@ -29,9 +29,9 @@ pub struct CheckpointBuilder {
     inputs: CheckpointInputs,
     in_hash: Fr,
     last_archive_root: Fr,
-    /// The state after the last block, this checkpoint's messages included.
+    /// The state after the most recently added block, including this checkpoint's L1-to-L2 messages.
     state: ChainState,
-    /// Snapshots of the trees in `state`, kept because each takes some thirty hashes.
+    /// The cached snapshots of the message and archive trees in `state`. Computing either takes about thirty hashes.
     messages: Snapshot,
     archive: Snapshot,
     sponge: SpongeBlob,
@@ -41,10 +41,10 @@ pub struct CheckpointBuilder {
     mana: u64,
 }
 
-/// The checkpoint of `blocks` that follows `parent`.
+/// Builds a complete checkpoint from `blocks`, on top of the state `parent`.
 ///
 /// # Errors
-/// [`ChainError`], as the steps of [`CheckpointBuilder`].
+/// Any [`ChainError`] from the steps of [`CheckpointBuilder`].
 pub fn build_checkpoint(
     parent: &ChainState,
     inputs: CheckpointInputs,
@@ -58,15 +58,17 @@ pub fn build_checkpoint(
 }
 
 impl CheckpointBuilder {
-    /// Begins the checkpoint that follows `parent`, with its messages from L1.
+    /// Starts a checkpoint on top of the state `parent`, and inserts the checkpoint's L1-to-L2 messages.
     ///
     /// # Errors
-    /// [`ChainError`]: numbers that do not follow, too many messages, a full epoch, a full tree.
+    /// [`ChainError`] if the block or checkpoint number does not follow `parent`, there are too many messages, or the epoch or a
+    /// tree is full.
     pub fn begin(parent: &ChainState, inputs: CheckpointInputs) -> Result<Self, ChainError> {
         parent.check_order(&inputs)?;
         let mut state = parent.clone();
         state.messages.append_padded_subtree(MESSAGE_SUBTREE_HEIGHT, &inputs.messages)?;
-        // Already here, though `finish` needs the place: by then the blocks may have been signed.
+        // Only `finish` needs space for this checkpoint in the epoch's out hash tree. The limit is checked here because the
+        // blocks may already be signed by then.
         let count = inputs.previous_out_hashes.len() + 1;
         if count > MAX_CHECKPOINTS_PER_EPOCH {
             return Err(TooManyLeaves { count, limit: MAX_CHECKPOINTS_PER_EPOCH }.into());
@@ -87,11 +89,11 @@ impl CheckpointBuilder {
         })
     }
 
-    /// Adds the next block.
+    /// Adds the next block, and returns its header and hash.
     ///
     /// # Errors
-    /// [`ChainError`]: a later block without transactions, more than a checkpoint has room for, an effect that no transaction can
-    /// have, trees that so many transactions do not leave.
+    /// [`ChainError`] if the block is empty and not the first, exceeds a limit of the checkpoint, contains an invalid transaction
+    /// effect, or has trees that do not match its number of transactions.
     pub fn add(&mut self, content: &BlockContent) -> Result<BuiltBlock, ChainError> {
         let block = self.state.next_block();
         if self.blocks.len() >= MAX_BLOCKS_PER_CHECKPOINT {
@@ -105,13 +107,15 @@ impl CheckpointBuilder {
 
         let mut header = self.header(block, content);
         header.check()?;
-        // More than `u16::MAX` transactions have no room in the sponge.
+        // Saturating is safe, because more than `u16::MAX` transactions would exceed the blob capacity that `sponge_with` checks
+        // below.
         let num_txs = u16::try_from(content.effects.len()).unwrap_or(u16::MAX);
         let fields = self.fields(&header, num_txs, content)?;
         let sponge = self.sponge_with(&fields).map_err(BlobError::from)?;
         header.sponge_blob_hash = sponge.squeeze();
         let hash = header.hash();
-        // The last step that can fail, and the first that changes the builder.
+        // This append is both the last step that can fail and the first that modifies the builder, so an error leaves the builder
+        // unchanged.
         self.state.archive.append(hash)?;
 
         self.state.partial = content.state;
@@ -125,18 +129,19 @@ impl CheckpointBuilder {
         Ok(built)
     }
 
-    /// Closes the checkpoint and makes its blobs, some 10 ms each.
+    /// Finishes the checkpoint and builds its blobs, which takes about 10 ms per blob.
     ///
     /// # Errors
-    /// [`ChainError::NoBlock`] if none was added.
+    /// [`ChainError::NoBlock`] if no block was added.
     pub fn finish(self) -> Result<BuiltCheckpoint, ChainError> {
         self.finish_with(Blob::commitment)
     }
 
-    /// The same for a caller who knows commitments already.
+    /// Finishes the checkpoint, and calls `commit` for each blob's KZG commitment. A caller that already knows the commitments
+    /// can thus avoid computing them again.
     ///
     /// # Errors
-    /// As [`Self::finish`], and what `commit` says.
+    /// The errors of [`Self::finish`], and any error from `commit`.
     pub fn finish_with(self, commit: impl Fn(&Blob) -> Result<BlobCommitment, BlobError>) -> Result<BuiltCheckpoint, ChainError> {
         let Self { inputs, mut blocks, state, .. } = self;
         let block_hashes: Vec<Fr> = blocks.iter().map(|block| block.hash).collect();
@@ -163,15 +168,15 @@ impl CheckpointBuilder {
         Ok(BuiltCheckpoint { earlier_blocks: blocks, last_block, header, blob_fields, blobs, commitments, state, out_hash })
     }
 
-    /// The checkpoint's mana once it has this block.
+    /// Returns the checkpoint's total mana including this block, or an error if the total exceeds the limit.
     fn mana_with(&self, block: BlockNumber, content: &BlockContent) -> Result<u64, ChainError> {
         let mana = self.mana.saturating_add(content.mana);
-        // Without transactions there is nobody to bill.
+        // Mana is billed to transactions, so an empty block must not use any.
         let limit = if content.effects.is_empty() { 0 } else { self.inputs.mana_limit.unwrap_or(u128::MAX) };
         if u128::from(mana) > limit { Err(ChainError::Mana { block, mana, limit }) } else { Ok(mana) }
     }
 
-    /// The block's header without the hash of its fields.
+    /// Builds the block's header, with `sponge_blob_hash` left as zero for the caller to fill in.
     fn header(&self, block: BlockNumber, content: &BlockContent) -> BlockHeader {
         BlockHeader {
             last_archive: self.archive,
@@ -183,7 +188,7 @@ impl CheckpointBuilder {
         }
     }
 
-    /// The block's fields in the blobs.
+    /// Encodes the block as blob fields.
     fn fields(&self, header: &BlockHeader, num_txs: u16, content: &BlockContent) -> Result<Vec<Fr>, ChainError> {
         let block = header.global_variables.block_number;
         let mut fields = Vec::new();
@@ -196,7 +201,8 @@ impl CheckpointBuilder {
         Ok(fields)
     }
 
-    /// The sponge over the checkpoint's fields once it has these, if there is room for them and the checkpoint's end.
+    /// Returns a copy of the running hash of the checkpoint's blob fields, extended by `fields`. Fails if the blobs cannot hold
+    /// `fields` plus the checkpoint end marker.
     fn sponge_with(&self, fields: &[Fr]) -> Result<SpongeBlob, SpongeFull> {
         let mut sponge = self.sponge.clone();
         sponge.absorb(fields)?;
@@ -205,8 +211,8 @@ impl CheckpointBuilder {
     }
 }
 
-/// Compares the trees after a block with those before it, as far as that needs no leaves: their sizes tell the number of
-/// transactions, and without transactions nothing changes.
+/// Checks the trees after a block against the trees before it, using only roots and sizes. The note hash and nullifier trees must
+/// grow by a fixed amount per transaction, and an empty block must change nothing.
 fn check_trees(block: BlockNumber, before: &PartialState, content: &BlockContent) -> Result<(), ChainError> {
     let found = &content.state;
     let transactions = u32::try_from(content.effects.len()).unwrap_or(u32::MAX);
@@ -233,7 +239,7 @@ fn check_trees(block: BlockNumber, before: &PartialState, content: &BlockContent
     }
 }
 
-/// The block's own out hash.
+/// Computes the block's out hash, which is the Merkle root over its messages to L1.
 fn out_hash(content: &BlockContent) -> Fr {
     block_out_hash(&content.effects.iter().map(|effect| tx_out_hash(&effect.l2_to_l1_messages)).collect::<Vec<_>>())
 }

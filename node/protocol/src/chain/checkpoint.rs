@@ -1,4 +1,4 @@
-//! What goes into a checkpoint, and what comes out.
+//! Defines the inputs and the results of building a checkpoint.
 
 use alloy_primitives::Address;
 
@@ -8,7 +8,7 @@ use crate::field::Fr;
 use crate::header::{BlockHeader, CheckpointHeader, GasFees, GlobalVariables, Snapshot};
 use crate::units::{BlockNumber, CheckpointNumber, Slot};
 
-/// What a checkpoint depends on besides the content of its blocks.
+/// The inputs to a checkpoint, apart from the content of its blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckpointInputs {
     /// L1 chain id.
@@ -17,36 +17,37 @@ pub struct CheckpointInputs {
     pub rollup_version: u64,
     /// Number of the checkpoint.
     pub checkpoint: CheckpointNumber,
-    /// Number of its first block.
+    /// The number of the checkpoint's first block.
     pub first_block: BlockNumber,
-    /// Its slot.
+    /// The slot in which the checkpoint is proposed.
     pub slot: Slot,
-    /// Start of the slot, seconds.
+    /// The start time of the slot, in Unix seconds.
     pub timestamp: u64,
     /// L1 recipient of rewards.
     pub coinbase: Address,
     /// L2 recipient of fees.
     pub fee_recipient: Fr,
-    /// Prices.
+    /// The gas prices for all blocks of the checkpoint.
     pub gas_fees: GasFees,
-    /// The most mana of all blocks together; `None` for a checkpoint that L1 has taken, since L1 has compared it.
+    /// The limit on the total mana of all blocks. It is `None` when rebuilding a checkpoint that is already on L1, because the
+    /// rollup contract has checked the limit.
     pub mana_limit: Option<u128>,
     /// The checkpoint's messages from L1, unpadded.
     pub messages: Vec<Fr>,
-    /// Out hashes of the epoch's earlier checkpoints, in order.
+    /// The out hashes (Merkle roots over the messages to L1) of the epoch's earlier checkpoints, in order.
     pub previous_out_hashes: Vec<Fr>,
 }
 
-/// A block with everything that follows from its content and its place in the chain.
+/// A block that was added to a checkpoint, with the header and hashes computed from its content and its position in the chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BuiltBlock {
-    /// Its header.
+    /// The block's header.
     pub header: BlockHeader,
-    /// Hash of the header: the block's leaf in the archive.
+    /// The hash of the header, which is also the block's leaf in the archive tree.
     pub hash: Fr,
-    /// The archive after it.
+    /// The root and size of the archive tree after this block.
     pub archive: Snapshot,
-    /// Number of its transactions.
+    /// The number of transactions in the block.
     pub num_txs: u16,
 }
 
@@ -55,24 +56,24 @@ pub struct BuiltBlock {
 pub struct BuiltCheckpoint {
     /// All blocks but the last one, in order.
     pub earlier_blocks: Vec<BuiltBlock>,
-    /// The last block: no checkpoint is without one.
+    /// The last block. It is stored separately because every checkpoint has at least one block.
     pub last_block: BuiltBlock,
     /// The checkpoint's header.
     pub header: CheckpointHeader,
-    /// All fields of its blobs, without padding.
+    /// All field elements of the checkpoint's blobs, without padding.
     pub blob_fields: Vec<Fr>,
-    /// Its blobs.
+    /// The blobs that publish the checkpoint's data on L1.
     pub blobs: Vec<Blob>,
-    /// Their commitments.
+    /// The KZG commitment of each blob in `blobs`.
     pub commitments: Vec<BlobCommitment>,
-    /// The state after it.
+    /// The chain's state after the checkpoint.
     pub state: ChainState,
-    /// The checkpoint's own out hash: zero without messages to L1.
+    /// The Merkle root over this checkpoint's messages to L1, or zero if there are none.
     pub out_hash: Fr,
 }
 
 impl CheckpointInputs {
-    /// The constants of one of the checkpoint's blocks: all but the number are shared.
+    /// Returns the global variables for one of the checkpoint's blocks. Only the block number differs between blocks.
     pub(super) fn global_variables(&self, block_number: BlockNumber) -> GlobalVariables {
         GlobalVariables {
             chain_id: Fr::from_u64(self.chain_id),
@@ -88,7 +89,7 @@ impl CheckpointInputs {
 }
 
 impl BuiltCheckpoint {
-    /// All blocks, in order.
+    /// Returns all blocks of the checkpoint, in order.
     pub fn blocks(&self) -> impl Iterator<Item = &BuiltBlock> {
         self.earlier_blocks.iter().chain([&self.last_block])
     }

@@ -1,22 +1,22 @@
-//! What a block holds: given by execution, or read from blobs.
+//! Defines the content of a block, which comes either from executing its transactions or from decoding blobs.
 
 use super::ChainError;
 use crate::blob::{DecodedBlock, EffectError, TxEffect, TxFields};
 use crate::header::{HeaderError, PartialState, Snapshot};
 
-/// What the execution of one block gives.
+/// The result of executing one block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockContent {
-    /// Effects of its transactions, in order.
+    /// The effects of the block's transactions, in order.
     pub effects: Vec<TxEffect>,
-    /// Mana that its transactions are billed for.
+    /// The total mana (Aztec's gas) billed to the block's transactions.
     pub mana: u64,
-    /// The trees that transactions write, after the block.
+    /// The roots and sizes of the note hash, nullifier and public data trees after the block.
     pub state: PartialState,
 }
 
 impl BlockContent {
-    /// A block without transactions, on trees that it leaves as they are.
+    /// Returns the content of a block without transactions, which leaves the trees in `state` unchanged.
     pub const fn empty(state: PartialState) -> Self {
         Self { effects: Vec::new(), mana: 0, state }
     }
@@ -25,8 +25,8 @@ impl BlockContent {
 impl TryFrom<DecodedBlock> for BlockContent {
     type Error = ChainError;
 
-    /// Judges the fields of each transaction. Stricter than the official archiver in one point: the lengths that a marker announces and
-    /// the decoder does not need must be right, since no block that can be proven has others.
+    /// Validates each transaction of a block decoded from blobs. Unlike the official archiver, this also checks the marker
+    /// lengths that decoding does not use, because a block with wrong lengths cannot be proven.
     ///
     /// Source: npm @aztec/archiver 4.1.2, `src/l1/data_retrieval.ts`.
     fn try_from(decoded: DecodedBlock) -> Result<Self, ChainError> {
@@ -64,7 +64,7 @@ mod tests {
     use crate::header::BlockHeader;
     use crate::units::BlockIndex;
 
-    /// A block of one transaction with two private logs, as blobs hold it.
+    /// Returns a block decoded from blob fields. It has one transaction with two private logs.
     fn decoded() -> DecodedBlock {
         let private_logs = vec![vec![Fr::from_u64(1); 2], vec![Fr::from_u64(2)]];
         let effect = TxEffect { nullifiers: vec![Fr::from_u64(3)], private_logs, ..TxEffect::default() };

@@ -1,4 +1,4 @@
-//! Why a chain does not go on.
+//! Defines the errors from building a block or a checkpoint.
 
 use super::MAX_BLOCKS_PER_CHECKPOINT;
 use crate::blob::{BlobError, EffectError};
@@ -6,80 +6,60 @@ use crate::header::{HeaderError, Snapshot};
 use crate::tree::{TooManyLeaves, TreeError};
 use crate::units::{BlockNumber, CheckpointNumber};
 
-/// Why no checkpoint can be built on a state.
+/// An error from building a checkpoint on top of a chain state.
 #[derive(Debug, thiserror::Error)]
 pub enum ChainError {
-    /// The state is that of another block.
+    /// The requested block number or checkpoint number does not directly follow the given state.
     #[error(
         "block {block} of checkpoint {checkpoint} does not follow a state with {blocks} blocks and {checkpoints} checkpoints"
     )]
     Order {
-        /// Number of the first block to build.
         block: BlockNumber,
-        /// Number of the checkpoint to build.
         checkpoint: CheckpointNumber,
-        /// Blocks in the archive, genesis not counted.
+        /// The number of blocks in the state's archive tree, excluding genesis.
         blocks: u64,
-        /// Checkpoints whose messages are in the tree.
+        /// The number of checkpoints whose messages are in the state's L1-to-L2 message tree.
         checkpoints: u64,
     },
     /// A tree is full.
     #[error(transparent)]
     Tree(#[from] TreeError),
-    /// Too many messages, or too many checkpoints in the epoch.
+    /// The checkpoint has too many L1-to-L2 messages, or the epoch has too many checkpoints.
     #[error(transparent)]
     Leaves(#[from] TooManyLeaves),
-    /// A number has no room in the header.
+    /// A number is too large for its field in the block header.
     #[error(transparent)]
     Header(#[from] HeaderError),
-    /// The blobs cannot be made, or have no room for the block.
+    /// The blobs could not be built, or the block does not fit in them.
     #[error(transparent)]
     Blob(#[from] BlobError),
-    /// A later block without transactions.
+    /// A block other than the first of its checkpoint has no transactions.
     #[error("block {block} has no transactions: only the first one of a checkpoint may be empty")]
-    EmptyBlock {
-        /// The block.
-        block: BlockNumber,
-    },
-    /// A checkpoint without blocks.
+    EmptyBlock { block: BlockNumber },
+    /// The checkpoint has no blocks.
     #[error("a checkpoint has at least one block")]
     NoBlock,
-    /// More blocks than a checkpoint may have.
-    #[error("block {block} is one more than the {MAX_BLOCKS_PER_CHECKPOINT} of a checkpoint")]
-    TooManyBlocks {
-        /// The block.
-        block: BlockNumber,
-    },
-    /// More mana than the checkpoint may use.
-    #[error("with block {block} the checkpoint has {mana} mana, {limit} are allowed")]
-    Mana {
-        /// The block.
-        block: BlockNumber,
-        /// Mana of the checkpoint, this block included.
-        mana: u64,
-        /// The most allowed.
-        limit: u128,
-    },
-    /// An effect that no transaction can have.
+    /// The block would exceed the maximum number of blocks in a checkpoint.
+    #[error("block {block} exceeds the limit of {MAX_BLOCKS_PER_CHECKPOINT} blocks per checkpoint")]
+    TooManyBlocks { block: BlockNumber },
+    /// The block would take the checkpoint over its mana limit.
+    #[error("block {block} brings the checkpoint to {mana} mana, above the limit of {limit}")]
+    Mana { block: BlockNumber, mana: u64, limit: u128 },
+    /// A transaction of the block has an invalid effect.
     #[error("transaction {transaction} of block {block}: {source}")]
     Effect {
-        /// The block.
         block: BlockNumber,
-        /// Place of the transaction, from 0.
+        /// The transaction's index in the block, from 0.
         transaction: usize,
-        /// What is wrong.
         source: EffectError,
     },
-    /// A tree that the block's transactions cannot have left.
-    #[error("after block {block} the {tree} is {found}, its transactions give {expected}")]
+    /// A state tree after the block is inconsistent with the block's number of transactions.
+    #[error("after block {block} the {tree} is {found}, but its transactions give {expected}")]
     State {
-        /// The block.
         block: BlockNumber,
-        /// Which tree.
         tree: &'static str,
-        /// After the block, as it was given.
         found: Snapshot,
-        /// What so many transactions make of the tree before.
+        /// The root and size expected from the tree before the block and the number of transactions.
         expected: Snapshot,
     },
 }

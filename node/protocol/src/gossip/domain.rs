@@ -1,4 +1,4 @@
-//! The bytes that are signed for each gossip message, and the roots over them.
+//! Builds the bytes that are signed for each gossip message, and computes their signing roots.
 //!
 //! Source: npm @aztec/stdlib 4.1.2, `src/p2p/{signature_utils,block_proposal,checkpoint_proposal,consensus_payload,signed_txs}.ts`.
 
@@ -13,15 +13,18 @@ use crate::official::Family;
 use crate::tx::Tx;
 use crate::units::{BlockIndex, SigningRoot};
 
-/// The numbers with which signed messages begin, so that no message is also one of another kind.
+/// The domain separators that start each kind of signed message. They prevent a signature for one kind from being valid for
+/// another kind.
 const BLOCK_PROPOSAL: u32 = 0;
 const CHECKPOINT_ATTESTATION: u64 = 1;
 const CHECKPOINT_PROPOSAL: u32 = 3;
 const SIGNED_TXS: u32 = 4;
 
-/// The protocol family, chain and rollup for which signing roots are computed. Every root of a gossip message comes from here.
+/// The protocol family, chain and rollup for which signing roots are computed. This type computes the signing roots of all gossip
+/// messages.
 ///
-/// Messages of 4.x name neither chain nor rollup. Later families sign both, so callers already pass them.
+/// Signed messages of 4.x include neither the chain id nor the rollup address. Later families sign both, so callers already pass
+/// them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SigningDomain {
     family: Family,
@@ -30,7 +33,7 @@ pub struct SigningDomain {
 }
 
 impl SigningDomain {
-    /// Returns the domain of a rollup of 4.x, the only family whose messages are known here.
+    /// Returns the signing domain of a 4.x rollup. This crate implements the gossip messages of that family only.
     pub const fn of_version_4(chain_id: u64, rollup: Address) -> Self {
         Self { family: Family::V4, chain_id, rollup }
     }
@@ -68,7 +71,8 @@ impl SigningDomain {
     pub fn embedded_txs_root(&self, txs: &[Tx]) -> SigningRoot {
         let mut message = [SIGNED_TXS.to_be_bytes(), wire_count(txs.len())].concat();
         txs.iter().for_each(|tx| message.extend(tx.to_bytes()));
-        // They are no duty, and are signed in the form of the proposal that carries them.
+        // Embedded transactions are not a duty of their own, so they are hashed in the same way as the proposal that carries
+        // them.
         self.root(DutyKind::CheckpointProposal, &message)
     }
 
@@ -77,16 +81,17 @@ impl SigningDomain {
     }
 }
 
-/// Returns the message hash with which a validator answers a peer's challenge.
+/// Returns the message hash that a validator signs to answer a peer's authentication challenge.
 ///
-/// The hashed text begins with a letter and every duty's message with a zero byte, so no peer can obtain a duty's signature this way.
+/// The hashed text starts with a letter, while every duty's message starts with a zero byte. A peer therefore cannot use a
+/// challenge to obtain a duty's signature.
 ///
 /// Source: npm @aztec/p2p 4.1.2, `src/services/reqresp/protocols/auth.ts`.
 pub fn challenge_hash(challenge: Fr) -> B256 {
     keccak256(format!("Aztec Validator Challenge:{}", challenge.to_word()))
 }
 
-/// Returns `u32 0 ‖ header ‖ index ‖ in-hash ‖ archive ‖ count ‖ transaction hashes`.
+/// Returns the bytes signed for a block proposal: `u32 0 ‖ header ‖ index ‖ in-hash ‖ archive ‖ count ‖ transaction hashes`.
 pub(crate) fn block_message(header: &BlockHeader, index: BlockIndex, in_hash_and_archive: [Fr; 2], tx_hashes: &[Fr]) -> Vec<u8> {
     let mut message = BLOCK_PROPOSAL.to_be_bytes().to_vec();
     message.extend(header.to_bytes());
@@ -96,12 +101,14 @@ pub(crate) fn block_message(header: &BlockHeader, index: BlockIndex, in_hash_and
     message
 }
 
-/// Returns `u32 3 ‖ header ‖ archive ‖ int256 modifier`.
+/// Returns the bytes signed for a checkpoint proposal: `u32 3 ‖ header ‖ archive ‖ int256 modifier`, where the modifier is the
+/// change in the fee asset's price.
 pub(crate) fn checkpoint_message(header: &CheckpointHeader, archive: Fr, modifier: [u8; 32]) -> Vec<u8> {
     [&CHECKPOINT_PROPOSAL.to_be_bytes()[..], &header.to_bytes(), &archive.to_be_bytes(), &modifier].concat()
 }
 
-/// Returns the ABI encoding of `(uint8 1, (bytes32 archive, (int256 modifier), bytes32 header hash))`, which L1 verifies too.
+/// Returns the bytes signed for an attestation, which the rollup contract also verifies. They are the ABI encoding of `(uint8 1,
+/// (bytes32 archive, (int256 modifier), bytes32 header hash))`.
 pub(crate) fn attestation_message(header_hash: Fr, archive: B256, modifier: [u8; 32]) -> [u8; 128] {
     let words = [Fr::from_u64(CHECKPOINT_ATTESTATION).to_be_bytes(), archive.0, modifier, header_hash.to_be_bytes()];
     std::array::from_fn(|index| words[index / 32][index % 32])

@@ -1,4 +1,4 @@
-//! Hostile bytes for the decoders of gossip messages and of requests.
+//! Fuzzes the decoders of gossip messages and peer requests with arbitrary bytes.
 
 use alloy_primitives::{B256, I256};
 use ollin_fuzz::Fuzz;

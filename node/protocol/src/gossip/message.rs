@@ -1,4 +1,4 @@
-//! Proposals and attestations as they travel between nodes, with their signatures.
+//! Defines the signed proposals and attestations that nodes exchange over gossip.
 
 use alloy_primitives::I256;
 
@@ -11,15 +11,15 @@ use crate::signature::Signature;
 use crate::tx::Tx;
 use crate::units::{BlockIndex, Slot};
 
-/// A message of one of the three topics that attesters sign.
+/// A signed gossip message: a block proposal, a checkpoint proposal or an attestation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "all three are between half a kilobyte and one, and few are alive at once")]
 pub enum ConsensusMessage {
-    /// A block without its checkpoint.
+    /// The message proposes a single block, separately from its checkpoint.
     Block(BlockProposal),
-    /// A checkpoint.
+    /// The message proposes a checkpoint.
     Checkpoint(CheckpointProposal),
-    /// An attestation.
+    /// The message attests to a checkpoint.
     Attestation(Attestation),
 }
 
@@ -30,13 +30,13 @@ pub struct BlockProposal {
     pub header: BlockHeader,
     /// Position of the block in its checkpoint.
     pub index: BlockIndex,
-    /// Root over the checkpoint's messages from L1.
+    /// The Merkle root over the checkpoint's L1-to-L2 messages.
     pub in_hash: Fr,
     /// Archive root after the block.
     pub archive: Fr,
     /// Hashes of the transactions, in order.
     pub tx_hashes: Vec<Fr>,
-    /// The proposer's signature over all of the above.
+    /// The proposer's signature over all other fields of the proposal.
     pub signature: Signature,
 }
 
@@ -47,38 +47,39 @@ pub struct CheckpointTerms {
     pub header: CheckpointHeader,
     /// Archive root after the checkpoint.
     pub archive: Fr,
-    /// Change of the fee-asset price in basis points. Gossip carries any value, although L1 takes only -100 to 100.
+    /// The proposed change to the fee asset's price, in basis points. Gossip allows any value, although the rollup contract
+    /// accepts only -100 to 100.
     pub fee_asset_price_modifier: I256,
 }
 
 /// A checkpoint, signed by its proposer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointProposal {
-    /// The signed values.
+    /// The checkpoint values that the proposer signed.
     pub terms: CheckpointTerms,
-    /// The proposer's signature over the terms. It does not cover the last block.
+    /// The proposer's signature over `terms`. It does not cover `last_block`.
     pub signature: Signature,
-    /// The block of the last sub-slot, if there is one. Its in-hash and archive root are those of the terms.
+    /// The block of the last sub-slot, if the proposal embeds it. Its `in_hash` and `archive` equal the values in `terms`.
     pub last_block: Option<BlockProposal>,
 }
 
 /// A committee member's attestation to a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attestation {
-    /// The signed values.
+    /// The checkpoint values that the attester signed.
     pub terms: CheckpointTerms,
     /// The attester's signature.
     pub signature: Signature,
-    /// The signature of the checkpoint's proposal.
+    /// The proposer's signature, copied from the checkpoint proposal.
     pub proposer_signature: Signature,
 }
 
-/// Whole transactions that a proposer has put into a proposal.
+/// Full transactions that a proposer has attached to a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EmbeddedTxs {
-    /// The transactions, with hashes that are only claimed.
+    /// The transactions. The hashes that they declare have not been verified.
     pub txs: Vec<Tx>,
-    /// The proposer's signature over them.
+    /// The proposer's signature over `txs`.
     pub signature: Signature,
 }
 
@@ -113,7 +114,7 @@ impl ConsensusMessage {
 }
 
 impl BlockProposal {
-    /// Returns the proposal of a claimed block.
+    /// Builds the gossip proposal for a block from its payload in the signing log and the proposer's signature.
     pub fn new(block: &BlockPayload, signature: Signature) -> Self {
         let BlockPayload { header, index, in_hash, archive, .. } = *block;
         Self { header, index, in_hash, archive, tx_hashes: block.tx_hashes.clone(), signature }
@@ -126,16 +127,18 @@ impl BlockProposal {
 }
 
 impl CheckpointProposal {
-    /// Returns the proposal of a claimed checkpoint. `None` if the checkpoint embeds its last block and that block's signature is missing.
+    /// Builds the gossip proposal for a checkpoint from its payload in the signing log. Returns `None` if the last block must be
+    /// embedded but `block_signature` is missing.
     ///
-    /// The payload alone decides whether the block is embedded, so that every replica sends the same bytes.
+    /// Only the payload decides whether the block is embedded, so every replica sends the same bytes.
     pub fn new(checkpoint: &CheckpointPayload, signature: Signature, block_signature: Option<Signature>) -> Option<Self> {
         let block = &checkpoint.last_block;
         let last_block = if block.is_last { Some(BlockProposal::new(block, block_signature?)) } else { None };
         Some(Self { terms: checkpoint.propose_args().into(), signature, last_block })
     }
 
-    /// Returns the payload of an attestation to this proposal. `None` if L1 would refuse its price modifier.
+    /// Returns the payload to claim for attesting to this proposal, or `None` if the rollup contract would reject the proposal's
+    /// fee asset price modifier.
     pub fn attestation_payload(&self) -> Option<AttestationPayload> {
         let CheckpointTerms { header, archive, fee_asset_price_modifier } = self.terms;
         let allowed = -MAX_FEE_ASSET_PRICE_MODIFIER..=MAX_FEE_ASSET_PRICE_MODIFIER;
@@ -146,7 +149,7 @@ impl CheckpointProposal {
 }
 
 impl Attestation {
-    /// Returns the message of a claimed attestation.
+    /// Builds the gossip message for an attestation from its payload in the signing log and the attester's signature.
     pub fn new(attestation: &AttestationPayload, signature: Signature) -> Self {
         Self { terms: attestation.propose_args().into(), signature, proposer_signature: attestation.proposer_signature }
     }

@@ -1,4 +1,4 @@
-//! The names under which messages travel: the network's version string, its topics and the ids of messages.
+//! Defines the identifiers used in gossip: the network's version string, topic names and message ids.
 
 use std::fmt;
 
@@ -10,22 +10,24 @@ use super::WireError;
 use crate::bytes::{Reader, wire_count};
 use crate::tx::{MAX_TX_BYTES, PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
 
-/// The string that names one network. Peers compare it in the status handshake, in topics and in node records.
+/// The version string that identifies an Aztec network. Peers compare it in the status handshake, in topic names and in discovery
+/// records.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/versioning/versioning.ts`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProtocolVersion(String);
 
-/// A gossip topic. The position of a variant is part of the messages between replicas: append, never reorder.
+/// A gossip topic. The order of the variants is part of the message format between replicas. Append new variants, and never
+/// reorder them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Topic {
-    /// Transactions.
+    /// The topic carries transactions.
     Tx,
-    /// Blocks that travel without their checkpoint.
+    /// The topic carries block proposals that are sent separately from their checkpoint.
     BlockProposal,
-    /// Checkpoints, each with or without its last block.
+    /// The topic carries checkpoint proposals, each of which may embed its last block.
     CheckpointProposal,
-    /// Attestations to checkpoints.
+    /// The topic carries attestations to checkpoints.
     CheckpointAttestation,
 }
 
@@ -58,7 +60,7 @@ impl Topic {
     /// All four topics.
     pub const ALL: [Self; 4] = [Self::Tx, Self::BlockProposal, Self::CheckpointProposal, Self::CheckpointAttestation];
 
-    /// Returns the official short name.
+    /// Returns the topic's short name, as the official node spells it.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Tx => "tx",
@@ -80,17 +82,17 @@ impl Topic {
     }
 }
 
-/// Puts the length in front of a message's bytes, as gossip carries them before compression.
+/// Prefixes a message with its length, which gives the bytes that gossip compresses and sends.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/p2p/gossipable.ts`.
 pub fn wrap_message(message: &[u8]) -> Vec<u8> {
     [&wire_count(message.len())[..], message].concat()
 }
 
-/// Returns the message inside what [`wrap_message`] wrote. Bytes behind it are ignored.
+/// Removes the length prefix that [`wrap_message`] adds, and returns the message. Trailing bytes are ignored.
 ///
 /// # Errors
-/// [`WireError`] if fewer bytes follow than the length says.
+/// [`WireError`] if the input is shorter than its length prefix declares.
 pub fn unwrap_message(wrapped: &[u8]) -> Result<&[u8], WireError> {
     let mut reader = Reader::new(wrapped);
     let length = reader.count(usize::MAX)?;

@@ -1,4 +1,4 @@
-//! The bytes of proposals and attestations.
+//! Encodes and decodes proposals and attestations in the official wire format.
 //!
 //! Source: npm @aztec/stdlib 4.1.2, `src/p2p/{block_proposal,checkpoint_proposal,checkpoint_attestation,signed_txs}.ts`.
 
@@ -14,11 +14,11 @@ use crate::tx::{Tx, TxError};
 use crate::units::BlockIndex;
 
 const SIGNATURE_BYTES: usize = 68;
-/// The two values of the flag in front of an optional part.
+/// The two values of the flag that precedes an optional part of a message.
 const ABSENT: [u8; 4] = 0_u32.to_be_bytes();
 const PRESENT: [u8; 4] = 1_u32.to_be_bytes();
 
-/// Why a peer's bytes are no message.
+/// An error from decoding a message received from a peer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
     /// The bytes end early, or hold an impossible value.
@@ -30,16 +30,16 @@ pub enum WireError {
     /// A transaction cannot be read.
     #[error(transparent)]
     Tx(#[from] TxError),
-    /// A signature has a form that no signer makes.
+    /// A signature is malformed.
     #[error(transparent)]
     Signature(#[from] SignatureError),
-    /// The topic carries transactions.
+    /// The topic is the transaction topic, which carries no proposals or attestations.
     #[error("the topic carries no proposal and no attestation")]
     Topic,
 }
 
 impl ConsensusMessage {
-    /// Reads a message of `topic`, and the transactions that its block embeds.
+    /// Decodes a message received on `topic`, together with any transactions embedded in its block proposal.
     ///
     /// # Errors
     /// [`WireError`].
@@ -91,7 +91,8 @@ impl ConsensusMessage {
     }
 }
 
-/// Reads a block. Inside a checkpoint it has no in-hash and archive root of its own.
+/// Reads a block proposal. A block embedded in a checkpoint proposal omits `in_hash` and `archive`, which are then taken from
+/// `checkpoint`.
 fn read_block(reader: &mut Reader<'_>, checkpoint: Option<&CheckpointTerms>) -> Result<BlockProposal, WireError> {
     let header = BlockHeader::from_bytes(reader.take(BLOCK_HEADER_BYTES)?)?;
     let index = BlockIndex::new(reader.u32()?.into());
@@ -127,7 +128,7 @@ pub(crate) fn read_signature(reader: &mut Reader<'_>) -> Result<Signature, WireE
     Ok(Signature::from_wire68(reader.take(SIGNATURE_BYTES)?)?)
 }
 
-/// Reads a list of transaction hashes. Nothing is allocated before their bytes are known to be there.
+/// Reads a list of transaction hashes. The declared count is checked against the remaining input before any memory is allocated.
 pub(crate) fn read_hashes(reader: &mut Reader<'_>) -> Result<Vec<Fr>, ReadError> {
     let count = reader.count(MAX_TX_HASHES)?;
     let (words, _) = reader.take(count * FIELD_BYTES)?.as_chunks::<FIELD_BYTES>();

@@ -1,4 +1,4 @@
-//! The block header: 440 bytes, 22 fields, and its hash.
+//! Defines the block header and its hash. A header is serialized as 440 bytes, and hashed as 22 field elements.
 
 use std::fmt;
 
@@ -11,24 +11,24 @@ use crate::field::Fr;
 use crate::hash::{BLOCK_HEADER_HASH, poseidon2_hash_with_separator};
 use crate::units::{BlockNumber, Slot};
 
-/// Bytes of a serialised block header.
+/// The size of a serialized block header in bytes.
 pub const BLOCK_HEADER_BYTES: usize = 440;
 
-/// Fields that a block header hashes.
+/// The number of field elements that are hashed for a block header.
 const BLOCK_HEADER_FIELDS: usize = 22;
 
-/// Header of an L2 block. Its hash is the block's leaf in the archive.
+/// The header of an L2 block. Its hash is the block's leaf in the archive tree, which holds the hashes of all blocks.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/tx/block_header.ts`, `src/tx/global_variables.ts`, `src/tx/state_reference.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockHeader {
-    /// The archive before this block; its size is this block's number.
+    /// The root and size of the archive tree before this block. The size equals this block's number.
     pub last_archive: Snapshot,
     /// The state trees after this block.
     pub state: StateReference,
-    /// Sponge over the checkpoint's blob fields up to and with this block's.
+    /// The running hash over the checkpoint's blob fields, up to and including the fields of this block.
     pub sponge_blob_hash: Fr,
-    /// What all blocks of the checkpoint share, and the block's number.
+    /// The block number, and the values that all blocks of the checkpoint share.
     pub global_variables: GlobalVariables,
     /// Sum of the transactions' fees.
     pub total_fees: Fr,
@@ -39,71 +39,66 @@ pub struct BlockHeader {
 /// Root and size of an append-only tree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// Root over the whole height.
+    /// The Merkle root of the full-height tree.
     pub root: Fr,
     /// Number of leaves, padding included.
     pub next_available_leaf_index: u32,
 }
 
-/// The three trees that transactions write.
+/// The roots and sizes of the three trees that transactions write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartialState {
-    /// Note hashes.
+    /// The root and size of the note hash tree.
     pub note_hash: Snapshot,
-    /// Nullifiers.
+    /// The root and size of the nullifier tree.
     pub nullifier: Snapshot,
-    /// Public data.
+    /// The root and size of the public data tree.
     pub public_data: Snapshot,
 }
 
 /// The four state trees of a block header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateReference {
-    /// Messages from L1.
+    /// The root and size of the L1-to-L2 message tree.
     pub l1_to_l2_message: Snapshot,
     /// The trees that transactions write.
     pub partial: PartialState,
 }
 
-/// Constants of a block's execution.
+/// The values that are the same for all transactions of a block, such as its number, timestamp and gas prices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GlobalVariables {
     /// L1 chain id.
     pub chain_id: Fr,
     /// The rollup's version.
     pub version: Fr,
-    /// Height of the block; four bytes on the wire.
+    /// The block number, which is serialized in four bytes.
     pub block_number: BlockNumber,
-    /// Slot of the checkpoint; four bytes on the wire.
+    /// The slot of the block's checkpoint, which is serialized in four bytes.
     pub slot: Slot,
-    /// Start of the slot, seconds.
+    /// The start time of the slot, in Unix seconds.
     pub timestamp: u64,
     /// L1 recipient of rewards.
     pub coinbase: Address,
     /// L2 recipient of fees.
     pub fee_recipient: Fr,
-    /// Prices of the checkpoint.
+    /// The gas prices, which are the same for all blocks of the checkpoint.
     pub gas_fees: GasFees,
 }
 
-/// Why bytes are no block header.
+/// An error from decoding or validating a block header.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
-    /// The bytes cannot be read.
+    /// The serialized header is malformed.
     #[error("block header: {0}")]
     Read(#[from] ReadError),
-    /// A number has no four-byte form.
+    /// The block number or the slot does not fit in four bytes.
     #[error("{what} {number} of a block header exceeds 32 bits")]
-    TooLarge {
-        /// Which number.
-        what: &'static str,
-        /// Its value.
-        number: u64,
-    },
+    TooLarge { what: &'static str, number: u64 },
 }
 
 impl BlockHeader {
-    /// The official serialisation.
+    /// Serializes the header in the official format.
     pub fn to_bytes(&self) -> [u8; BLOCK_HEADER_BYTES] {
         let mut bytes = Vec::with_capacity(BLOCK_HEADER_BYTES);
         self.last_archive.write(&mut bytes);
@@ -117,7 +112,7 @@ impl BlockHeader {
         bytes.try_into().expect("the parts of a block header are 440 bytes")
     }
 
-    /// Reads exactly 440 bytes.
+    /// Deserializes a header from exactly 440 bytes.
     ///
     /// # Errors
     /// [`HeaderError::Read`] for another length or an element that is not canonical.
@@ -128,7 +123,7 @@ impl BlockHeader {
         Ok(header)
     }
 
-    /// The 22 fields, in the order of the bytes.
+    /// Returns the header as 22 field elements, in the same order as in the byte serialization.
     pub fn to_fields(&self) -> [Fr; BLOCK_HEADER_FIELDS] {
         let mut fields = Vec::with_capacity(BLOCK_HEADER_FIELDS);
         for snapshot in std::iter::once(&self.last_archive).chain(self.state.snapshots()) {
@@ -140,12 +135,12 @@ impl BlockHeader {
         fields.try_into().expect("the parts of a block header are 22 fields")
     }
 
-    /// The block hash.
+    /// Computes the block hash.
     pub fn hash(&self) -> Fr {
         poseidon2_hash_with_separator(&self.to_fields(), BLOCK_HEADER_HASH)
     }
 
-    /// Whether the header can be written without loss.
+    /// Checks that the header can be serialized without loss.
     ///
     /// # Errors
     /// [`HeaderError::TooLarge`] if block number or slot exceed four bytes.
@@ -194,7 +189,7 @@ impl fmt::Display for Snapshot {
 }
 
 impl StateReference {
-    /// In the order of the wire.
+    /// Returns the snapshots of the four trees, in serialization order.
     fn snapshots(&self) -> [&Snapshot; 4] {
         [&self.l1_to_l2_message, &self.partial.note_hash, &self.partial.nullifier, &self.partial.public_data]
     }

@@ -1,4 +1,4 @@
-//! The checkpoint header: what L1 hashes and attesters sign.
+//! Defines the checkpoint header, which the rollup contract hashes and attesters sign.
 
 use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
@@ -8,49 +8,50 @@ use crate::field::{FIELD_BYTES, Fr};
 use crate::hash::sha256_to_field;
 use crate::units::Slot;
 
-/// Bytes of a packed checkpoint header.
+/// The size of a packed checkpoint header in bytes.
 pub const CHECKPOINT_HEADER_BYTES: usize = 316;
 
-/// Header of a checkpoint: L1's `ProposedHeader`.
+/// The header of a checkpoint. The rollup contract calls it `ProposedHeader`.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/rollup/checkpoint_header.ts`; npm @aztec/l1-artifacts 4.1.2, `ProposedHeaderLib.hash`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckpointHeader {
     /// Archive root before the first block.
     pub last_archive_root: Fr,
-    /// Root over the block hashes.
+    /// The Merkle root over the hashes of the checkpoint's blocks.
     pub block_headers_hash: Fr,
     /// Hash of the blobs' versioned hashes.
     pub blobs_hash: Fr,
-    /// Root over the messages from L1.
+    /// The Merkle root over the checkpoint's L1-to-L2 messages.
     pub in_hash: Fr,
-    /// Root over the out hashes of the epoch so far (`outHash` on L1).
+    /// The Merkle root that commits to all L2-to-L1 messages of the epoch, up to and including this checkpoint. The rollup
+    /// contract calls it `outHash`.
     pub epoch_out_hash: Fr,
-    /// The slot; a full word on the wire.
+    /// The checkpoint's slot, which is serialized in 32 bytes.
     pub slot: Slot,
-    /// Start of the slot, seconds.
+    /// The start time of the slot, in Unix seconds.
     pub timestamp: u64,
     /// L1 recipient of rewards.
     pub coinbase: Address,
     /// L2 recipient of fees.
     pub fee_recipient: Fr,
-    /// Prices.
+    /// The gas prices for all blocks of the checkpoint.
     pub gas_fees: GasFees,
-    /// Sum over the blocks.
+    /// The total mana (billed L2 gas) used by the checkpoint's blocks.
     pub total_mana_used: Fr,
 }
 
-/// Prices of gas, in fee asset.
+/// The prices per unit of gas, denominated in the fee asset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GasFees {
-    /// Per unit of data-availability gas; L1 demands zero.
+    /// The price per unit of data availability gas. The rollup contract requires it to be zero.
     pub fee_per_da_gas: u128,
-    /// Per mana; L1 demands its mana min fee.
+    /// The price per unit of L2 gas, also called mana. The rollup contract requires it to equal the contract's minimum mana fee.
     pub fee_per_l2_gas: u128,
 }
 
 impl CheckpointHeader {
-    /// The packed form, whose truncated SHA-256 is the header's hash.
+    /// Serializes the header in the packed form from which its hash is computed.
     pub fn to_bytes(&self) -> [u8; CHECKPOINT_HEADER_BYTES] {
         let mut bytes = Vec::with_capacity(CHECKPOINT_HEADER_BYTES);
         for field in self.roots() {
@@ -65,10 +66,10 @@ impl CheckpointHeader {
         bytes.try_into().expect("the parts of a checkpoint header are 316 bytes")
     }
 
-    /// Reads exactly 316 bytes.
+    /// Deserializes a header from exactly 316 bytes.
     ///
     /// # Errors
-    /// [`ReadError`] for another length, an element that is not canonical or a slot above 64 bits.
+    /// [`ReadError`] for another length, an element that is not canonical or a slot above 32 bits.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, ReadError> {
         let mut reader = Reader::new(bytes);
         let header = Self {
@@ -88,7 +89,7 @@ impl CheckpointHeader {
         Ok(header)
     }
 
-    /// The checkpoint hash: [`sha256_to_field`] of the packed form.
+    /// Computes the checkpoint hash, which is [`sha256_to_field`] of the packed header.
     pub fn hash(&self) -> Fr {
         sha256_to_field(&self.to_bytes())
     }

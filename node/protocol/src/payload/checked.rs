@@ -1,4 +1,5 @@
-//! Storing payloads: a version byte, then postcard; reading refuses everything that writing does not make.
+//! Validates payloads, and encodes them for storage as a version byte followed by postcard data. The decoder rejects any bytes
+//! that the encoder would not produce.
 
 use super::{BlockPayload, BundlePayload, DutyPayload};
 use crate::attestations::CommitteeAttestations;
@@ -7,95 +8,75 @@ use crate::header::HeaderError;
 use crate::propose::MAX_FEE_ASSET_PRICE_MODIFIER;
 use crate::units::Slot;
 
-/// The version that is written.
+/// The version of the stored payload format, which is the first byte of an encoded payload.
 pub const PAYLOAD_VERSION: u8 = 2;
 
-/// The most bytes of a stored payload: 65536 transaction hashes and the rest.
+/// The maximum size of a stored payload in bytes. It allows for 65536 transaction hashes plus the other fields.
 pub const MAX_PAYLOAD_BYTES: usize = 4 << 20;
 
-/// The most transactions of a block proposal. Source: npm @aztec/stdlib 4.1.2, `src/p2p/block_proposal.ts`.
+/// The maximum number of transactions in a block proposal. Source: npm @aztec/stdlib 4.1.2, `src/p2p/block_proposal.ts`.
 pub const MAX_TX_HASHES: usize = 65_536;
 
-/// The most signers of a bundle.
+/// The maximum number of signers in a bundle.
 pub const MAX_SIGNERS: usize = 4096;
 
-/// The most bytes of packed votes: two bits for each of 512 members.
+/// The maximum size of the packed votes in a slashing vote, in bytes. It allows two bits for each of 512 committee members.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `TallySlashingProposer` (`VoteSizeTooBig`).
 pub const MAX_VOTE_BYTES: usize = 128;
 
-/// Why bytes or values are no payload.
+/// An error from decoding or validating a payload.
 #[derive(Debug, thiserror::Error)]
 pub enum PayloadError {
-    /// Nothing there.
+    /// The input is empty.
     #[error("empty payload")]
     Empty,
-    /// Longer than any payload.
+    /// The input exceeds the maximum size of a payload.
     #[error("payload of {found} bytes exceeds {MAX_PAYLOAD_BYTES}")]
-    TooLong {
-        /// Bytes given.
-        found: usize,
-    },
-    /// Written by another version.
+    TooLong { found: usize },
+    /// The payload was stored in a format version that this binary does not read.
     #[error("payload version {found}, this binary reads {PAYLOAD_VERSION}")]
-    Version {
-        /// The version byte.
-        found: u8,
-    },
-    /// Not the encoding.
+    Version { found: u8 },
+    /// The bytes are not a valid postcard encoding of a payload.
     #[error("payload cannot be decoded: {0}")]
     Encoding(#[from] postcard::Error),
-    /// Bytes behind the payload, or a longer form of the same numbers.
+    /// The encoding is not canonical, because it has trailing bytes or a number in an unnecessarily long form.
     #[error("payload is not in its canonical form")]
     NotCanonical,
-    /// The modifier is outside of what L1 takes.
+    /// The fee asset price modifier is outside the range that the rollup contract accepts.
     #[error("fee asset price modifier {0} is outside -100..=100")]
     Modifier(i64),
-    /// More items than the protocol has room for.
-    #[error("{count} {what} exceed {limit}")]
-    TooMany {
-        /// Which items.
-        what: &'static str,
-        /// How many.
-        count: usize,
-        /// Most allowed.
-        limit: usize,
-    },
-    /// A number that the wire has four bytes for.
+    /// A list has more items than the protocol allows.
+    #[error("{count} {what} exceed the limit of {limit}")]
+    TooMany { what: &'static str, count: usize, limit: usize },
+    /// A number does not fit the four bytes that the wire format has for it.
     #[error("{what} {number} exceeds 32 bits")]
-    TooLarge {
-        /// Which number.
-        what: &'static str,
-        /// Its value.
-        number: u64,
-    },
-    /// The first block must say what its checkpoint was begun on.
+    TooLarge { what: &'static str, number: u64 },
+    /// The first block of a checkpoint lacks the required `CheckpointStart`.
     #[error("block index 0 lacks its checkpoint start")]
     StartMissing,
-    /// Only the first block says what its checkpoint was begun on.
+    /// A later block has a `CheckpointStart`, which only the first block of a checkpoint may have.
     #[error("block index {index} carries a checkpoint start")]
-    StartUnexpected {
-        /// The block's place.
-        index: u64,
-    },
-    /// The block header cannot be written.
+    StartUnexpected { index: u64 },
+    /// The block header cannot be serialized without loss.
     #[error(transparent)]
     Header(#[from] HeaderError),
-    /// The blob commitments cannot be read.
+    /// The bundle's list of blob commitments is malformed.
     #[error("blob input: {0}")]
     BlobInput(#[from] BlobError),
 }
 
 impl DutyPayload {
-    /// The stored form.
+    /// Encodes the payload for storage in the signing log.
     pub fn encode(&self) -> Vec<u8> {
         postcard::to_extend(self, vec![PAYLOAD_VERSION]).expect("a payload has no unsized or unserialisable part")
     }
 
-    /// Reads a stored payload.
+    /// Decodes a stored payload.
     ///
     /// # Errors
-    /// [`PayloadError`]: another version, not exactly one payload in canonical form, or what [`Self::check`] refuses.
+    /// [`PayloadError`] if the version is unknown, the bytes are not exactly one payload in canonical form, or [`Self::check`]
+    /// fails.
     pub fn decode(bytes: &[u8]) -> Result<Self, PayloadError> {
         if bytes.len() > MAX_PAYLOAD_BYTES {
             return Err(PayloadError::TooLong { found: bytes.len() });
@@ -106,14 +87,15 @@ impl DutyPayload {
         }
         let (payload, _) = postcard::take_from_bytes::<Self>(body)?;
         payload.check()?;
-        // One payload has one stored form, so that equal payloads are equal bytes.
+        // Only the canonical encoding is accepted, so that equal payloads always have equal bytes.
         if payload.encode() == bytes { Ok(payload) } else { Err(PayloadError::NotCanonical) }
     }
 
-    /// Whether the values are within what the protocol can carry. A payload made by hand must pass before it is claimed.
+    /// Checks that all values are within the protocol's limits. A payload that was constructed rather than decoded must pass this
+    /// check before it is claimed.
     ///
     /// # Errors
-    /// [`PayloadError`], the first limit that is exceeded.
+    /// [`PayloadError`] for the first limit that is exceeded.
     pub fn check(&self) -> Result<(), PayloadError> {
         match self {
             Self::Block(block) => check_block(block),

@@ -9,7 +9,8 @@ pub(super) const MODULUS: U256 = U256::from_limbs(ark_bn254::Fr::MODULUS.0);
 const FULL_ROUNDS: usize = 4;
 const PARTIAL_ROUNDS: usize = 56;
 
-/// The diagonal of the partial rounds' matrix, less 1; all its other entries are 1. Source: crate taceo-poseidon2 0.3.1.
+/// The diagonal of the matrix used in partial rounds, with 1 subtracted from each entry. All other entries of the matrix are 1.
+/// Source: crate taceo-poseidon2 0.3.1.
 pub(super) const DIAGONAL: [U256; 4] = [
     uint!(0x10dc6e9c006ea38b04b1e03b4bd9490c0d03f98929ca1d7fb56821fd19d3b6e7_U256),
     uint!(0x0c28145b6a44df3e0149b3d0a30b3bb599df9756d4dd9b84a86b38cfb45a740b_U256),
@@ -17,14 +18,14 @@ pub(super) const DIAGONAL: [U256; 4] = [
     uint!(0x222c01175718386f2e2e82eb122789e352e105a3b8fa852613bc534433ee428b_U256),
 ];
 
-/// The round constants, in the form in which an implementation keeps its numbers.
+/// The Poseidon2 round constants, converted to the number representation `T` of the scalar or the vector implementation.
 pub(super) struct RoundConstants<T> {
     pub(super) first: [[T; 4]; FULL_ROUNDS],
     pub(super) partial: [T; PARTIAL_ROUNDS],
     pub(super) last: [[T; 4]; FULL_ROUNDS],
 }
 
-/// The shift register of 80 bits from which Poseidon's round constants are drawn.
+/// The 80-bit Grain shift register (LFSR) that generates Poseidon's round constants.
 struct Grain(u128);
 
 impl<T> RoundConstants<T> {
@@ -40,7 +41,8 @@ impl<T> RoundConstants<T> {
 
 impl Grain {
     fn new() -> Self {
-        // Each with its bits: a prime field, a power as S-box, the field's bits, the width, the rounds, padding.
+        // The seed is a list of (value, bit width) pairs. They are the field type (prime), the S-box type (power), the field size
+        // in bits, the state width, the numbers of full and partial rounds, and padding.
         let seed = [(1, 2), (0, 4), (254, 12), (4, 12), (2 * FULL_ROUNDS, 10), (PARTIAL_ROUNDS, 10), ((1 << 30) - 1, 30)];
         let mut grain = Self(seed.into_iter().fold(0, |high, (low, bits)| high << bits | low as u128));
         (0..160).for_each(|_| _ = grain.step());
@@ -53,7 +55,7 @@ impl Grain {
         bit == 1
     }
 
-    /// Draws a field element. Of each pair of bits, the first says whether the second counts.
+    /// Generates the next field element. Bits are drawn in pairs, and the second bit is kept only if the first is set.
     fn element(&mut self) -> U256 {
         loop {
             let bits = std::iter::repeat_with(|| self.step().then_some(self.step())).flatten();

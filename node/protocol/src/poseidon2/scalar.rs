@@ -1,7 +1,7 @@
-//! The Poseidon2 permutation of a single state, for any processor.
+//! Implements the Poseidon2 permutation of a single state, for any processor.
 //!
-//! Numbers stay below 2p instead of p, which spares each product its last subtraction. No branch depends on a number, and the
-//! multiplications by the matrix's constants go through tables.
+//! Numbers are kept below 2p rather than below the modulus p, which saves the final subtraction in each multiplication. No branch
+//! depends on a value, and multiplications by the matrix constants use precomputed tables.
 
 use std::sync::LazyLock;
 
@@ -15,11 +15,13 @@ const P: Limbs = MODULUS.into_limbs();
 const TWICE_P: Limbs = MODULUS.wrapping_add(MODULUS).into_limbs();
 
 static ROUNDS: LazyLock<RoundConstants<Limbs>> = LazyLock::new(|| RoundConstants::new(convert));
-/// For each entry d of the diagonal and each limb i: d · 2^(64 (i + 2)) modulo p.
+/// The precomputed tables with which `scale` multiplies by the matrix diagonal. For each diagonal entry d and limb index i, they
+/// hold d · 2^(64 (i + 2)) modulo p.
 static DIAGONAL_TABLES: LazyLock<[[Limbs; 4]; 4]> =
     LazyLock::new(|| DIAGONAL.map(|entry| [2, 3, 4, 5].map(|limbs| shifted(entry, 64 * limbs).into_limbs())));
 
-/// An element in Montgomery form, below 2p. Since 5p is below 2²⁵⁶, sums fit four limbs and products stay below 2p.
+/// A field element in Montgomery form, below twice the modulus p. Because 5p is below 2²⁵⁶, sums fit in four limbs and Montgomery
+/// products stay below 2p.
 type Limbs = [u64; 4];
 
 pub(super) fn permute(input: State) -> State {
@@ -46,7 +48,7 @@ fn partial_round(mut state: [Limbs; 4], constant: &Limbs, diagonal: &[[Limbs; 4]
     state
 }
 
-/// The full rounds' matrix, with the rows 5 7 1 3, 4 6 1 1, 1 3 5 7 and 1 1 4 6.
+/// Multiplies the state by the matrix of the full rounds, whose rows are 5 7 1 3, 4 6 1 1, 1 3 5 7 and 1 1 4 6.
 fn mix([a, b, c, d]: [Limbs; 4]) -> [Limbs; 4] {
     let (twice, left, right) = (|x| add(x, x), add(a, b), add(c, d));
     let (with_b, with_d) = (add(twice(b), right), add(twice(d), left));
@@ -58,7 +60,8 @@ fn fifth_power(x: &Limbs) -> Limbs {
     mul(&square(&square(x)), x)
 }
 
-/// Each product of two different limbs is made once, with one of them doubled. Below 2p the top bit is free for that.
+/// Squares a number in Montgomery form. Each product of two different limbs is computed once, with one limb doubled. Doubling
+/// cannot overflow, because the top bit of a number below 2p is zero.
 #[inline(always)]
 fn square(&[a, b, c, d]: &Limbs) -> Limbs {
     let (twice_c, twice_d) = (c << 1 | b >> 63, d << 1 | c >> 63);
@@ -76,7 +79,8 @@ fn mul(left: &Limbs, right: &Limbs) -> Limbs {
     shift(add_product(sum, left, right[3]))
 }
 
-/// By a constant whose table has the limbs' weights in it, so that two shifts do for four. Five products stay below 2³²⁰.
+/// Multiplies `x` by a constant, given as a table that is pre-multiplied by the weight of each limb. This needs two Montgomery
+/// reduction steps instead of four. The sum of the five products stays below 2³²⁰, so it fits in five limbs.
 #[inline(always)]
 fn scale(x: &Limbs, table: &[Limbs; 4]) -> Limbs {
     let (sum, top0) = add_product([0; 4], &table[0], x[0]);
@@ -86,7 +90,7 @@ fn scale(x: &Limbs, table: &[Limbs; 4]) -> Limbs {
     shift((shift((sum, top0 + top1 + top2 + top3)), 0))
 }
 
-/// Five limbs divided by 2⁶⁴, modulo p.
+/// Performs one Montgomery reduction step, which divides a five-limb number by 2⁶⁴ modulo p.
 #[inline(always)]
 fn shift((low, top): (Limbs, u64)) -> Limbs {
     let ([_, a, b, c], carry) = add_product(low, &P, low[0].wrapping_mul(Montgomery::INV));
@@ -111,7 +115,7 @@ fn add(mut sum: Limbs, other: Limbs) -> Limbs {
     below(sum, &TWICE_P)
 }
 
-/// Of a number below twice the bound.
+/// Reduces `number` below `bound` with one conditional subtraction. `number` must be below twice `bound`.
 #[inline(always)]
 fn below(number: Limbs, bound: &Limbs) -> Limbs {
     let (mut less, mut borrow) = (number, false);

@@ -1,8 +1,8 @@
-//! Eight permutations at once, with the 52-bit multiplications of AVX-512 IFMA.
+//! Computes eight Poseidon2 permutations at once, using the 52-bit multiplications of AVX-512 IFMA.
 //!
-//! A number has five limbs of 52 bits and is in Montgomery form with R = 2²⁶⁰, which is more than 84p. That room lets sums stay
-//! unreduced. A product of a and b is below ab/R + p. So no element exceeds 24p in the full rounds, and the largest sum, that of the
-//! first partial round, is below 62p.
+//! A number has five 52-bit limbs, and is in Montgomery form with R = 2²⁶⁰. R is more than 84 times the modulus p, and this
+//! headroom allows sums to stay unreduced. The Montgomery product of a and b is below ab/R + p. No element therefore exceeds 24p
+//! in the full rounds, and the largest sum, in the first partial round, is below 62p.
 
 #![allow(
     clippy::needless_range_loop,
@@ -28,30 +28,32 @@ const LIMBS: usize = 5;
 const LIMB_BITS: usize = 52;
 const LIMB_MASK: u64 = (1 << LIMB_BITS) - 1;
 const R_BITS: usize = LIMBS * LIMB_BITS;
-/// R / p, rounded down.
+/// The Montgomery radix R = 2²⁶⁰ divided by the modulus, rounded down.
 const R_OVER_P: u64 = 84;
 
 static CONSTANTS: LazyLock<Constants> = LazyLock::new(Constants::new);
 
-/// One number, least significant limb first.
+/// A number as five 52-bit limbs, least significant first.
 type Limbs = [u64; LIMBS];
-/// One number for each lane. A sum may have limbs above 52 bits until [`carry`] is applied.
+/// Eight numbers, one per SIMD lane, stored as one register per limb. After an addition, limbs may exceed 52 bits until [`carry`]
+/// is applied.
 type Vector = [__m512i; LIMBS];
 
 struct Constants {
     rounds: RoundConstants<Limbs>,
     diagonal: [Limbs; 4],
     modulus: Limbs,
-    /// R - p.
+    /// The Montgomery radix R minus the modulus. Adding it subtracts the modulus, modulo R.
     negated_modulus: Limbs,
-    /// R² modulo p. A product with it converts a number into Montgomery form.
+    /// The square of the Montgomery radix, modulo p. A Montgomery multiplication by this value converts a number to Montgomery
+    /// form.
     r_squared: Limbs,
 }
 
 impl Constants {
     fn new() -> Self {
         let convert = |element| split(shifted(element, R_BITS));
-        // Since p is odd, adding one to the complement of its lowest limb does not carry.
+        // R - p is the bitwise complement of p plus one. Because p is odd, adding one to the lowest limb does not carry.
         let mut negated_modulus = split(MODULUS).map(|limb| LIMB_MASK - limb);
         negated_modulus[0] += 1;
         Self {
@@ -157,7 +159,8 @@ fn add_product(low: &Vector, top: __m512i, factor: &Vector, limb: __m512i) -> (V
     (sum, _mm512_madd52hi_epu64(top, factor[LIMBS - 1], limb))
 }
 
-/// Brings a number below R down to less than 2p. It estimates the quotient from the top limb, and subtracts modulo R.
+/// Reduces a number below the Montgomery radix R to less than twice the modulus. It estimates the quotient from the top limb, and
+/// subtracts that multiple of the modulus, modulo R.
 #[inline]
 #[target_feature(enable = "avx512f,avx512ifma")]
 fn reduce(sum: &Vector, negated_modulus: &Limbs) -> Vector {
@@ -166,7 +169,7 @@ fn reduce(sum: &Vector, negated_modulus: &Limbs) -> Vector {
     carry(&add_product(&number, zero, &broadcast(negated_modulus), quotient).0)
 }
 
-/// Returns the number modulo R, with limbs of 52 bits.
+/// Propagates carries so that every limb has 52 bits. The result is the number modulo 2²⁶⁰.
 #[inline]
 #[target_feature(enable = "avx512f,avx512ifma")]
 fn carry(sum: &Vector) -> Vector {
@@ -198,7 +201,7 @@ fn broadcast(number: &Limbs) -> Vector {
     vector
 }
 
-/// Gathers the element at `place` of every state. Lanes without a state are zero.
+/// Loads element `place` of every state into one vector. Lanes without a state are zero.
 #[target_feature(enable = "avx512f,avx512ifma")]
 fn load(states: &[State], place: usize) -> Vector {
     let lanes: [Limbs; LANES] = std::array::from_fn(|lane| states.get(lane).map_or([0; LIMBS], |state| split(state[place])));
@@ -210,7 +213,7 @@ fn load(states: &[State], place: usize) -> Vector {
     vector
 }
 
-/// Writes numbers that are at most p to `place` of every state.
+/// Stores each lane's number as element `place` of that lane's state. The numbers must not exceed the modulus.
 #[target_feature(enable = "avx512f,avx512ifma")]
 fn store(vector: &Vector, states: &mut [State], place: usize) {
     for (lane, state) in states.iter_mut().enumerate() {

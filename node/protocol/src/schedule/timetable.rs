@@ -1,13 +1,13 @@
-//! The official deadlines for starting and publishing a checkpoint.
+//! Computes the deadlines that the official node uses for building and publishing a checkpoint.
 
 use std::time::Duration;
 
 use super::Schedule;
 
-/// Below this L1 slot duration the official node assumes a test chain without propagation.
+/// The L1 slot duration below which the official node assumes a test chain with no gossip propagation delay.
 const TEST_CHAIN_BELOW: Duration = Duration::from_secs(8);
 
-/// Deadlines of a slot, counted from [`Schedule::build_start`]. All sums are of whole milliseconds.
+/// The proposer's deadlines within a slot, as offsets from [`Schedule::build_start`]. All values are sums of whole milliseconds.
 ///
 /// Source: npm @aztec/sequencer-client 4.1.2, `src/sequencer/timetable.ts`; npm @aztec/stdlib 4.1.2, `src/timetable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,43 +20,37 @@ pub struct Timetable {
     pub assemble_deadline: Duration,
     /// The latest moment to begin publishing; attestations are collected until then.
     pub publish_deadline: Duration,
-    /// When the L1 transaction is given up: one slot after the build start.
+    /// The time at which the L1 transaction is abandoned, which is one slot duration after the build start.
     pub transaction_deadline: Duration,
-    /// Time from the last block to L1: assembling, a round trip, publishing.
+    /// The time reserved after the last block for assembling the checkpoint, one gossip round trip for attestations, and
+    /// publishing to L1.
     pub finalization: Duration,
-    /// Where the first sub-slot begins.
+    /// The time reserved for setup before the first sub-slot begins.
     pub initialization: Duration,
-    /// The least time that a block is given.
+    /// The minimum time allowed for executing a block.
     pub minimum_execution: Duration,
-    /// Length of a sub-slot; none means one block per slot.
+    /// The length of a sub-slot, or `None` if each slot has a single block.
     pub block_duration: Option<Duration>,
-    /// How many blocks a checkpoint has at most.
+    /// The maximum number of blocks in a checkpoint.
     pub maximum_blocks: u64,
 }
 
-/// The slot is too short.
+/// An error that reports that the slot is too short for the configured timings.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TimetableError {
-    /// Beginning at the build start is already too late.
-    #[error("slots of {slot_ms} ms leave no time to begin: {needed_ms} ms of work are planned")]
-    SlotTooShort {
-        /// Length of the slot.
-        slot_ms: u128,
-        /// Planned work.
-        needed_ms: u128,
-    },
-    /// No sub-slot fits.
+    /// The work planned for a checkpoint does not fit in the slot, even if it begins as early as possible.
+    #[error("slots of {slot_ms} ms leave no time to begin a checkpoint, which needs {needed_ms} ms")]
+    SlotTooShort { slot_ms: u128, needed_ms: u128 },
+    /// The slot has no time for even one sub-slot of the configured length.
     #[error("no block of {block_ms} ms fits a slot of {slot_ms} ms")]
-    NoBlockFits {
-        /// Length of a sub-slot.
-        block_ms: u128,
-        /// Length of the slot.
-        slot_ms: u128,
-    },
+    NoBlockFits { block_ms: u128, slot_ms: u128 },
 }
 
 impl Timetable {
-    /// The deadlines for slots of `schedule`.
+    /// Computes the deadlines for the slots of `schedule`.
+    ///
+    /// `publishing_allowance` is the time that a transaction needs to be included on L1. `propagation` is the one-way gossip
+    /// delay, which is treated as zero if L1 slots are shorter than 8 s, as in the official node.
     ///
     /// `publishing_allowance` is what a transaction needs to get into L1, `propagation` one way through gossip (taken as zero on
     /// chains with L1 slots below 8 s, as the official node does).
@@ -96,7 +90,8 @@ impl Timetable {
         })
     }
 
-    /// When block `index` (from 0) must be done; `None` past the last one, or without sub-slots.
+    /// Returns the deadline for finishing the block at `index`, counted from 0. Returns `None` if the index is beyond the last
+    /// sub-slot, or there are no sub-slots.
     pub fn block_deadline(&self, index: u64) -> Option<Duration> {
         let number = u32::try_from(index.checked_add(1)?).ok()?;
         let block = self.block_duration?;
@@ -104,7 +99,8 @@ impl Timetable {
     }
 }
 
-/// How many sub-slots fit, one more being left for the others' re-execution.
+/// Returns the number of sub-slots that fit in a slot. One additional sub-slot is reserved for other validators to re-execute the
+/// last block.
 fn maximum_blocks(slot: Duration, reserved: Duration, block: Option<Duration>) -> Result<u64, TimetableError> {
     let Some(block) = block else { return Ok(1) };
     let none = TimetableError::NoBlockFits { block_ms: block.as_millis(), slot_ms: slot.as_millis() };

@@ -1,40 +1,42 @@
-//! The times between which a slot's proposals and attestations are gossiped, executed and signed.
+//! Computes the time window in which a slot's proposals and attestations may be gossiped, executed and signed.
 
 use std::time::Duration;
 
 use super::Schedule;
 use crate::units::Slot;
 
-/// Delay of our first message after the build start. A peer whose clock is behind would reject an earlier one and remember its id.
+/// The delay between the start of building a slot and our first gossip message for it. A peer with a slow clock would reject an
+/// earlier message, and then remember its id as already seen.
 const SEND_DELAY: Duration = Duration::from_millis(500);
-/// Longest time for which an early message is held until its window opens.
+/// The maximum time for which a message that arrives early is held until its slot's gossip window opens.
 const EARLY_TOLERANCE: Duration = Duration::from_secs(1);
 
-/// The windows and deadlines of one slot on the p2p network. All times count from the Unix epoch.
+/// The times at which one slot's gossip messages may be sent, accepted and executed. All times are measured from the Unix epoch.
 ///
 /// Source: npm @aztec/p2p 4.1.2, `src/msg_validators`; npm @aztec/validator-client 4.1.2, `src/proposal_handler.ts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlotWindow {
-    /// Time from which official nodes accept the slot's messages: the build start.
+    /// The time from which official nodes accept the slot's messages. It equals `Schedule::build_start`.
     pub opens: Duration,
     /// Time from which we send our own messages.
     pub send_from: Duration,
-    /// Timestamp of the slot's last L1 block. No block is worth executing afterwards, and the next slot is being built.
+    /// The timestamp of the slot's last L1 block. After it, executing the slot's blocks is pointless, and the next slot is being
+    /// built.
     pub execute_until: Duration,
-    /// End of the slot. Official nodes accept none of its messages afterwards.
+    /// The end of the slot. After it, official nodes accept no messages for the slot.
     pub closes: Duration,
 }
 
-/// How a message's slot relates to the time at which it is heard.
+/// The arrival time of a gossip message, relative to the window in which its slot's messages are accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timing {
-    /// The slot's window is open.
+    /// The message arrived within its slot's window.
     Open,
-    /// The window opens so soon that the difference may be one of clocks.
+    /// The message arrived so shortly before its slot's window that clock skew may be the cause.
     Early,
-    /// The slot is the one before or after those that are open.
+    /// The message missed its slot's window, early or late, by at most one slot duration.
     Near,
-    /// The slot is further away.
+    /// The message missed its slot's window by more than one slot duration.
     Far,
 }
 
@@ -50,7 +52,7 @@ impl Schedule {
         }
     }
 
-    /// Classifies a message of `slot` that is heard at `now`.
+    /// Classifies the arrival time `now` of a message for `slot`, relative to the slot's gossip window.
     pub fn timing(&self, slot: Slot, now: Duration) -> Timing {
         let SlotWindow { opens, closes, .. } = self.window(slot);
         let one_slot = Duration::from_secs(self.slot_duration);

@@ -1,4 +1,5 @@
-//! An append-only Poseidon2 tree, held by the roots of its complete left subtrees.
+//! Implements an append-only Poseidon2 Merkle tree that stores only its frontier, which is the roots of its complete left
+//! subtrees.
 
 use std::sync::OnceLock;
 
@@ -8,15 +9,17 @@ use crate::field::Fr;
 use crate::hash::poseidon2_hash;
 use crate::header::Snapshot;
 
-/// The greatest height of a tree: that of the note hash and nullifier trees.
+/// The maximum height of a tree, which is the height of the note hash and nullifier trees.
 const MAX_HEIGHT: u8 = 42;
 
-/// An append-only tree that can be extended and rooted, and forgets its leaves.
+/// An append-only Merkle tree that does not store its leaves. It keeps only the nodes that are needed to append leaves and
+/// compute the root.
 ///
-/// Node `level` is the root of the complete subtree of that height which ends at the edge; it exists when bit `level` of the
-/// size is set. The size never exceeds `u32::MAX`, since snapshots write it in four bytes.
+/// `nodes[level]` is the root of the last complete subtree of height `level`, and is present only if bit `level` of the size is
+/// set. The size never exceeds `u32::MAX`, because headers store it in four bytes.
 ///
-/// Source: npm @aztec/world-state 4.1.2 (native append-only trees), npm @aztec/stdlib 4.1.2, `src/trees/append_only_tree_snapshot.ts`.
+/// Source: npm @aztec/world-state 4.1.2 (native append-only trees), npm @aztec/stdlib 4.1.2,
+/// `src/trees/append_only_tree_snapshot.ts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "StoredFrontier", into = "StoredFrontier")]
 pub struct Frontier {
@@ -25,40 +28,26 @@ pub struct Frontier {
     nodes: Vec<Option<Fr>>,
 }
 
-/// Why leaves could not be appended, or stored bytes are no frontier.
+/// An error from appending leaves to a `Frontier`, or from loading a stored `Frontier`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TreeError {
-    /// No room left.
-    #[error("{count} leaves do not fit a tree of height {height} with {size}")]
+    /// The new leaves do not fit in the tree or in their subtree.
+    #[error("{count} leaves do not fit a tree of height {height} that already has {size} leaves")]
     Full {
-        /// Leaves to append.
         count: u64,
-        /// Height of the tree.
         height: u8,
-        /// Its size.
+        /// The number of leaves already in the tree.
         size: u64,
     },
-    /// A subtree can only begin at a multiple of its width.
+    /// A subtree cannot be appended, because the tree's size is not a multiple of the subtree's number of leaves.
     #[error("a subtree of height {level} cannot begin at leaf {size}")]
-    Unaligned {
-        /// Height of the subtree.
-        level: u8,
-        /// Size of the tree.
-        size: u64,
-    },
-    /// A stored frontier contradicts itself.
+    Unaligned { level: u8, size: u64 },
+    /// The height, size and number of nodes of a stored frontier do not match each other.
     #[error("stored frontier of height {height} and size {size} has {nodes} nodes")]
-    Inconsistent {
-        /// Stored height.
-        height: u8,
-        /// Stored size.
-        size: u64,
-        /// Stored nodes.
-        nodes: usize,
-    },
+    Inconsistent { height: u8, size: u64, nodes: usize },
 }
 
-/// The stored form: only the nodes that exist, lowest level first.
+/// The serialized form of a `Frontier`. It lists only the nodes that are present, lowest level first.
 #[derive(Serialize, Deserialize)]
 struct StoredFrontier {
     height: u8,
@@ -67,18 +56,18 @@ struct StoredFrontier {
 }
 
 impl Frontier {
-    /// An empty tree; heights above 42 (the protocol's greatest) are taken as 42.
+    /// Creates an empty tree. The height is capped at 42, the largest that the protocol uses.
     pub fn new(height: u8) -> Self {
         let height = height.min(MAX_HEIGHT);
         Self { height, size: 0, nodes: vec![None; usize::from(height) + 1] }
     }
 
-    /// Number of leaves, padding included.
+    /// Returns the number of leaves, including padding.
     pub const fn size(&self) -> u64 {
         self.size
     }
 
-    /// Height: the tree holds 2^height leaves.
+    /// Returns the tree's height. The tree has 2^height leaf positions.
     pub const fn height(&self) -> u8 {
         self.height
     }
@@ -91,10 +80,11 @@ impl Frontier {
         self.append_padded_subtree(0, &[leaf])
     }
 
-    /// Appends a subtree of height `level` that begins with `leaves` and goes on with zeros.
+    /// Appends a subtree of height `level`, which holds `leaves` followed by zeros.
     ///
     /// # Errors
-    /// [`TreeError::Full`] if the leaves exceed the subtree or the subtree the tree; [`TreeError::Unaligned`].
+    /// [`TreeError::Full`] if the leaves do not fit in the subtree, or the subtree does not fit in the tree.
+    /// [`TreeError::Unaligned`] if the tree's size is not a multiple of the subtree's size.
     pub fn append_padded_subtree(&mut self, level: u8, leaves: &[Fr]) -> Result<(), TreeError> {
         let count = u64::try_from(leaves.len()).unwrap_or(u64::MAX);
         let full = TreeError::Full { count, height: self.height, size: self.size };
@@ -113,7 +103,7 @@ impl Frontier {
         Ok(())
     }
 
-    /// The root over all 2^height leaves, absent ones being zero.
+    /// Computes the root of the full-height tree, treating missing leaves as zero.
     pub fn root(&self) -> Fr {
         let mut root: Option<Fr> = None;
         for (level, node) in (0..self.height).zip(&self.nodes) {
@@ -127,7 +117,7 @@ impl Frontier {
         whole.or(root).unwrap_or_else(|| empty_root(self.height))
     }
 
-    /// Root and size as headers carry them.
+    /// Returns the tree's root and size, in the form that block headers use.
     pub fn snapshot(&self) -> Snapshot {
         let size = u32::try_from(self.size).expect("capacity() keeps the size within u32");
         Snapshot { root: self.root(), next_available_leaf_index: size }
@@ -137,7 +127,7 @@ impl Frontier {
         (1u64 << self.height).min(u64::from(u32::MAX))
     }
 
-    /// Adds a complete subtree at the edge, merging equal heights as a binary counter does.
+    /// Appends the root of a complete subtree. Subtrees of equal height are merged, like the carries in a binary counter.
     fn carry(&mut self, level: u8, subtree: Fr) {
         let mut node = subtree;
         for place in self.nodes.iter_mut().skip(usize::from(level)) {
@@ -152,7 +142,7 @@ impl Frontier {
     }
 }
 
-/// The root of a tree of `level` levels whose leaves are all zero.
+/// Returns the root of a tree of height `level` whose leaves are all zero.
 pub fn empty_root(level: u8) -> Fr {
     static ROOTS: OnceLock<Vec<Fr>> = OnceLock::new();
     let roots = ROOTS.get_or_init(|| {
@@ -216,7 +206,7 @@ mod tests {
 
     use super::*;
 
-    /// The root by its definition, over all leaves.
+    /// Computes the root naively from all leaves, as a reference for the tests.
     fn root_by_definition(height: u8, leaves: &[u64]) -> Fr {
         let mut nodes: Vec<Fr> = (0..1usize << height).map(|i| Fr::from_u64(leaves.get(i).copied().unwrap_or(0))).collect();
         while nodes.len() > 1 {

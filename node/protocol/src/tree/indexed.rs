@@ -1,28 +1,29 @@
-//! Leaves of the indexed trees: nullifiers and public data.
+//! Defines the leaves of the two indexed Merkle trees, which are the nullifier tree and the public data tree.
 
 use crate::field::Fr;
 use crate::hash::{poseidon2_hash, poseidon2_hashes};
 
-/// Leaves that both indexed trees hold before the first block.
+/// The number of leaves that the nullifier tree and the public data tree each have at genesis.
 pub const GENESIS_LEAVES: usize = 128;
 
-/// A key of an indexed tree, what is stored under it, and the next greater key. The leaves form a list in the order of their keys.
+/// A leaf of an indexed Merkle tree. It holds a key, an optional value and a link to the next greater key, so the leaves form a
+/// sorted linked list.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/trees/nullifier_leaf.ts`, `src/trees/public_data_leaf.ts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexedLeaf {
     /// The nullifier or the public data slot.
     pub key: Fr,
-    /// The slot's value; a nullifier has none.
+    /// The value of the public data slot, or `None` for a nullifier.
     pub value: Option<Fr>,
-    /// The next greater key, zero behind the greatest one.
+    /// The next greater key in the tree, or zero if this leaf has the greatest key.
     pub next_key: Fr,
-    /// Where the next greater key is, zero behind the greatest one.
+    /// The index of the leaf that holds `next_key`, or zero if this leaf has the greatest key.
     pub next_index: u32,
 }
 
 impl IndexedLeaf {
-    /// The tree's node for this leaf.
+    /// Computes the hash under which this leaf is stored in the Merkle tree.
     pub fn hash(&self) -> Fr {
         let next_index = Fr::from_u64(u64::from(self.next_index));
         match self.value {
@@ -31,7 +32,7 @@ impl IndexedLeaf {
         }
     }
 
-    /// Returns the [`Self::hash`] of each leaf, computed together.
+    /// Returns the [`Self::hash`] of each leaf. Hashing the leaves as a batch is faster on processors with vector instructions.
     pub fn hashes(leaves: &[Self]) -> Vec<Fr> {
         let (mut slots, mut nullifiers) = (Vec::new(), Vec::new());
         for leaf in leaves {
@@ -45,7 +46,7 @@ impl IndexedLeaf {
         leaves.iter().filter_map(|leaf| if leaf.value.is_some() { slots.next() } else { nullifiers.next() }).collect()
     }
 
-    /// Leaves that hold `entries` from index 0 on, each linked to the one behind it.
+    /// Builds leaves for the sorted `entries`, starting at index 0. Each leaf links to the following leaf.
     pub(crate) fn list(entries: &[(Fr, Option<Fr>)]) -> Vec<Self> {
         let behind = entries.iter().skip(1).map(|(key, _)| *key).zip(1..).chain([(Fr::ZERO, 0)]);
         entries

@@ -1,38 +1,41 @@
-//! Roots over lists: block hashes of a checkpoint, messages from L1, messages to L1.
+//! Computes the Merkle roots over a checkpoint's block hashes, its messages from L1 (the in-hash) and its messages to L1 (the out
+//! hash).
 
 use crate::field::Fr;
 use crate::hash::{poseidon2_hash, sha256_pair};
 
-/// Leaves of the in-hash tree: the messages of a checkpoint, padded.
+/// The maximum number of L1-to-L2 messages in a checkpoint. Their Merkle tree is always padded to this many leaves.
 pub const MESSAGES_PER_CHECKPOINT: usize = 1024;
 
-/// Leaves of the epoch's out-hash tree.
+/// The maximum number of checkpoints in an epoch. The epoch's tree of L2-to-L1 message roots has this many leaves.
 pub const MAX_CHECKPOINTS_PER_EPOCH: usize = 32;
 
-/// The in-hash of a checkpoint without messages.
+/// The `inHash` (the Merkle root over the L1-to-L2 messages) of a checkpoint that has no such messages.
 pub const EMPTY_IN_HASH: &str = "0x00de7b349d2306334734e4f58b1302a6ed5a6c796a706f6597a5641b6d468223";
 
-/// The epoch out hash while no checkpoint of the epoch had a message.
+/// The value of `epoch_out_hash` while no checkpoint of the epoch has sent a message to L1.
 pub const EMPTY_EPOCH_OUT_HASH: &str = "0x00c95e0ceb41951039e1592745ec2faea9866f6eaf01bf189a4463b4143af093";
 
-/// More leaves than the balanced tree has places.
+/// An error from building a fixed-size Merkle tree with more leaves than it can hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{count} leaves exceed the {limit} of the tree")]
+#[error("{count} leaves exceed the tree's limit of {limit}")]
 pub struct TooManyLeaves {
-    /// Leaves given.
+    /// The number of leaves given.
     pub count: usize,
-    /// Places of the tree.
+    /// The number of leaves that the tree can hold.
     pub limit: usize,
 }
 
-/// The root over a checkpoint's block hashes (`blockHeadersHash`): an unbalanced Poseidon2 tree; one block is its own root.
+/// Computes a checkpoint's `blockHeadersHash`, which is the root of an unbalanced Poseidon2 tree over its block hashes. For a
+/// single block, the root is the block's hash.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/checkpoint`; npm @aztec/foundation 4.1.2, `src/trees`.
 pub fn blocks_root(block_hashes: &[Fr]) -> Fr {
     unbalanced(block_hashes, &|left, right| poseidon2_hash(&[left, right]))
 }
 
-/// The root over a checkpoint's L1-to-L2 messages, padded with zeros to 1024 (`inHash`): the Inbox's own root.
+/// Computes a checkpoint's `inHash`, which is the Merkle root over its L1-to-L2 messages, padded with zeros to 1024 leaves. The
+/// inbox contract on L1 computes the same root.
 ///
 /// # Errors
 /// [`TooManyLeaves`] above 1024 messages.
@@ -42,25 +45,29 @@ pub fn in_hash(messages: &[Fr]) -> Result<Fr, TooManyLeaves> {
     balanced(messages, MESSAGES_PER_CHECKPOINT)
 }
 
-/// The out hash of a transaction: the unbalanced SHA tree over its L2-to-L1 messages; none give zero, one is its own root.
+/// Computes a transaction's out hash, which is the root of an unbalanced SHA-256 tree over its L2-to-L1 messages. The root is
+/// zero for no messages, and the message's hash for a single message.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/messaging/out_hash.ts`.
 pub fn tx_out_hash(messages: &[Fr]) -> Fr {
     unbalanced(messages, &sha256_pair)
 }
 
-/// The out hash of a block from those of its transactions: zeros vanish and their siblings move up unhashed.
+/// Computes a block's out hash (the Merkle root over its messages to L1) from the out hashes of its transactions. A zero node is
+/// skipped, and its sibling moves up a level without being hashed.
 pub fn block_out_hash(tx_out_hashes: &[Fr]) -> Fr {
     unbalanced(tx_out_hashes, &compress)
 }
 
-/// The out hash of a checkpoint from those of its blocks, by the rule of [`block_out_hash`].
+/// Computes a checkpoint's out hash (the Merkle root over its messages to L1) from the out hashes of its blocks, in the same way
+/// as [`block_out_hash`].
 pub fn checkpoint_out_hash(block_out_hashes: &[Fr]) -> Fr {
     unbalanced(block_out_hashes, &compress)
 }
 
-/// The header's out hash: the balanced SHA tree over the out hashes of the epoch's checkpoints so far, this one included,
-/// padded with zeros to 32. A checkpoint without messages keeps its (zero) place.
+/// Computes the root that commits to an epoch's L2-to-L1 messages in a checkpoint header. It is a balanced SHA-256 tree over the
+/// out hashes of the epoch's checkpoints so far, including the current checkpoint, padded with zeros to 32 leaves. A checkpoint
+/// without messages still occupies a leaf, which is zero.
 ///
 /// # Errors
 /// [`TooManyLeaves`] above 32 checkpoints.
@@ -76,7 +83,8 @@ fn compress(left: Fr, right: Fr) -> Fr {
     }
 }
 
-/// Left: the largest power of two of leaves below the count; right: the rest.
+/// Computes the root of an unbalanced Merkle tree. The left subtree takes the largest power of two that is less than the number
+/// of leaves, and the right subtree takes the rest.
 fn unbalanced(leaves: &[Fr], node: &dyn Fn(Fr, Fr) -> Fr) -> Fr {
     match leaves {
         [] => Fr::ZERO,
@@ -88,7 +96,7 @@ fn unbalanced(leaves: &[Fr], node: &dyn Fn(Fr, Fr) -> Fr) -> Fr {
     }
 }
 
-/// `width` is a power of two.
+/// Computes the root of a SHA-256 Merkle tree, with `leaves` padded by zeros to `width`. `width` must be a power of two.
 fn balanced(leaves: &[Fr], width: usize) -> Result<Fr, TooManyLeaves> {
     if leaves.len() > width {
         return Err(TooManyLeaves { count: leaves.len(), limit: width });

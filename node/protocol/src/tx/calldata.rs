@@ -1,4 +1,4 @@
-//! Arguments of public calls.
+//! Defines the calldata of a transaction's public calls.
 
 use super::TxError;
 use super::wire::{Wire, read_fields};
@@ -6,28 +6,28 @@ use crate::bytes::Reader;
 use crate::field::{FIELD_BYTES, Fr};
 use crate::hash::poseidon2_hash_with_separator;
 
-/// Separator of the calldata's hash (`PUBLIC_CALLDATA`). Source: npm @aztec/constants 4.1.2.
+/// The hash domain separator for public calldata. Source: npm @aztec/constants 4.1.2, `PUBLIC_CALLDATA`.
 const PUBLIC_CALLDATA: u32 = 2_760_353_947;
 
-/// Calldata, and the hash by which a public call asks for it.
+/// The calldata of a public call, with the hash by which the call refers to it.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/tx/hashed_values.ts`, `src/hash/hash.ts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Calldata {
-    /// Selector of the function, then its arguments.
+    /// The function selector, followed by the arguments.
     pub values: Vec<Fr>,
-    /// The hash that the sender claims.
+    /// The hash of `values` as declared by the sender. Decoding does not verify it.
     pub hash: Fr,
 }
 
 impl Calldata {
-    /// Calldata with its hash.
+    /// Creates calldata from `values`, and computes its hash.
     pub fn new(values: Vec<Fr>) -> Self {
         let hash = Self::hash_of(&values);
         Self { values, hash }
     }
 
-    /// The hash of such values.
+    /// Computes the calldata hash of `values`.
     pub fn hash_of(values: &[Fr]) -> Fr {
         poseidon2_hash_with_separator(values, PUBLIC_CALLDATA)
     }

@@ -1,71 +1,75 @@
-//! Contract classes: code and its id, as the log of its publication has them.
+//! Parses a contract class (bytecode and its id) from the log that publishes the class.
 
 use crate::field::{FIELD_BYTES, Fr};
 use crate::hash::{poseidon2_hash, poseidon2_hash_with_separator};
 
-/// Separator of a class id (`CONTRACT_CLASS_ID`). Source: npm @aztec/constants 4.1.2.
+/// The hash domain separator for a contract class id. Source: npm @aztec/constants 4.1.2, `CONTRACT_CLASS_ID`.
 const CONTRACT_CLASS_ID: u32 = 3_923_495_515;
 
-/// Separator of a bytecode commitment (`PUBLIC_BYTECODE`), in whose upper half the length stands.
+/// The hash domain separator for a bytecode commitment (`PUBLIC_BYTECODE`). The bytecode's length is added to it, shifted left by
+/// 32 bits.
 const PUBLIC_BYTECODE: u64 = 260_313_585;
 
 /// Address of the protocol contract that publishes classes. Source: npm @aztec/constants 4.1.2.
 pub const CONTRACT_CLASS_REGISTRY: Fr = Fr::from_u64(3);
 
-/// First field of a publication (`CONTRACT_CLASS_PUBLISHED_MAGIC_VALUE`).
+/// The first field of a log that publishes a contract class (`CONTRACT_CLASS_PUBLISHED_MAGIC_VALUE`).
 const PUBLISHED: &str = "0x20f5895a4e837356c2d551743df6bf642756dcd93cd31cbd37c556c90bf7f244";
 
-/// Fields before the bytecode: magic value, id, version, artifact hash, root of the private functions, length in bytes.
+/// The number of log fields before the bytecode. They hold the magic value, class id, version, artifact hash, root of the private
+/// functions and bytecode length in bytes.
 const HEAD_FIELDS: usize = 6;
 
-/// The only version there is.
+/// The only existing version of the contract class format.
 const VERSION: Fr = Fr::from_u64(1);
 
-/// Bytes of code in a field.
+/// The number of bytecode bytes packed into each field element.
 const CHUNK_BYTES: usize = FIELD_BYTES - 1;
 
-/// The longest bytecode with a commitment: one field less than `MAX_PACKED_PUBLIC_BYTECODE_SIZE_IN_FIELDS`, which counts its length.
+/// The maximum bytecode size in bytes. It is one field less than the official `MAX_PACKED_PUBLIC_BYTECODE_SIZE_IN_FIELDS`,
+/// because that limit includes a length field.
 const MAX_BYTECODE_BYTES: usize = 2999 * CHUNK_BYTES;
 
-/// A contract class with public code.
+/// A contract class, which is the code that contract instances share, including its public bytecode.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/contract/interfaces/contract_class.ts`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContractClass {
-    /// Hash of the other fields.
+    /// The class id, which is a hash of the other fields.
     pub id: Fr,
-    /// Hash of the whole artifact.
+    /// The hash of the contract's artifact, which is the compiler's complete output.
     pub artifact_hash: Fr,
-    /// Root over the private functions.
+    /// The Merkle root over the class's private functions.
     pub private_functions_root: Fr,
     /// The code of all public functions.
     pub packed_bytecode: Vec<u8>,
 }
 
-/// Why a log publishes no class, although it says so.
+/// An error from parsing a log that is marked as publishing a contract class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ContractClassError {
-    /// More code than a class may have.
+    /// The bytecode exceeds the maximum size.
     #[error("bytecode exceeds {MAX_BYTECODE_BYTES} bytes")]
     BytecodeTooLong,
-    /// The id is that of another class.
-    #[error("contract class {claimed} has the id {computed}")]
+    /// The class id in the log does not match the class's contents.
+    #[error("the contract class declares the id {claimed}, but its contents give {computed}")]
     Id {
-        /// The id in the log.
+        /// The id stated in the log.
         claimed: Fr,
-        /// The id of the class in the log.
+        /// The id computed from the log's contents.
         computed: Fr,
     },
-    /// A version that does not exist.
+    /// The log states an unknown contract class version.
     #[error("contract class version {0}, expected 1")]
     Version(Fr),
 }
 
 impl ContractClass {
-    /// The class that a contract class log publishes; `None` if it publishes none. Fields that are not given are zero.
+    /// Parses the class that a contract class log publishes, or returns `None` if the log is not a class publication. Missing
+    /// trailing fields are read as zero.
     ///
     /// # Errors
-    /// [`ContractClassError`] if it is the log of a publication, but not of a class.
+    /// [`ContractClassError`] if the log is marked as a publication but does not hold a valid class.
     ///
     /// Source: npm @aztec/protocol-contracts 4.1.2, `src/class-registry/contract_class_published_event.ts`.
     pub fn from_log(contract_address: Fr, fields: &[Fr]) -> Result<Option<Self>, ContractClassError> {
@@ -82,7 +86,8 @@ impl ContractClass {
         if version == VERSION { Ok(Some(class)) } else { Err(ContractClassError::Version(version)) }
     }
 
-    /// Reads a log that [`Self::from_log`] has accepted before. It does not hash the code again, which takes up to 1,000 permutations.
+    /// Parses a log that [`Self::from_log`] has already accepted. It skips hashing the bytecode, which takes up to 1,000
+    /// Poseidon2 permutations.
     ///
     /// # Errors
     /// [`ContractClassError::BytecodeTooLong`].
@@ -93,7 +98,7 @@ impl ContractClass {
         Ok(Self { id, artifact_hash, private_functions_root, packed_bytecode })
     }
 
-    /// The id that the class has by its contents.
+    /// Computes the class id from the class's contents.
     ///
     /// # Errors
     /// [`ContractClassError::BytecodeTooLong`].
@@ -105,7 +110,7 @@ impl ContractClass {
     }
 }
 
-/// Commitment to public bytecode: a hash over its length and its chunks of 31 bytes.
+/// Computes the commitment to public bytecode, which is a hash of its length and its 31-byte chunks.
 ///
 /// # Errors
 /// [`ContractClassError::BytecodeTooLong`].
@@ -124,7 +129,7 @@ pub fn bytecode_commitment(bytecode: &[u8]) -> Result<Fr, ContractClassError> {
     Ok(poseidon2_hash(&inputs))
 }
 
-/// The code behind the head of a log.
+/// Unpacks `length` bytes of bytecode from the fields that follow the log's header.
 fn read_bytecode(chunks: &[Fr], length: Fr) -> Result<Vec<u8>, ContractClassError> {
     let length = length.to_u64().and_then(|length| usize::try_from(length).ok()).filter(|length| *length <= MAX_BYTECODE_BYTES);
     let length = length.ok_or(ContractClassError::BytecodeTooLong)?;

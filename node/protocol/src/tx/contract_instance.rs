@@ -1,41 +1,46 @@
-//! Contract instances: an address and what it is derived from, as the log of its publication has them.
+//! Parses a contract instance from the log that publishes it, and derives the instance's address.
 
 use super::{PRIVATE_LOG_FIELDS, Point};
 use crate::field::Fr;
 use crate::hash::poseidon2_hash_with_separator;
 
-/// Separator of a preaddress (`CONTRACT_ADDRESS_V1`). Source: npm @aztec/constants 4.1.2.
+/// The hash domain separator for the preaddress, the hash from which a contract's address is derived. Source: npm
+/// @aztec/constants 4.1.2, `CONTRACT_ADDRESS_V1`.
 const CONTRACT_ADDRESS: u32 = 1_788_365_517;
 
-/// Separator of a partial address and of the salted initialization hash in it (`PARTIAL_ADDRESS`).
+/// The hash domain separator for two intermediate hashes of address derivation, the salted initialization hash and the partial
+/// address (`PARTIAL_ADDRESS`).
 const PARTIAL_ADDRESS: u32 = 2_103_633_018;
 
-/// Separator of the public keys' hash (`PUBLIC_KEYS_HASH`).
+/// The hash domain separator for an account's public keys (`PUBLIC_KEYS_HASH`).
 const PUBLIC_KEYS_HASH: u32 = 777_457_226;
 
-/// First field of a publication: the registry's tag, siloed with its address (`CONTRACT_INSTANCE_PUBLISHED_EVENT_TAG`).
+/// The first field of a log that publishes a contract instance. It is the instance registry's event tag, hashed with the
+/// registry's address (`CONTRACT_INSTANCE_PUBLISHED_EVENT_TAG`).
 /// Source: npm @aztec/protocol-contracts 4.1.2, `src/protocol_contract_data.ts`.
 const PUBLISHED: &str = "0x1a7e1badb79abdd38c684b3c8306ffe7ecb33c69e3380d9855730aaaa83a21a8";
 
-/// The only version there is.
+/// The only existing version of the contract instance format.
 const VERSION: Fr = Fr::from_u64(1);
 
-/// A contract at an address.
+/// A deployed contract, with its address and the values from which the address is derived.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/contract/interfaces/contract_instance.ts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ContractInstance {
-    /// Where it is. Publication does not prove that it is derived from the rest: see [`Self::derive_address`].
+    /// The contract's address. Publishing an instance does not prove that the address matches the other fields, which
+    /// [`Self::derive_address`] can check.
     pub address: Fr,
-    /// Chosen by the deployer.
+    /// The salt that the deployer chose for deriving the address.
     pub salt: Fr,
-    /// The class that it was created with. An upgrade changes the class, never the address.
+    /// The id of the class with which the contract was created. An upgrade changes the contract's current class, but never its
+    /// address.
     pub original_class_id: Fr,
     /// Hash of the constructor's selector and arguments; zero without a constructor.
     pub initialization_hash: Fr,
     /// Keys of the account, or the default ones.
     pub public_keys: PublicKeys,
-    /// The only one who may initialise it; zero if anybody may.
+    /// The only address that may initialize the contract, or zero if anyone may.
     pub deployer: Fr,
 }
 
@@ -44,29 +49,30 @@ pub struct ContractInstance {
 /// Source: npm @aztec/stdlib 4.1.2, `src/keys/public_keys.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PublicKeys {
-    /// For nullifiers.
+    /// The public key that is used for nullifiers.
     pub nullifier: Point,
-    /// For reading what is received; part of the address.
+    /// The public key that is used for viewing incoming data. The account's address is derived from it.
     pub incoming_viewing: Point,
-    /// For reading what was sent.
+    /// The public key that is used for viewing outgoing data.
     pub outgoing_viewing: Point,
-    /// For tagging logs.
+    /// The public key that is used for tagging logs.
     pub tagging: Point,
 }
 
-/// Why a log publishes no instance, although it says so.
+/// An error from parsing a log that is marked as publishing a contract instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ContractInstanceError {
-    /// A version that does not exist.
+    /// The log states an unknown contract instance version.
     #[error("contract instance version {0}, expected 1")]
     Version(Fr),
 }
 
 impl ContractInstance {
-    /// The instance that a private log publishes; `None` if it publishes none. Fields that are not given are zero.
+    /// Parses the contract instance that a private log publishes, or returns `None` if the log is not an instance publication.
+    /// Missing trailing fields are read as zero.
     ///
     /// # Errors
-    /// [`ContractInstanceError`] if it is the log of a publication, but of no version that is known.
+    /// [`ContractInstanceError`] if the log is a publication with an unknown version.
     ///
     /// Source: npm @aztec/protocol-contracts 4.1.2, `src/instance-registry/contract_instance_published_event.ts`.
     pub fn from_log(fields: &[Fr]) -> Result<Option<Self>, ContractInstanceError> {
@@ -83,7 +89,8 @@ impl ContractInstance {
         Ok(Some(Self { address, salt, original_class_id, initialization_hash, public_keys, deployer }))
     }
 
-    /// The address that follows from the other fields; `None` if the incoming viewing key is not on its curve.
+    /// Derives the contract's address from the other fields. Returns `None` if the incoming viewing key is not on the Grumpkin
+    /// curve.
     ///
     /// Source: npm @aztec/stdlib 4.1.2, `src/contract/contract_address.ts`, `src/keys/derivation.ts`.
     pub fn derive_address(&self) -> Option<Fr> {
@@ -95,7 +102,8 @@ impl ContractInstance {
 }
 
 impl PublicKeys {
-    /// The hash over all keys, each with its flag for infinity, which none of them has; zero if there is no key at all.
+    /// Hashes the four keys, or returns zero if all of them are zero. Each key is hashed as its coordinates plus an infinity
+    /// flag, which is always zero.
     pub fn hash(&self) -> Fr {
         if *self == Self::default() {
             return Fr::ZERO;

@@ -1,4 +1,4 @@
-//! Upgrades: a contract's class changes at a time that was announced.
+//! Parses contract upgrades, which switch a contract to a new class at an announced time.
 
 use crate::blob::{PublicLog, TxEffect};
 use crate::field::Fr;
@@ -6,26 +6,26 @@ use crate::field::Fr;
 /// Address of the protocol contract that publishes instances. Source: npm @aztec/constants 4.1.2.
 const CONTRACT_INSTANCE_REGISTRY: Fr = Fr::from_u64(2);
 
-/// First field of an announcement (`CONTRACT_INSTANCE_UPDATED_MAGIC_VALUE`).
+/// The first field of a log that announces a contract upgrade (`CONTRACT_INSTANCE_UPDATED_MAGIC_VALUE`).
 const UPDATED: &str = "0x2dcffa53cd0e71da7b4a22677b3342bfc3b9043f5081bea58368ad008eaa6f37";
 
-/// A change of class, as the registry announces it.
+/// A scheduled upgrade of a contract to a new class, as announced in a log of the contract instance registry.
 ///
 /// Source: npm @aztec/protocol-contracts 4.1.2, `src/instance-registry/contract_instance_updated_event.ts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ContractUpdate {
-    /// The contract.
+    /// The address of the contract that is upgraded.
     pub address: Fr,
-    /// Its class until then; zero for the original one.
+    /// The contract's class before `timestamp`. Zero means its original class.
     pub previous_class_id: Fr,
-    /// Its class from then on.
+    /// The contract's class from `timestamp` onwards.
     pub new_class_id: Fr,
-    /// When, in seconds.
+    /// The time at which the upgrade takes effect, in Unix seconds.
     pub timestamp: u64,
 }
 
 impl ContractUpdate {
-    /// The change that a public log announces, if any.
+    /// Parses the upgrade that a public log announces, or returns `None` for any other log.
     pub fn from_log(log: &PublicLog) -> Option<Self> {
         let &[tag, address, previous_class_id, new_class_id, timestamp] = log.fields.first_chunk()?;
         if log.contract_address != CONTRACT_INSTANCE_REGISTRY || Ok(tag) != UPDATED.parse() {
@@ -34,17 +34,19 @@ impl ContractUpdate {
         Some(Self { address, previous_class_id, new_class_id, timestamp: timestamp.to_u64()? })
     }
 
-    /// Returns the announcements of one block, each with its rank, which is its position among them.
+    /// Returns the upgrades announced in one block, each with its rank, which is its position among that block's announcements.
     ///
-    /// The announcement that counts for a contract is that of the latest timestamp, then of the highest rank, then of the latest block.
-    /// Blocks of one checkpoint share their timestamp, so it is not always the one that was made last. Official nodes order them so.
+    /// The announcement that applies to a contract is chosen by latest block timestamp, then highest rank, then latest block.
+    /// Blocks of one checkpoint share a timestamp, so this is not always the most recent announcement. Official nodes use the
+    /// same order.
     ///
     /// Source: npm @aztec/archiver 4.1.2, `src/store/contract_instance_store.ts`, `src/store/kv_archiver_store.ts`.
     pub fn ranked(block: &[TxEffect]) -> impl Iterator<Item = (u32, Self)> {
         (0..).zip(block.iter().flat_map(|effect| &effect.public_logs).filter_map(Self::from_log))
     }
 
-    /// The contract's class at a time, where this is the latest announcement; `None` for the original one.
+    /// Returns the contract's class id at `timestamp`, assuming that this is its latest announced upgrade. `None` means the
+    /// contract's original class.
     pub fn class_at(&self, timestamp: u64) -> Option<Fr> {
         if timestamp < self.timestamp { Some(self.previous_class_id).filter(|id| !id.is_zero()) } else { Some(self.new_class_id) }
     }

@@ -1,4 +1,4 @@
-//! Hostile transactions and publications, as `crate::fuzz` has other hostile bytes.
+//! Fuzzes the decoders of transactions and published contracts. `crate::fuzz` covers other decoders.
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{ContractClass, ContractInstance, Tx};
 use crate::field::{FIELD_BYTES, Fr};
 
-/// No input stands for more bytes: above it a transaction is refused for its size.
+/// The size in bytes at which the expansion of a fuzz input is capped. Larger transactions are rejected for their size anyway.
 const LONGEST: usize = 600 << 10;
 
 fn vectors() -> Value {
@@ -17,14 +17,16 @@ fn vectors() -> Value {
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 
-/// Transactions as the vectors have them: hex in which `(n)` stands for n zeros. Those with much code are left out.
+/// Returns the transactions of the test vectors as compressed fuzz seeds, leaving out those with large bytecode. The vectors are
+/// hex in which `(n)` means n zero bytes.
 fn seeds() -> Vec<Vec<u8>> {
     let transactions = vectors()["transactions"].as_array().unwrap().clone();
     let texts = transactions.iter().map(|transaction| transaction["bytes"].as_str().unwrap());
     texts.filter(|text| text.len() < 8 << 10).map(shorten).collect()
 }
 
-/// A zero byte and the number of zeros that it stands for; all other bytes are themselves.
+/// Converts a vector's hex text to the compressed fuzz input format. A run of zeros becomes a zero byte and a three-byte count,
+/// and all other bytes are copied.
 fn shorten(text: &str) -> Vec<u8> {
     let run = |zeros: usize| [vec![0], u32::try_from(zeros).unwrap().to_be_bytes()[1..].to_vec()].concat();
     let literal = |digits: &str| -> Vec<u8> {
@@ -39,7 +41,8 @@ fn shorten(text: &str) -> Vec<u8> {
         .collect()
 }
 
-/// The reverse of [`shorten`]. Most of a transaction is padding: so mutants reach what lies between.
+/// Expands the runs of zeros that [`shorten`] compressed. Most of a transaction is zero padding, so mutating the compressed form
+/// makes the fuzzer reach the real data.
 fn expand(input: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut rest = input;
@@ -78,7 +81,7 @@ fn a_transaction_that_is_read_from_json_has_the_hash_of_its_contents() {
     });
 }
 
-/// The first byte is the address of the contract.
+/// Fuzzes the parsing of logs that publish contracts. The first input byte is the address of the emitting contract.
 #[test]
 fn a_published_contract_is_read_or_refused() {
     let vectors = vectors();

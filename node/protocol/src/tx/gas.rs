@@ -1,4 +1,4 @@
-//! Gas, its limits and what it costs.
+//! Defines gas amounts, a transaction's gas limits, and the calculation of fees.
 
 use alloy_primitives::U256;
 use serde::{Deserialize, Serialize};
@@ -9,52 +9,53 @@ use crate::bytes::Reader;
 use crate::field::Fr;
 use crate::header::GasFees;
 
-/// Gas in both dimensions.
+/// An amount of gas in Aztec's two dimensions, data availability and L2 execution.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/gas/gas.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gas {
-    /// Data availability: 32 for each blob field.
+    /// The data availability gas. Each blob field costs 32.
     pub da_gas: u32,
-    /// Execution, also called mana.
+    /// The L2 execution gas, also called mana.
     pub l2_gas: u32,
 }
 
-/// What a transaction's sender allows to be spent.
+/// The gas limits and maximum gas prices that a transaction's sender has set.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/gas/gas_settings.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GasSettings {
-    /// For the whole transaction.
+    /// The gas limits for the whole transaction.
     pub gas_limits: Gas,
-    /// Of these, for the teardown call. They are billed in full if there is one.
+    /// The part of `gas_limits` that is reserved for the teardown call. If the transaction has such a call, this gas is billed in
+    /// full.
     pub teardown_gas_limits: Gas,
-    /// The most that is paid for a unit, priority included.
+    /// The maximum price per unit of gas, including the priority fee.
     pub max_fees_per_gas: GasFees,
-    /// What is offered on top of the block's fees.
+    /// The maximum priority fee per unit of gas, which is paid in addition to the block's gas price.
     pub max_priority_fees_per_gas: GasFees,
 }
 
-/// The sender pays less for a unit of gas than the block asks.
+/// An error that reports that the sender's maximum gas price is below the block's gas price.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "at most {} is paid for data gas and {} for L2 gas, the block asks {} and {}",
+    "the sender pays at most {} per data gas and {} per L2 gas, but the block requires {} and {}",
     max.fee_per_da_gas, max.fee_per_l2_gas, asked.fee_per_da_gas, asked.fee_per_l2_gas
 )]
 pub struct FeeTooLow {
-    /// The sender's maximum.
+    /// The maximum gas prices that the sender set.
     pub max: GasFees,
-    /// The block's fees.
+    /// The gas prices that the block requires.
     pub asked: GasFees,
 }
 
 impl Gas {
-    /// Whether one of the dimensions exceeds that of `limit`.
+    /// Checks whether this gas exceeds `limit` in either dimension.
     pub const fn exceeds(&self, limit: &Self) -> bool {
         self.da_gas > limit.da_gas || self.l2_gas > limit.l2_gas
     }
 
-    /// The price of this gas.
+    /// Returns the total cost of this gas at the prices `fees`.
     pub fn fee(&self, fees: &GasFees) -> Fr {
         let fee =
             U256::from(fees.fee_per_da_gas) * U256::from(self.da_gas) + U256::from(fees.fee_per_l2_gas) * U256::from(self.l2_gas);
@@ -63,10 +64,11 @@ impl Gas {
 }
 
 impl GasSettings {
-    /// What a unit costs in a block with these fees: they and the priority fee, as far as the sender's maximum reaches.
+    /// Returns the gas prices that the transaction pays in a block with the prices `block`. Each is the block's price plus the
+    /// priority fee, capped at the sender's maximum.
     ///
     /// # Errors
-    /// [`FeeTooLow`] if it does not reach the block's fees.
+    /// [`FeeTooLow`] if the sender's maximum is below the block's price.
     ///
     /// Source: npm @aztec/stdlib 4.1.2, `src/fees/transaction_fee.ts`.
     pub fn effective_fees(&self, block: &GasFees) -> Result<GasFees, FeeTooLow> {
@@ -80,7 +82,7 @@ impl GasSettings {
         }
     }
 
-    /// The most that the transaction can cost.
+    /// Returns the highest fee that the transaction can be charged.
     pub fn fee_limit(&self) -> Fr {
         self.gas_limits.fee(&self.max_fees_per_gas)
     }

@@ -1,4 +1,4 @@
-//! The curve of Aztec's account keys, whose coordinates are BN254 scalars.
+//! Defines Grumpkin, the curve of Aztec's account keys. Its coordinates are elements of the BN254 scalar field.
 
 use ark_ec::short_weierstrass::{Affine, Projective, SWCurveConfig};
 use ark_ec::{AffineRepr, CurveConfig, CurveGroup, PrimeGroup};
@@ -6,21 +6,22 @@ use ark_ff::{Field, MontFp, PrimeField};
 
 use crate::field::Fr;
 
-/// A point, or what somebody says is one.
+/// The coordinates of a Grumpkin point. They have not been checked to be on the curve.
 ///
 /// Source: npm @aztec/foundation 4.1.2, `src/curves/grumpkin/point.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Point {
-    /// First coordinate.
+    /// The x coordinate.
     pub x: Fr,
-    /// Second coordinate.
+    /// The y coordinate.
     pub y: Fr,
 }
 
 impl Point {
-    /// First coordinate of `scalar * G + self`, or `None` if this is no point of the curve or the sum has no coordinates.
+    /// Returns the x coordinate of `scalar * G + self`, where G is the generator. Returns `None` if `self` is not on the curve,
+    /// or the sum is the point at infinity. Every [`Fr`] is below the curve's order, so `scalar` is always valid.
     ///
-    /// Source: npm @aztec/foundation 4.1.2, `src/crypto/grumpkin`; the scalar is below the order of the curve, as every [`Fr`].
+    /// Source: npm @aztec/foundation 4.1.2, `src/crypto/grumpkin`.
     pub(super) fn offset_by(&self, scalar: Fr) -> Option<Fr> {
         let own = Affine::<Grumpkin>::new_unchecked(self.x.to_ark(), self.y.to_ark());
         if !own.is_on_curve() {
@@ -31,7 +32,7 @@ impl Point {
     }
 }
 
-/// `y² = x³ - 17`: BN254 with its two fields exchanged.
+/// The parameters of the Grumpkin curve, `y² = x³ - 17`. Its base field is the scalar field of BN254, and vice versa.
 #[derive(Clone, Copy)]
 struct Grumpkin;
 
@@ -44,7 +45,8 @@ impl CurveConfig for Grumpkin {
 }
 
 impl SWCurveConfig for Grumpkin {
-    /// Infinity is a flag of its own: `(0, 0)` is what an account without keys has, and no point.
+    /// A separate flag marks the point at infinity. `(0, 0)` cannot mark it, because accounts without keys use those coordinates,
+    /// which must count as off the curve.
     type ZeroFlag = bool;
 
     const COEFF_A: Self::BaseField = MontFp!("0");

@@ -1,4 +1,4 @@
-//! The hash of a transaction.
+//! Defines the hash that identifies a transaction.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::field::Fr;
 
-/// Names a transaction: a hash over the public inputs of its proof.
+/// The identifier of a transaction, which is a hash of the public inputs of its proof.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/tx/tx_hash.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -14,12 +14,12 @@ use crate::field::Fr;
 pub struct TxHash(Fr);
 
 impl TxHash {
-    /// Wraps a hash that was computed, read or claimed.
+    /// Wraps a field element as a transaction hash, without verifying it.
     pub const fn new(hash: Fr) -> Self {
         Self(hash)
     }
 
-    /// The hash as effects and blobs have it.
+    /// Returns the hash as a field element, as transaction effects and blobs store it.
     pub const fn get(&self) -> Fr {
         self.0
     }

@@ -1,4 +1,4 @@
-//! The form in which JSON-RPC carries a transaction.
+//! Converts a transaction to and from its JSON-RPC representation.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -9,7 +9,8 @@ use super::{Calldata, ContractClassLogFields, KernelOutput, Padded, Proof, Tx, T
 use crate::bytes::Reader;
 use crate::field::Fr;
 
-/// What `node_sendTx` takes. The hash is written for the reader's convenience and ignored when read.
+/// The JSON form of a transaction, as accepted by `node_sendTx`. The hash is included in output for convenience, and ignored in
+/// input.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/tx/tx.ts`, `Tx.schema`.
 #[derive(Serialize, Deserialize)]

@@ -1,4 +1,5 @@
-//! The output of the last private kernel: the public inputs of a transaction's proof.
+//! Defines the public inputs of a transaction's proof. They are the output of the last private kernel, the circuit that proves
+//! the transaction's private execution.
 
 use super::wire::Wire;
 use super::{ContractClassLogHash, Expiry, Gas, GasSettings, PrivateLog, PublicPart, SideEffects, TxError, TxHash};
@@ -7,36 +8,38 @@ use crate::field::Fr;
 use crate::hash::poseidon2_hash_with_separator;
 use crate::header::BlockHeader;
 
-/// Separator of the hash of a transaction without public calls (`PRIVATE_TX_HASH`). Source: npm @aztec/constants 4.1.2.
+/// The hash domain separator for a transaction without public calls. Source: npm @aztec/constants 4.1.2, `PRIVATE_TX_HASH`.
 const PRIVATE_TX_HASH: u32 = 1_971_680_439;
 
-/// Separator of the hash of a transaction with public calls (`PUBLIC_TX_HASH`).
+/// The hash domain separator for a transaction with public calls (`PUBLIC_TX_HASH`).
 const PUBLIC_TX_HASH: u32 = 1_630_108_851;
 
-/// Bytes of the output for the rollup.
+/// The serialized size of a `KernelOutput` without public calls, in bytes.
 const ROLLUP_BYTES: usize = 38_557;
 
-/// Bytes of the output for the public kernel.
+/// The serialized size of a `KernelOutput` with public calls, in bytes.
 const PUBLIC_BYTES: usize = 82_722;
 
-/// What a transaction's proof proves, and all that its hash covers.
+/// The public inputs of a transaction's proof, which describe the result of its private execution. The transaction hash covers
+/// exactly this data.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/kernel/private_kernel_tail_circuit_public_inputs.ts`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KernelOutput {
-    /// What the private functions ran against.
+    /// The block, chain and gas settings against which the private functions ran.
     pub constants: TxConstants,
-    /// Gas of the private part, by the kernels' count; the whole limit of a teardown call is in it.
+    /// The gas used by private execution, as counted by the proof's circuits. It includes the full gas limit of the teardown
+    /// call, if there is such a call.
     pub gas_used: Gas,
-    /// The contract whose fee juice pays.
+    /// The address whose balance of fee juice (the fee asset) pays for the transaction.
     pub fee_payer: Fr,
-    /// Until when the transaction can be included.
+    /// The latest block timestamp at which the transaction can be included.
     pub expiry: Expiry,
-    /// What the private functions leave behind.
+    /// The side effects of the private functions, and any public calls that they requested.
     pub end: KernelEnd,
 }
 
-/// What no kernel changes.
+/// The values that stay constant throughout a transaction's execution.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/tx/tx_constant_data.ts`, `src/tx/tx_context.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,7 +50,7 @@ pub struct TxConstants {
     pub chain_id: Fr,
     /// The rollup's version.
     pub rollup_version: Fr,
-    /// The sender's limits.
+    /// The gas limits and maximum gas prices that the sender set.
     pub gas_settings: GasSettings,
     /// Root over the verification keys of the protocol's circuits.
     pub vk_tree_root: Fr,
@@ -55,17 +58,17 @@ pub struct TxConstants {
     pub protocol_contracts_hash: Fr,
 }
 
-/// Which kernel comes next, and what it takes.
+/// The result of a transaction's private execution. The variant depends on whether public calls follow.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KernelEnd {
-    /// The rollup's: the transaction is private only, its side effects are final.
+    /// The transaction has no public calls, so its side effects are final and go directly to the rollup circuits.
     Rollup(Box<SideEffects>),
-    /// The public one.
+    /// The transaction has public calls that must still be executed.
     Public(Box<PublicPart>),
 }
 
 impl KernelOutput {
-    /// Reads the official serialisation; nothing may follow.
+    /// Deserializes the output from the official format, and rejects trailing bytes.
     ///
     /// # Errors
     /// [`TxError`].
@@ -76,14 +79,14 @@ impl KernelOutput {
         Ok(output)
     }
 
-    /// The official serialisation.
+    /// Serializes the output in the official format.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.size());
         self.write(&mut bytes);
         bytes
     }
 
-    /// Bytes of the official serialisation.
+    /// Returns the size of the serialized output in bytes.
     pub const fn size(&self) -> usize {
         match self.end {
             KernelEnd::Rollup(_) => ROLLUP_BYTES,
@@ -91,7 +94,8 @@ impl KernelOutput {
         }
     }
 
-    /// The public inputs as the proof has them: 1281 fields for the rollup, 2784 for the public kernel.
+    /// Returns the public inputs as field elements, in the order that the proof uses. There are 1281 for a transaction without
+    /// public calls, and 2784 for a transaction with public calls.
     ///
     /// Source: npm @aztec/stdlib 4.1.2, `src/kernel/private_to_rollup_kernel_circuit_public_inputs.ts`,
     /// `src/kernel/private_to_public_kernel_circuit_public_inputs.ts`.
@@ -101,7 +105,8 @@ impl KernelOutput {
         fields
     }
 
-    /// The transaction's hash. It costs 428 permutations for the rollup and 929 for the public kernel.
+    /// Computes the transaction hash. This takes 428 Poseidon2 permutations for a transaction without public calls, and 929 for a
+    /// transaction with public calls.
     pub fn tx_hash(&self) -> TxHash {
         let separator = match self.end {
             KernelEnd::Rollup(_) => PRIVATE_TX_HASH,
@@ -110,22 +115,23 @@ impl KernelOutput {
         TxHash::new(poseidon2_hash_with_separator(&self.to_fields(), separator))
     }
 
-    /// The nullifiers, zeros left out.
+    /// Returns the nullifiers from private execution, skipping zero padding.
     pub fn nullifiers(&self) -> impl Iterator<Item = Fr> {
         self.side_effects().flat_map(SideEffects::nullifiers)
     }
 
-    /// The private logs that emit something.
+    /// Returns the non-empty private logs.
     pub fn private_logs(&self) -> impl Iterator<Item = &PrivateLog> {
         self.side_effects().flat_map(SideEffects::private_logs)
     }
 
-    /// The hashes of the contract class logs, zeros left out.
+    /// Returns the hashes of the contract class logs, skipping zero padding.
     pub fn contract_class_logs(&self) -> impl Iterator<Item = &ContractClassLogHash> {
         self.side_effects().flat_map(SideEffects::contract_class_logs)
     }
 
-    /// What private functions leave behind: all of it, or what stays and then what a public call can revert.
+    /// Returns the side effects of the private functions. If the transaction has public calls, the non-revertible effects come
+    /// first, followed by the revertible effects.
     fn side_effects(&self) -> impl Iterator<Item = &SideEffects> {
         let (first, second) = match &self.end {
             KernelEnd::Rollup(side_effects) => (&**side_effects, None),
@@ -163,7 +169,8 @@ impl Wire for KernelOutput {
         }
     }
 
-    /// The circuits have gas, payer and expiry at the end.
+    /// Appends the fields in the order that the circuits use. Unlike in the byte format, the gas used, fee payer and expiry come
+    /// last.
     fn push_fields(&self, fields: &mut Vec<Fr>) {
         self.constants.push_fields(fields);
         match &self.end {

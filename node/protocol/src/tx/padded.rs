@@ -1,29 +1,29 @@
-//! Lists that are written at their full width, whatever is in them.
+//! Defines lists that are padded with zeros to a fixed length when they are serialized.
 
 use super::TxError;
 use super::wire::Wire;
 use crate::bytes::Reader;
 use crate::field::Fr;
 
-/// At most `N` items, written as `N`: what is not there is written as zero.
+/// A list of at most `N` items, which is padded with zero items to exactly `N` when it is serialized.
 ///
-/// Zeros at the end are not held, so that two lists are equal exactly if they are written alike. Zeros between items stay: the kernels
-/// make none, but the transaction's hash covers them.
+/// Trailing zeros are not stored, so two lists are equal exactly if they serialize to the same bytes. Zeros between items are
+/// kept. The protocol's circuits never produce such gaps, but the transaction hash covers them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Padded<T, const N: usize>(Vec<T>);
 
-/// More items than the list is wide.
+/// An error from creating a `Padded` list with more items than its fixed length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{count} items exceed the {width} of the list")]
+#[error("{count} items exceed the list's limit of {width}")]
 pub struct TooWide {
-    /// Items given.
+    /// The number of items given.
     pub count: usize,
-    /// Places of the list.
+    /// The fixed length of the list.
     pub width: usize,
 }
 
 impl<T: Default + PartialEq, const N: usize> Padded<T, N> {
-    /// The list of these items.
+    /// Creates a list from `items`, and drops trailing zeros.
     ///
     /// # Errors
     /// [`TooWide`] for more than `N`.
@@ -39,14 +39,14 @@ impl<T: Default + PartialEq, const N: usize> Padded<T, N> {
 }
 
 impl<T, const N: usize> Padded<T, N> {
-    /// The items up to the last that is not zero.
+    /// Returns the items without the trailing zeros.
     pub fn items(&self) -> &[T] {
         &self.0
     }
 }
 
 impl<T: Default + Clone, const N: usize> Padded<T, N> {
-    /// The first places, zeros included, or `None` for more than `N`.
+    /// Returns the first `places` items, including zero padding, or `None` if `places` exceeds `N`.
     pub fn first(&self, places: usize) -> Option<Vec<T>> {
         (places <= N).then(|| self.0.iter().cloned().chain(std::iter::repeat_with(T::default)).take(places).collect())
     }

@@ -1,54 +1,55 @@
-//! Public calls that private functions ask for.
+//! Defines the public calls that a transaction's private functions request.
 
 use super::wire::Wire;
 use super::{Padded, SideEffects, TxError};
 use crate::bytes::Reader;
 use crate::field::Fr;
 
-/// Most public calls of a phase.
+/// The maximum number of public calls in one phase of a transaction.
 pub const MAX_PUBLIC_CALLS: usize = 32;
 
-/// Public calls, and the side effects that stand or fall with them.
+/// A transaction's public calls, grouped by phase. Each group includes the private side effects that are kept or reverted
+/// together with its calls.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/kernel/private_kernel_tail_circuit_public_inputs.ts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PublicPart {
-    /// What stays whatever the application does, and the calls of the setup phase.
+    /// The calls of the setup phase, and the private side effects that are kept even if the application phase reverts.
     pub non_revertible: PhaseInput,
-    /// What a revert takes back, and the calls of the application phase.
+    /// The calls of the application phase, and the private side effects that are discarded on a revert.
     pub revertible: PhaseInput,
-    /// The call after all others; zero if there is none.
+    /// The teardown call, which runs after all other calls. It is all zeros if there is no such call.
     pub teardown: PublicCallRequest,
 }
 
-/// What a phase of public execution begins with.
+/// The inputs to one phase of public execution, which are private side effects and the public calls to run.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/kernel/private_to_public_accumulated_data.ts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PhaseInput {
     /// Side effects of private functions.
     pub side_effects: SideEffects,
-    /// Calls, in order.
+    /// The phase's public calls, in execution order.
     pub calls: Padded<PublicCallRequest, MAX_PUBLIC_CALLS>,
 }
 
-/// A public function that is to be called.
+/// A request to call a public function.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/kernel/public_call_request.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PublicCallRequest {
-    /// Who calls.
+    /// The address of the caller.
     pub msg_sender: Fr,
-    /// Who is called.
+    /// The address of the called contract.
     pub contract_address: Fr,
-    /// Whether the call may not change state.
+    /// True if the call must not change state.
     pub is_static_call: bool,
-    /// Hash of the calldata, which travels beside the kernels' output.
+    /// The hash of the calldata. The calldata itself is in `Tx::calldata`, outside the proof's public inputs.
     pub calldata_hash: Fr,
 }
 
 impl PublicPart {
-    /// All calls in the order of their execution.
+    /// Returns all public calls, in execution order.
     pub fn calls(&self) -> impl Iterator<Item = &PublicCallRequest> {
         let teardown = Some(&self.teardown).filter(|call| !call.is_empty());
         self.non_revertible.calls().chain(self.revertible.calls()).chain(teardown)
@@ -56,14 +57,14 @@ impl PublicPart {
 }
 
 impl PhaseInput {
-    /// The calls, empty ones left out.
+    /// Returns the phase's calls, skipping empty entries.
     pub fn calls(&self) -> impl Iterator<Item = &PublicCallRequest> {
         self.calls.items().iter().filter(|call| !call.is_empty())
     }
 }
 
 impl PublicCallRequest {
-    /// Whether this stands where no call is asked for.
+    /// Checks whether this entry is all zeros, which means that no call is requested.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

@@ -1,4 +1,4 @@
-//! What private functions leave behind.
+//! Defines the side effects of a transaction's private functions.
 
 use alloy_primitives::Address;
 
@@ -7,25 +7,27 @@ use super::{Padded, TxError};
 use crate::bytes::Reader;
 use crate::field::Fr;
 
-/// Most note hashes of a transaction.
+/// The maximum number of note hashes in a transaction.
 pub const MAX_NOTE_HASHES: usize = 64;
-/// Most nullifiers of a transaction.
+/// The maximum number of nullifiers in a transaction.
 pub const MAX_NULLIFIERS: usize = 64;
-/// Most messages to L1 of a transaction.
+/// The maximum number of L2-to-L1 messages in a transaction.
 pub const MAX_L2_TO_L1_MESSAGES: usize = 8;
-/// Most private logs of a transaction.
+/// The maximum number of private logs in a transaction.
 pub const MAX_PRIVATE_LOGS: usize = 64;
-/// Most contract class logs of a transaction.
+/// The maximum number of contract class logs in a transaction.
 pub const MAX_CONTRACT_CLASS_LOGS: usize = 1;
-/// Fields of a private log.
+/// The number of field elements in a private log, including padding.
 pub const PRIVATE_LOG_FIELDS: usize = 16;
 
-/// Side effects of private functions, siloed with their contracts.
+/// The side effects of a transaction's private functions. They are siloed, that is, tied to the address of the contract that
+/// emitted them.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/kernel/private_to_rollup_accumulated_data.ts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SideEffects {
-    /// Note hashes. They are unique ones, but for those that a public call can revert.
+    /// The new note hashes. They have already been made unique with a nonce, except for the note hashes that a public call can
+    /// still revert.
     pub note_hashes: Padded<Fr, MAX_NOTE_HASHES>,
     /// Nullifiers.
     pub nullifiers: Padded<Fr, MAX_NULLIFIERS>,
@@ -44,65 +46,65 @@ pub struct SideEffects {
 pub struct L2ToL1Message {
     /// Recipient on L1.
     pub recipient: Address,
-    /// Content.
+    /// The message's content, which is one field element.
     pub content: Fr,
-    /// The sender; zero where there is no message.
+    /// The address of the sending contract. Zero marks an empty entry.
     pub contract_address: Fr,
 }
 
-/// A log of a private function.
+/// A log emitted by a private function.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/logs/private_log.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PrivateLog {
-    /// All fields, emitted or not. The first is the tag, siloed with the contract.
+    /// The log's fields, including padding. The first field is the log's tag, hashed with the emitting contract's address.
     pub fields: [Fr; PRIVATE_LOG_FIELDS],
-    /// How many of them are emitted; zero where there is no log.
+    /// The number of entries in `fields` that were actually emitted. Zero marks an empty log.
     pub emitted_length: u32,
 }
 
-/// Hash of a contract class log, whose fields travel beside the kernels' output.
+/// The hash of a contract class log. The log itself is in `Tx::contract_class_logs`, outside the proof's public inputs.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/kernel/log_hash.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ContractClassLogHash {
-    /// Hash of the log's fields at their full width.
+    /// The hash of the log's fields, including padding.
     pub value: Fr,
-    /// How many of them are emitted.
+    /// The number of fields in the log, excluding padding.
     pub length: u32,
-    /// The contract that emits.
+    /// The address of the contract that emitted the log.
     pub contract_address: Fr,
 }
 
 impl SideEffects {
-    /// The note hashes, zeros left out.
+    /// Returns the note hashes, skipping zero padding.
     pub fn note_hashes(&self) -> impl Iterator<Item = Fr> {
         self.note_hashes.items().iter().copied().filter(|hash| !hash.is_zero())
     }
 
-    /// The nullifiers, zeros left out.
+    /// Returns the nullifiers, skipping zero padding.
     pub fn nullifiers(&self) -> impl Iterator<Item = Fr> {
         self.nullifiers.items().iter().copied().filter(|nullifier| !nullifier.is_zero())
     }
 
-    /// The messages to L1 that have a sender.
+    /// Returns the messages to L1, skipping empty entries.
     pub fn l2_to_l1_messages(&self) -> impl Iterator<Item = &L2ToL1Message> {
         self.l2_to_l1_messages.items().iter().filter(|message| !message.contract_address.is_zero())
     }
 
-    /// The private logs that emit something.
+    /// Returns the non-empty private logs.
     pub fn private_logs(&self) -> impl Iterator<Item = &PrivateLog> {
         self.private_logs.items().iter().filter(|log| log.emitted_length > 0)
     }
 
-    /// The hashes of the contract class logs, zeros left out.
+    /// Returns the hashes of the contract class logs, skipping zero padding.
     pub fn contract_class_logs(&self) -> impl Iterator<Item = &ContractClassLogHash> {
         self.contract_class_logs.items().iter().filter(|log| **log != ContractClassLogHash::default())
     }
 }
 
 impl PrivateLog {
-    /// The emitted fields, or `None` if the log claims to emit more than it has.
+    /// Returns the emitted fields without padding, or `None` if `emitted_length` exceeds the size of a log.
     pub fn emitted(&self) -> Option<&[Fr]> {
         self.fields.get(..usize::try_from(self.emitted_length).ok()?)
     }

@@ -1,4 +1,4 @@
-//! How the parts of a transaction are written: as bytes on the wire, and as the fields that circuits and hashes take.
+//! Encodes the parts of a transaction in two forms: bytes for the network, and field elements for circuits and hashes.
 
 use crate::bytes::{ReadError, Reader};
 use crate::field::{FIELD_BYTES, Fr};
@@ -6,7 +6,7 @@ use crate::header::{BLOCK_HEADER_BYTES, BlockHeader, GasFees};
 
 use super::TxError;
 
-/// A part with a fixed number of bytes and a fixed number of fields.
+/// A part of a transaction that has a fixed-size encoding, both as bytes and as field elements.
 pub(super) trait Wire: Sized {
     fn read(reader: &mut Reader<'_>) -> Result<Self, TxError>;
     fn write(&self, bytes: &mut Vec<u8>);
@@ -27,7 +27,8 @@ impl Wire for Fr {
     }
 }
 
-/// A byte that is 0 or 1. Official readers take every other one for 1, and write 1: that would be a second spelling of a transaction.
+/// A boolean, encoded as one byte that is 0 or 1. Official decoders read any non-zero byte as 1. Only a tolerant reader does that
+/// here, because it gives one transaction several encodings.
 impl Wire for bool {
     fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
         match reader.byte()? {
@@ -90,7 +91,7 @@ impl Wire for BlockHeader {
     }
 }
 
-/// Reads so many elements. Nothing is allocated before their bytes are known to be there.
+/// Reads `count` field elements. The count is checked against the remaining input before any memory is allocated.
 pub(super) fn read_fields(reader: &mut Reader<'_>, count: usize) -> Result<Vec<Fr>, TxError> {
     let (words, _) = reader.take(count.saturating_mul(FIELD_BYTES))?.as_chunks::<FIELD_BYTES>();
     Ok(words.iter().map(Fr::from_be_bytes).collect::<Result<_, _>>().map_err(ReadError::from)?)

@@ -28,7 +28,7 @@ fn empty(state: &ChainState) -> BlockContent {
     BlockContent::empty(*state.partial())
 }
 
-/// The trees after so many transactions more. Their roots are not looked at here.
+/// Returns the trees after `transactions` more transactions. The roots are arbitrary, because the builder does not verify them.
 fn after(state: &PartialState, transactions: u32) -> PartialState {
     let grown = |tree: Snapshot| Snapshot {
         root: Fr::from_u64(u64::from(transactions)),
@@ -37,7 +37,7 @@ fn after(state: &PartialState, transactions: u32) -> PartialState {
     PartialState { note_hash: grown(state.note_hash), nullifier: grown(state.nullifier), public_data: state.public_data }
 }
 
-/// A block of one transaction that takes `fields` in a blob, its end not counted.
+/// Returns a block with one transaction that occupies `fields` blob fields, not counting the block-end fields.
 fn block_of(state: &PartialState, fields: usize) -> BlockContent {
     let log = PublicLog { contract_address: Fr::from_u64(1), fields: vec![Fr::from_u64(2); fields - 6] };
     let effect = TxEffect { nullifiers: vec![Fr::from_u64(3)], public_logs: vec![log], ..TxEffect::default() };
@@ -156,7 +156,7 @@ fn the_trees_grow_by_64_leaves_a_transaction() {
 #[test]
 fn six_blobs_are_filled_to_the_last_field() {
     let state = ChainState::genesis();
-    // Ends of six blocks and of the checkpoint: 7 + 5 * 6 + 1 fields.
+    // The end fields take 38 fields in total: 7 for the first block, 6 for each of the other five, and 1 for the checkpoint.
     let room = usize::try_from(MAX_CHECKPOINT_FIELDS).unwrap() - 38;
     let sizes = [4_096, 4_096, 4_096, 4_096, 4_096, room - 5 * 4_096];
     let build = |extra: usize| {

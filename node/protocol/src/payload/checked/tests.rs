@@ -60,7 +60,7 @@ fn vote(slot: u64, bytes: usize) -> SlashingVote {
     SlashingVote { chain_id: 1, verifying_contract: Address::repeat_byte(2), votes: vec![0b11; bytes], slot: Slot::new(slot) }
 }
 
-/// One payload of each kind.
+/// Returns one sample payload of each kind.
 pub(crate) fn samples() -> Vec<DutyPayload> {
     vec![
         DutyPayload::Block(block(vec![Fr::from_u64(5); 3])),
@@ -109,7 +109,8 @@ fn a_modifier_past_one_per_cent_is_refused() {
 
 #[test]
 fn a_longer_form_of_a_number_is_refused() {
-    // The number of transaction hashes (0) and what follows it, at the end of a block without a start.
+    // The last four bytes start with the number of transaction hashes, which is 0. The test re-encodes that number as an overlong
+    // varint.
     let stored = DutyPayload::Block(block(Vec::new())).encode();
     let tail = stored.len() - 4;
     assert_eq!(stored[tail..], [0, 0, 3, 0], "count, is_last, checkpoint, no start");
