@@ -1,4 +1,4 @@
-//! What the guard knows of one attester.
+//! The guard's state for each attester, and the evidence that freezes an attester.
 
 use alloy_primitives::B256;
 use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
@@ -6,45 +6,48 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Duty, Usage};
 
-/// One attester's standing in the cluster. It stays for ever, so that a released attester is never taken for a new one.
+/// The guard's state for one attester. It is never deleted, so that a released attester cannot be added again as if it were new.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttesterState {
-    /// By which way it is used, since it was bound and for good.
+    /// The attester's mode (native or drop-in), which never changes.
     pub usage: Usage,
-    /// Nothing is bound for it at or below this slot; `None` if it came with the binding, where the cluster's floor holds.
+    /// The attester's own floor, which applies in addition to the cluster's floor. It is set when the attester is added after
+    /// setup or is unfrozen, and is `None` otherwise.
     pub floor: Option<Slot>,
-    /// The last slot in which it may be granted duties, once it was given up.
+    /// The last slot in which the attester may be granted duties, or `None` if it has not been released.
     pub released: Option<Slot>,
-    /// The last proof that its key signs elsewhere, once there is one and until an operator has answered it.
+    /// The latest evidence that the attester's key has signed outside this cluster. While this is set, the attester is granted
+    /// nothing. An operator clears it with `Unfreeze`.
     pub frozen: Option<Evidence>,
-    /// Nothing is granted at or below this slot, not even what is bound: its key had signed elsewhere, and an operator has answered.
+    /// The last slot in which the key may have signed outside this cluster, set when an operator unfreezes the attester. Nothing
+    /// is granted at or below it, not even duties that are already bound.
     pub thawed: Option<Slot>,
 }
 
-/// A signature of one of our attesters that is not ours.
+/// A report that one of this cluster's attester keys made a signature outside the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// The duty that was signed elsewhere.
+    /// The duty that was signed outside this cluster.
     pub duty: Duty,
-    /// The root under the signature.
+    /// The root that was signed outside this cluster.
     pub root: SigningRoot,
-    /// Where the signature was seen.
+    /// The place where the signature was observed.
     pub seen: Sighting,
 }
 
-/// Where a signature was seen.
+/// The place where a signature from outside this cluster was observed.
 ///
 /// The position of a variant is part of the log's and the snapshot's format: append, never reorder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Sighting {
-    /// In a checkpoint on L1.
+    /// The signature was in a checkpoint on L1.
     L1 {
-        /// The block that carried it when it was read.
+        /// The L1 block that contained the transaction at the time it was read.
         block: L1BlockNumber,
-        /// The transaction.
+        /// The hash of the L1 transaction that published the checkpoint.
         transaction: B256,
     },
-    /// In a message on the p2p network. The log takes it from version 3 of its rules on.
+    /// The signature was in a message on the p2p network. The log accepts this variant from rules version 3 onwards.
     Gossip,
 }
 

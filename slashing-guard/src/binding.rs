@@ -1,4 +1,4 @@
-//! What a cluster is bound to, and how far it has come in being set up.
+//! The chain, rollup and attesters that a cluster signs for, and the phases of the cluster's setup.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,47 +6,48 @@ use std::fmt;
 use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
 
-/// The chain, the rollup and the attesters that a cluster signs for. Chain and rollup are bound once and never change.
+/// The chain, rollup and attesters that a cluster signs for. The chain and rollup are set once and never change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Binding {
-    /// L1 chain id.
+    /// The L1 chain id.
     pub chain_id: u64,
-    /// The rollup contract.
+    /// The address of the rollup contract.
     pub rollup: Address,
-    /// The attesters, each with the way by which it is used.
+    /// The attesters, each with its mode (native or drop-in).
     pub attesters: BTreeMap<Address, Usage>,
 }
 
-/// By which way an attester's duties come. It is bound with the attester and never changes: two ways could build two payloads for one duty,
-/// each right in its own eyes (safety rule R26).
+/// An attester's mode, which determines whether Ollin or official nodes build its payloads. The mode is fixed when the attester
+/// is added, because the two modes could build different valid payloads for the same duty (safety rule R26).
 ///
 /// The position of a variant is part of the log's and the snapshot's format: append, never reorder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Usage {
-    /// The cluster's own engines build what it signs.
+    /// Ollin's own sequencer and validator build the payloads that the attester signs.
     #[default]
     Native,
-    /// Clients of a port that signs for others do.
+    /// Official nodes build the payloads, and use the cluster's drop-in ports to have them signed.
     DropIn,
 }
 
-/// How far the one way in has been walked: `Bind`, at most one `Import`, `Open`.
+/// The stage that a cluster's setup has reached. Setup consists of the commands `Bind`, at most one `Import`, and `Open`, in this
+/// order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
-    /// Nothing is bound yet.
+    /// No chain, rollup or attesters are set yet.
     #[default]
     Unbound,
-    /// Chain, rollup and attesters are bound; an import may follow.
+    /// The chain, rollup and attesters are set. `Import` or `Open` comes next.
     Bound,
-    /// The records of an earlier signer are taken over.
+    /// The signing history of an earlier signer has been imported. `Open` comes next.
     Imported,
-    /// Claims are decided.
+    /// Setup is complete, and claims can be granted.
     Open,
 }
 
 impl Binding {
-    /// Binds all attesters to the cluster's own engines.
+    /// Creates a binding in which all attesters are in native mode.
     pub fn native(chain_id: u64, rollup: Address, attesters: impl IntoIterator<Item = Address>) -> Self {
         let attesters = attesters.into_iter().map(|attester| (attester, Usage::Native)).collect();
         Self { chain_id, rollup, attesters }

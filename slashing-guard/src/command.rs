@@ -1,4 +1,4 @@
-//! What the log can ask of the guard, and what it answers.
+//! The commands that the signing log applies to the guard, and the guard's replies.
 
 use alloy_primitives::Address;
 use ollin_protocol::units::{SigningRoot, Slot};
@@ -6,120 +6,127 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Binding, CommandRejection, Duty, Sighting, Usage, Verdict};
 
-/// One entry of the log, as far as the guard is concerned.
+/// A command in the signing log that the guard applies to its state.
 ///
 /// The position of a variant is part of the log's format: append, never reorder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GuardCommand {
-    /// Binds chain, rollup and attesters. First, and once.
+    /// The first setup command, which sets the chain, rollup and attesters. It is accepted only once.
     Bind(Binding),
-    /// Takes over what an earlier signer has signed. After `Bind`, before `Open`, at most once, whole or not at all.
-    /// The stop line becomes the first floor, and `Open` cannot lower it.
+    /// A setup command that imports the signing history of an earlier signer, either completely or not at all. It is accepted at
+    /// most once, between `Bind` and `Open`. The stop line becomes the initial floor, which `Open` cannot lower.
     Import {
-        /// Duties and the roots signed for them, none above the stop line.
+        /// The duties and the root that was signed for each. No duty may be in a slot above `stop_line`.
         records: Vec<(Duty, SigningRoot)>,
         /// The last slot that the earlier signer may have signed in.
         stop_line: Slot,
     },
-    /// Ends the set-up: from here on claims above `floor` can be granted. Once.
+    /// The last setup command, after which claims for slots above `floor` can be granted. It is accepted only once.
     Open {
-        /// The first floor; a higher stop line of an import prevails.
+        /// The initial floor. If an import's stop line is higher, the stop line is used instead.
         floor: Slot,
     },
-    /// Asks to bind duties to roots; each duty has its own verdict.
+    /// A request to bind duties to signing roots. Each duty gets its own verdict.
     Claim(Vec<Claim>),
-    /// Binds nothing new at or below `slot`. What is bound there stays claimable. A lower slot than the floor changes nothing.
+    /// A command that raises the floor, so that no new duty is bound at or below `slot`. Duties that are already bound there can
+    /// still be granted again. A slot below the current floor has no effect.
     RaiseFloor {
         /// The new floor.
         slot: Slot,
     },
-    /// Forgets records at or below `slot`, applied as at most the highest bound slot - [`crate::limit::KEEP_SLOTS`].
-    /// The floor rises with it. A lower slot than the watermark changes nothing.
+    /// A command that raises the watermark to `slot` and deletes the records at or below it. The slot is capped at the highest
+    /// bound slot minus [`crate::limit::KEEP_SLOTS`]. The floor is raised to at least the watermark. A slot below the current
+    /// watermark has no effect.
     RaiseWatermark {
-        /// The slot asked for.
+        /// The requested watermark, before the cap is applied.
         slot: Slot,
     },
-    /// Forgets payloads at or below `slot`, applied as at most the highest bound slot -
-    /// [`crate::limit::KEEP_PAYLOAD_SLOTS`]. Roots stay.
+    /// A command that deletes the payloads at or below `slot` and keeps their roots. The slot is capped at the highest bound slot
+    /// minus [`crate::limit::KEEP_PAYLOAD_SLOTS`].
     DropPayloads {
-        /// The slot asked for.
+        /// The last slot whose payloads should be deleted, before the cap is applied.
         slot: Slot,
     },
-    /// Adds an attester, with a floor of its own.
+    /// A command that adds an attester to an open cluster, with its own floor.
     AddAttester {
-        /// Its address; one that was released never comes back.
+        /// The attester's address. An attester that was released cannot be added again.
         attester: Address,
-        /// By which way it is used, for good.
+        /// The attester's mode (native or drop-in), which can never be changed.
         usage: Usage,
-        /// Nothing is bound for it at or below this slot.
+        /// The attester's own floor. None of its duties is bound at or below this slot.
         floor: Slot,
     },
-    /// Gives an attester up after `last_slot`, irrevocably.
+    /// A command that permanently stops signing for an attester after `last_slot`, so that another signer can take over its key.
     ReleaseAttester {
-        /// Its address.
+        /// The attester to release.
         attester: Address,
-        /// The last slot in which it may still be granted duties.
+        /// The last slot in which the attester may still be granted duties.
         last_slot: Slot,
     },
-    /// Reports a verified signature of one of our attesters under a root that the state does not bind: freezes the attester.
+    /// A report of a verified signature by one of the cluster's attesters, over a root that the guard has not bound to that duty.
+    /// The key must be in use elsewhere, so the guard freezes the attester.
     Foreign {
-        /// The duty that was signed elsewhere.
+        /// The duty that was signed outside this cluster.
         duty: Duty,
-        /// The root under that signature.
+        /// The root that was signed outside this cluster.
         root: SigningRoot,
-        /// Where it was seen.
+        /// The place where the signature was observed.
         seen: Sighting,
     },
-    /// Grants nothing more at or below `slot`, not even what is bound there: for a memory that may have gaps (safety rule R7).
-    /// The floor rises with it. A lower slot than the closed one changes nothing.
+    /// A command that stops all grants at or below `slot`, even for duties that are already bound. It is used when the log may
+    /// have lost claims (safety rule R7). The floor is raised to at least `slot`. A slot below the current closed slot has no
+    /// effect.
     Close {
-        /// The last closed slot.
+        /// The highest slot to close.
         slot: Slot,
     },
-    /// An operator's answer to the evidence that froze an attester: nothing more is granted to it at or below `floor`, not even what
-    /// is bound there; above it, it signs again.
+    /// An operator's command that lets a frozen attester sign again in slots above `floor`. At or below `floor` the attester is
+    /// granted nothing, not even duties that are already bound.
     Unfreeze {
-        /// Its address.
+        /// The attester to unfreeze.
         attester: Address,
-        /// The last slot in which its key may have signed elsewhere. The slots of the evidence and of the attester's bound duties
-        /// prevail where they are higher.
+        /// The last slot in which the key may have signed outside this cluster. The guard raises it to the slot of the evidence
+        /// or of the attester's latest bound duty, if either is higher.
         floor: Slot,
-        /// The slot of the last signature elsewhere that the operator knows of. If there is another one, the answer is none: that copy may live.
+        /// The slot of the latest outside signature that the operator knows of. The command is rejected if the guard's evidence
+        /// is for another slot, because the other copy of the key may still be running.
         last_seen: Slot,
-        /// What the operator says, for the audit: 1 to [`crate::limit::MAX_REASON_BYTES`] bytes.
+        /// The operator's explanation for the audit trail, 1 to [`crate::limit::MAX_REASON_BYTES`] bytes long.
         reason: String,
     },
 }
 
-/// A question to the guard: may these duties be bound to this root?
+/// A request to bind one or more duties to a signing root.
 ///
-/// Several duties are a batch: one slot, one kind, one attester each. The payload is stored once.
+/// Several duties form a batch, in which they have the same slot and kind and differ only in the attester. The payload is stored
+/// once for the batch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// The way by which it comes: it must be the one that the attesters are bound with.
+    /// The mode of the claim, native or drop-in. It must match the mode of each duty's attester.
     pub usage: Usage,
-    /// The duties; all of one slot and one kind.
+    /// The duties to bind, which must all have the same slot and kind.
     pub duties: Vec<Duty>,
-    /// The root that all of them are to be bound to.
+    /// The signing root to bind every duty to.
     pub root: SigningRoot,
-    /// The bytes whose root it is. The guard neither reads nor hashes them.
+    /// The payload from which `root` was computed. The guard stores it without parsing or hashing it.
     pub payload: Vec<u8>,
 }
 
 impl Claim {
-    /// A claim of the cluster's own engines.
+    /// Creates a claim in native mode, for a payload that Ollin built itself.
     pub const fn native(duties: Vec<Duty>, root: SigningRoot, payload: Vec<u8>) -> Self {
         Self { usage: Usage::Native, duties, root, payload }
     }
 }
 
-/// What `apply` answers.
+/// The result of applying a command to the guard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GuardReply {
     /// A command other than a claim was applied.
     Done,
-    /// The claims' answers: one per duty, claims in order, duties in order.
+    /// A `Claim` command was applied. There is one verdict for each duty, in the order of the claims and of the duties within
+    /// each claim.
     Verdicts(Vec<Verdict>),
-    /// The command was not applied; the state is unchanged.
+    /// The command was rejected, and the state is unchanged.
     Rejected(CommandRejection),
 }

@@ -1,4 +1,4 @@
-//! What an attester may sign at most once.
+//! The [`Duty`] type, which identifies a message that an attester may sign at most once.
 
 use std::fmt;
 
@@ -7,21 +7,22 @@ use ollin_protocol::duty_kind::DutyKind;
 use ollin_protocol::units::{BlockIndex, Slot};
 use serde::{Deserialize, Serialize};
 
-/// One thing that one attester may sign at most once on the rollup that the cluster is bound to.
+/// The identity of a message that an attester may sign at most once on the cluster's rollup.
 ///
-/// Ordered by slot first, so that all duties of a slot lie together and old ones leave as a prefix.
+/// Duties are ordered by slot first. In a sorted map, the duties of a slot are therefore adjacent and the oldest form a prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Duty {
-    /// The proposing window it belongs to.
+    /// The slot that the duty belongs to.
     pub slot: Slot,
-    /// What is signed in it.
+    /// The kind of message that is signed, such as a block proposal or an attestation.
     pub kind: DutyKind,
     /// The address whose key signs.
     pub attester: Address,
 }
 
 impl Duty {
-    /// The smallest duty of `slot` in the order of duties; no attester has this address.
+    /// Returns the duty that sorts first in `slot`, for use as a range bound. Its attester is the zero address, which no real
+    /// attester has.
     pub(crate) fn first_of(slot: Slot) -> Self {
         Self { slot, kind: DutyKind::BlockProposal { index: BlockIndex::new(0) }, attester: Address::ZERO }
     }

@@ -1,4 +1,4 @@
-//! Hostile bytes for the guard's state, its commands and the interchange file.
+//! Fuzz tests for the guard's snapshots, its commands and the interchange file.
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
@@ -32,7 +32,7 @@ fn claim(attesters: &[Address], number: u64, kind: DutyKind, byte: u8) -> Claim 
     Claim::native(duties, root(byte), vec![byte; 3])
 }
 
-/// A history with every command in it.
+/// Returns a command sequence that contains every kind of command.
 fn history() -> Vec<GuardCommand> {
     let seen = Sighting::L1 { block: L1BlockNumber::new(7), transaction: B256::repeat_byte(8) };
     let frozen = Duty { slot: slot(70), kind: DutyKind::Attestation, attester: CAROL };
@@ -73,7 +73,7 @@ fn guard_after(commands: &[GuardCommand]) -> Guard {
     guard
 }
 
-/// The body under a right checksum.
+/// Wraps `body` in a snapshot with the current version byte and a valid checksum.
 fn sealed(body: &[u8]) -> Vec<u8> {
     let version = Guard::new().encode()[0];
     let mut bytes = [&[version], body].concat();
@@ -81,7 +81,8 @@ fn sealed(body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Bodies are mutated, the checksum is made right: else none would get past it.
+/// Checks that an accepted snapshot encodes back to the same bytes. Each mutated body gets a valid checksum, because otherwise no
+/// input would pass the checksum test.
 #[test]
 fn a_state_that_is_accepted_is_spelled_as_a_guard_spells_it() {
     let body = |count| {
@@ -94,7 +95,7 @@ fn a_state_that_is_accepted_is_spelled_as_a_guard_spells_it() {
         let bytes = sealed(bytes);
         let Ok(mut guard) = Guard::decode(&bytes) else { return };
         assert_eq!(guard.encode(), bytes);
-        // Nothing that comes after it panics, and none of it is refused as a state.
+        // Further commands must not panic, and must leave a state that can still be encoded and decoded.
         for command in &last {
             guard.apply(command);
         }
@@ -102,7 +103,8 @@ fn a_state_that_is_accepted_is_spelled_as_a_guard_spells_it() {
     });
 }
 
-/// Inputs are lists of commands. Whatever they are: no duty is granted two roots, and every state can be stored.
+/// Checks, for arbitrary command lists, that no duty is granted two roots and that the final state survives encoding and
+/// decoding.
 #[test]
 fn no_list_of_commands_grants_two_roots_or_leads_to_a_state_that_is_refused() {
     let seeds = (1..=history().len()).map(|count| postcard::to_allocvec(&history()[..count].to_vec()).unwrap());
@@ -126,7 +128,8 @@ fn no_list_of_commands_grants_two_roots_or_leads_to_a_state_that_is_refused() {
     });
 }
 
-/// The checksum is made right where it was found wrong.
+/// Checks that an accepted interchange file survives a round trip and can be imported. A wrong checksum is repaired first, so
+/// that mutated files reach the later validation.
 #[test]
 fn an_interchange_file_that_is_accepted_has_one_meaning() {
     let file = |count| Interchange::of(&guard_after(&history()[..count]), None).ok();

@@ -1,4 +1,4 @@
-//! The guard: the state, the one function that changes it, and what may be read of it.
+//! The [`Guard`] type, with `apply` as the only method that changes it, and its read-only queries.
 
 mod claim;
 mod entry;
@@ -16,16 +16,17 @@ use crate::{
 
 pub(crate) use state::State;
 
-/// Every duty that is bound, and the lines below which nothing more is.
+/// The replicated state that prevents double signing. It holds the root of each bound duty, the attesters, and the slot limits
+/// (floor, closed slot and watermark).
 ///
-/// A plain value: equal command sequences make equal guards, and equal guards encode to equal bytes.
+/// The guard is deterministic. Equal command sequences produce equal guards, and equal guards encode to equal bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guard {
     state: State,
 }
 
 impl Guard {
-    /// An empty, sealed guard.
+    /// Creates an empty guard. It is sealed, which means that it grants nothing until setup is complete.
     pub const fn new() -> Self {
         Self { state: State::new() }
     }
@@ -54,96 +55,100 @@ impl Guard {
         }
     }
 
-    /// What `duty` is bound to. A frozen attester's records are still shown; they are only not granted again.
+    /// Returns the root and payload that `duty` is bound to, if any. A frozen attester's duties are returned too, although they
+    /// are not granted again.
     pub fn bound(&self, duty: &Duty) -> Option<Bound<'_>> {
         self.state.register.bound(duty)
     }
 
-    /// Why `duty` would not be granted `root` as things are now, or `None`. What a claim was told may have been overtaken: its slot may be
-    /// closed since, or its attester frozen.
+    /// Returns the reason that a claim of `root` for `duty` would be refused now, or `None` if it would be granted. An earlier
+    /// verdict can be out of date, because the slot may have been closed or the attester frozen since.
     pub fn refusal(&self, duty: &Duty, usage: Usage, root: &SigningRoot) -> Option<Refusal> {
         self.state.refusal(duty, usage, root)
     }
 
-    /// Everything bound in `slot`, in the order of duties.
+    /// Returns the bound duties of `slot` with their roots and payloads, sorted by duty.
     pub fn bound_in_slot(&self, slot: Slot) -> impl Iterator<Item = (&Duty, Bound<'_>)> {
         self.state.register.bound_in_slot(slot)
     }
 
-    /// Everything that is bound, in the order of duties.
+    /// Returns all bound duties with their roots, sorted by duty.
     pub fn duties(&self) -> impl Iterator<Item = (&Duty, &SigningRoot)> {
         self.state.register.records()
     }
 
-    /// Why a signature of `evidence.duty` under `evidence.root` proves nothing about this cluster's keys; `None` if it is foreign.
+    /// Returns the reason that the signature in `evidence` does not prove use of the key outside this cluster. Returns `None` if
+    /// it does, in which case reporting it would freeze the attester.
     pub fn no_evidence(&self, evidence: &Evidence) -> Option<CommandRejection> {
         self.state.no_evidence(evidence)
     }
 
-    /// How far the cluster has been set up.
+    /// Returns the stage that the cluster's setup has reached.
     pub fn phase(&self) -> Phase {
         self.state.phase
     }
 
-    /// Chain, rollup and the attesters that were not released; `None` before `Bind`.
+    /// Returns the chain, the rollup and the attesters that have not been released, or `None` before `Bind`.
     pub fn binding(&self) -> Option<Binding> {
         self.state.binding()
     }
 
-    /// Every attester ever bound, with its own floor, release and evidence.
+    /// Returns every attester that was ever added, including released attesters, each with its state.
     pub fn attesters(&self) -> impl Iterator<Item = (&Address, &AttesterState)> {
         self.state.attesters.iter()
     }
 
-    /// The same of one attester; `None` if it was never bound.
+    /// Returns the state of one attester, or `None` if it was never added to the cluster.
     pub fn attester(&self, address: &Address) -> Option<&AttesterState> {
         self.state.attesters.get(address)
     }
 
-    /// The cluster's floor; `None` before `Import` or `Open`. An attester's own floor may be higher.
+    /// Returns the cluster's floor, or `None` before `Import` or `Open`. An attester's own floor may be higher.
     pub fn floor(&self) -> Option<Slot> {
         self.state.floor
     }
 
-    /// The last slot in which nothing more is granted, since the cluster's memory had a gap; `None` if it never had.
+    /// Returns the highest closed slot, or `None` if no slot was ever closed. Nothing is granted at or below it, because the log
+    /// may have lost claims for those slots.
     pub fn closed(&self) -> Option<Slot> {
         self.state.closed
     }
 
-    /// The watermark; `None` until it is first raised.
+    /// Returns the watermark, or `None` if it has never been raised.
     pub fn watermark(&self) -> Option<Slot> {
         self.state.watermark
     }
 
-    /// The highest slot that a duty is bound in.
+    /// Returns the highest slot that has a bound duty.
     pub fn highest_slot(&self) -> Option<Slot> {
         self.state.register.highest_slot()
     }
 
-    /// How many duties are above the watermark.
+    /// Returns the number of bound duties that are still stored, which are those above the watermark.
     pub fn live_duties(&self) -> usize {
         self.state.register.len()
     }
 
-    /// The state as bytes: version, body, checksum. Equal guards give equal bytes.
+    /// Encodes the state as a version byte, a body and a checksum. Equal guards give equal bytes.
     pub fn encode(&self) -> Vec<u8> {
         snapshot::encode(&self.state)
     }
 
-    /// Reads what [`Guard::encode`] wrote, and nothing else.
+    /// Decodes a snapshot, accepting only bytes that [`Guard::encode`] could have written.
     ///
     /// # Errors
-    /// [`SnapshotError`] for another version, a wrong checksum, truncated or trailing bytes, another spelling of the same state,
-    /// or a state that no sequence of commands leads to.
+    /// [`SnapshotError`] for an unsupported version, a wrong checksum, truncated or trailing bytes, a non-canonical encoding, or
+    /// a state that no sequence of commands can produce.
     pub fn decode(bytes: &[u8]) -> Result<Self, SnapshotError> {
         snapshot::decode(bytes).map(|state| Self { state })
     }
 }
 
-/// Does not compile if the guard gets a cell, a lock or an atomic: nothing but `apply` may change it.
+/// A compile-time check that `Guard` contains no cell, lock or atomic. Only `apply` may change the guard.
 const _: &Guard = &Guard::new();
 
-/// The same for what lies behind pointers, as far as auto traits see it, and the guard stays free to move between threads.
+/// A compile-time check against interior mutability behind pointers in `Guard`, as far as auto traits can detect it. It also
+/// ensures that the guard is `Send` and `Sync`.
 const _: () = {
     const fn plain<T: Send + Sync + std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
     plain::<Guard>();

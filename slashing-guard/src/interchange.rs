@@ -1,11 +1,11 @@
-//! The interchange file: what one cluster has signed, for the next holder of its keys.
+//! The interchange file, which transfers a cluster's signing history to the next signer that uses its keys.
 //!
-//! It carries the records above the watermark, and for each attester a *stop line*: nothing that the exporting cluster ever signs
-//! for it lies above that slot. The importing cluster binds nothing new at or below the highest stop line, so the line alone
-//! protects; the records are the second fence.
+//! The file contains the records above the watermark, and a *stop line* for each attester. The stop line is the highest slot in
+//! which the exporting cluster may sign for that attester. The importing cluster binds nothing new at or below the highest stop
+//! line. This alone prevents double signing, and the records are a second safeguard.
 //!
-//! The stop line is a promise only where the attester was released. Without a release the exporting cluster may sign on, and an
-//! import has to be told that it does not: see [`Doubt`].
+//! A stop line is guaranteed only if the attester was released. Otherwise the exporting cluster could continue to sign, and the
+//! operator must confirm on import that it will not (see [`Doubt`]).
 
 mod document;
 mod error;
@@ -22,7 +22,8 @@ use crate::{AttesterState, Binding, Duty, Guard, GuardCommand, Phase, Usage};
 pub use document::{FORMAT, MAX_BYTES, VERSION};
 pub use error::{Doubt, ExportRefusal, ImportRefusal, InterchangeError};
 
-/// What a file holds. Made from a guard, from what another kind of signer hands over, or read from a file; never by hand.
+/// The contents of an interchange file, which transfers signing history to another cluster. A value is exported from a guard,
+/// built from another kind of signer's history, or parsed from a file. It cannot be constructed directly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Interchange {
     chain_id: u64,
@@ -31,24 +32,26 @@ pub struct Interchange {
     duties: BTreeMap<Duty, SigningRoot>,
 }
 
-/// How an attester stood when it was exported.
+/// An attester's status at the time of the export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// By which way the exporting cluster used it; `None` if it was no cluster of this kind that signed.
+    /// The attester's mode (native or drop-in) in the exporting cluster, or `None` if the earlier signer was not an Ollin
+    /// cluster.
     pub usage: Option<Usage>,
-    /// Nothing that the exporting cluster signs for it lies above this slot.
+    /// The highest slot in which the exporting cluster may have signed for the attester.
     pub stop_line: Slot,
-    /// Whether the exporting cluster gave it up: without that the stop line holds for the moment of the export only.
+    /// True if the exporting cluster has released the attester. Otherwise that cluster may sign above the stop line after the
+    /// export.
     pub released: bool,
-    /// Proof that its key has signed elsewhere, if there is one.
+    /// The duty and root of a signature that the key made outside the exporting cluster, if the attester is frozen.
     pub frozen: Option<(Duty, SigningRoot)>,
 }
 
 impl Interchange {
-    /// What `guard` holds of its attesters, or of some of them.
+    /// Exports the guard's signing history for the attesters in `only`, or for all attesters if `only` is `None`.
     ///
     /// # Errors
-    /// [`ExportRefusal`] if the cluster is not open, or never signed for one of `only`.
+    /// [`ExportRefusal`] if the cluster is not open, or if an attester in `only` was never added to it.
     pub fn of(guard: &Guard, only: Option<&BTreeSet<Address>>) -> Result<Self, ExportRefusal> {
         let phase = guard.phase();
         let binding = guard.binding().filter(|_| phase == Phase::Open).ok_or(ExportRefusal::NotOpen { phase })?;
@@ -57,8 +60,8 @@ impl Interchange {
             return Err(ExportRefusal::Unbound { attester: *attester });
         }
         let wanted = |attester: &Address| only.is_none_or(|only| only.contains(attester));
-        // What is bound and may not be granted here any more, since the key has signed elsewhere or its slot was closed, is not handed on
-        // as bound: there too it lies below the stop line, where nothing is granted that is not.
+        // Leave out bound duties that this guard would no longer grant, because the key has signed elsewhere or the slot was
+        // closed. The importing cluster then refuses them too, as they are unbound there and at or below its stop line.
         let lost = |duty: &Duty| {
             let of_attester = |state: &&AttesterState| state.frozen.is_some() || state.thawed >= Some(duty.slot);
             guard.closed() >= Some(duty.slot) || known.get(&duty.attester).is_none_or(of_attester)
@@ -73,11 +76,13 @@ impl Interchange {
         Ok(Self { chain_id: binding.chain_id, rollup: binding.rollup, attesters, duties })
     }
 
-    /// What a signer of another kind has signed that can sign no more: to each attester the last slot in which it may have signed, and
-    /// the duties whose roots are known. The rest lies below the stop lines.
+    /// Builds the contents from the history of a signer that is not an Ollin cluster and has stopped for good.
+    ///
+    /// `lines` gives the last slot in which each attester may have signed, and `duties` gives the known roots. Signatures whose
+    /// roots are unknown are covered by the stop lines.
     ///
     /// # Errors
-    /// [`InterchangeError`] without an attester, or for a duty of another one, or above its line.
+    /// [`InterchangeError`] if `lines` is empty, or if a duty has an unlisted attester or is above its attester's stop line.
     pub fn handed_over(
         chain_id: u64,
         rollup: Address,
@@ -91,11 +96,12 @@ impl Interchange {
         Ok(handed_over)
     }
 
-    /// The command that takes this file over into a cluster of `binding`. The file must fit whole: see [`ImportRefusal`].
+    /// Returns the `Import` command that loads this file into a cluster with the given `binding`. The file is accepted completely
+    /// or not at all.
     ///
     /// # Errors
-    /// [`ImportRefusal`] for another chain or rollup, an attester that the cluster does not sign for, or a doubt that `accepted`
-    /// does not name.
+    /// [`ImportRefusal`] for another chain or rollup, an attester that the cluster does not sign for, an unreleased attester with
+    /// a different mode, or a risk that is not listed in `accepted`.
     pub fn command(&self, binding: &Binding, accepted: &BTreeSet<Doubt>) -> Result<GuardCommand, ImportRefusal> {
         if (self.chain_id, self.rollup) != (binding.chain_id, binding.rollup) {
             return Err(ImportRefusal::OtherRollup {
@@ -109,7 +115,8 @@ impl Interchange {
             let Some(usage) = binding.attesters.get(attester) else {
                 return Err(ImportRefusal::Unbound { attester: *attester });
             };
-            // After a release the two ways never meet in one slot.
+            // The mode may change after a release, because the old and the new cluster then never build payloads for the same
+            // slot.
             if let Some(exported) = standing.usage.filter(|exported| exported != usage && !standing.released) {
                 return Err(ImportRefusal::OtherUsage { attester: *attester, exported, bound: *usage });
             }
@@ -124,40 +131,40 @@ impl Interchange {
         Ok(GuardCommand::Import { records, stop_line: self.stop_line() })
     }
 
-    /// The highest of all stop lines: the least floor of whoever imports the file.
+    /// Returns the highest stop line of all attesters. The importing cluster's floor will be at least this slot.
     pub fn stop_line(&self) -> Slot {
         self.attesters.values().map(|standing| standing.stop_line).max().unwrap_or_default()
     }
 
-    /// Raises the stop line of every attester that was not released to at least `slot`: for whoever cannot see everything that the
-    /// cluster may have signed. A released one's line is a promise already.
+    /// Raises the stop line of every unreleased attester to at least `slot`. Use it when the exported state may lack some of the
+    /// cluster's claims. A released attester's stop line is already final and is not changed.
     pub fn raise_stop_lines(&mut self, slot: Slot) {
         for standing in self.attesters.values_mut().filter(|standing| !standing.released) {
             standing.stop_line = standing.stop_line.max(slot);
         }
     }
 
-    /// L1 chain id.
+    /// Returns the L1 chain id.
     pub const fn chain_id(&self) -> u64 {
         self.chain_id
     }
 
-    /// The rollup contract.
+    /// Returns the address of the rollup contract.
     pub const fn rollup(&self) -> Address {
         self.rollup
     }
 
-    /// The attesters, each with its standing.
+    /// Returns the attesters, each with its status at the time of the export.
     pub const fn attesters(&self) -> &BTreeMap<Address, Standing> {
         &self.attesters
     }
 
-    /// The duties and the roots that were signed, or may have been signed, for them.
+    /// Returns the duties, each with the root that was signed or may have been signed for it.
     pub const fn duties(&self) -> &BTreeMap<Duty, SigningRoot> {
         &self.duties
     }
 
-    /// What no export writes.
+    /// Rejects contents that no export can produce, such as a duty of an unlisted attester or a duty above its stop line.
     fn check(&self) -> Result<(), InterchangeError> {
         if self.attesters.is_empty() {
             return Err(InterchangeError::NoAttesters);
@@ -181,8 +188,10 @@ impl Interchange {
     }
 }
 
-/// A released attester is granted nothing after its last slot, ever; one that was not, nothing yet above what is bound and the
-/// floor. What its key has signed elsewhere counts too.
+/// Computes an attester's status for an export.
+///
+/// The stop line of a released attester is its last slot. For any other attester it is the higher of the floor and the attester's
+/// latest bound slot. In both cases it is raised to cover slots in which the key signed outside this cluster.
 fn standing(guard: &Guard, attester: &Address, state: &AttesterState) -> Standing {
     let own = match state.released {
         Some(last_slot) => Some(last_slot),

@@ -1,34 +1,36 @@
-//! Bounds of the state and of one command. They decide verdicts: changing one is a change of version.
+//! Size limits for the guard's state and commands. They affect the result of applying a command, so changing a limit requires a
+//! new version.
 
-/// How many slots below the highest bound one the watermark stays (safety rule R19).
+/// The minimum distance in slots between the watermark and the highest bound slot (safety rule R19).
 ///
-/// A lying L1 can report finality as high as it likes; the records of the present survive it. 64 slots are two mainnet epochs,
-/// 77 minutes, and far more than the one slot of lead that a claim may have.
+/// It preserves recent records even if an L1 endpoint reports a finalized slot that is far too high. 64 slots are two mainnet
+/// epochs, or 77 minutes, which is far more than the one slot of look-ahead that a claim may have.
 pub const KEEP_SLOTS: u64 = 64;
 
-/// How many slots below the highest bound one payloads are kept whatever L1 reports: the present slot and the one before.
+/// The number of most recent slots whose payloads are kept, whatever L1 reports as final. It covers the highest bound slot and
+/// the slot before.
 pub const KEEP_PAYLOAD_SLOTS: u64 = 2;
 
-/// Attesters of one cluster, released ones included.
+/// The maximum number of attesters in a cluster, including released attesters.
 pub const MAX_ATTESTERS: usize = 4_096;
 
-/// Claims in one command.
+/// The maximum number of claims in one command.
 pub const MAX_CLAIMS: usize = 64;
 
-/// Duties in one claim: a batch of attesters.
+/// The maximum number of duties in one claim, which limits how many attesters can be batched.
 pub const MAX_CLAIM_DUTIES: usize = 1_024;
 
-/// Bytes of one claim's payload.
+/// The maximum size of one claim's payload, in bytes.
 pub const MAX_PAYLOAD_BYTES: usize = 1 << 20;
 
-/// Bytes of an operator's reason.
+/// The maximum length of the reason that an operator gives for unfreezing an attester, in bytes.
 pub const MAX_REASON_BYTES: usize = 256;
 
-/// Bytes of all payloads of one command.
+/// The maximum total size of the payloads in one command, in bytes.
 pub const MAX_COMMAND_PAYLOAD_BYTES: usize = 4 << 20;
 
-/// Duties of one import: they must fit in one command of the log.
+/// The maximum number of duties in an import. They must all fit in one log command.
 pub const MAX_IMPORTED_DUTIES: usize = 100_000;
 
-/// Duties above the watermark, imported ones included.
+/// The maximum number of bound duties that the guard stores above the watermark, including imported duties.
 pub const MAX_LIVE_DUTIES: usize = 1 << 20;

@@ -1,4 +1,4 @@
-//! What is bound, and the payloads behind it.
+//! The guard's storage for bound duties, their signing roots and their payloads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,24 +8,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Duty, DutyKind, limit};
 
-/// Roots by duty, payloads by root.
+/// The signing root of each bound duty, and the payloads of those roots.
 ///
-/// A payload is shared by all duties of one slot and kind that are bound to its root. The first one stored stays: a later claim
-/// of the same root may come from a replica that spells what lies outside the root differently, and a successor must find the
-/// bytes that went out. It is stored only together with a new binding, so a dropped payload does not come back with a claim that
-/// is merely granted again.
+/// Duties with the same slot, kind and root share one payload. The first payload stored is never replaced. A later claim of the
+/// same root may differ in bytes that the root does not cover, and a new leader must find the bytes that were actually sent.
+///
+/// A payload is stored only when a duty is newly bound. Granting a duty again therefore does not restore a deleted payload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Register {
     records: BTreeMap<Duty, SigningRoot>,
     payloads: BTreeMap<PayloadKey, Vec<u8>>,
 }
 
-/// What one duty is bound to.
+/// The signing root and payload that a duty is bound to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bound<'a> {
     /// The only root that may ever be signed for the duty.
     pub root: SigningRoot,
-    /// The bytes whose root it is, unless it was imported without them or they were dropped.
+    /// The payload from which the root was computed. It is `None` if the duty was imported or the payload has been deleted.
     pub payload: Option<&'a [u8]>,
 }
 
@@ -52,7 +52,8 @@ impl Register {
             .map(|(duty, root)| (duty, self.with_payload(duty, root)))
     }
 
-    /// Binds `duty`, which must be unbound or bound to this root, and says whether it was unbound.
+    /// Binds `duty` to `root`, and returns true if the duty was unbound before. The caller must ensure that it is not bound to a
+    /// different root.
     pub(crate) fn bind(&mut self, duty: &Duty, root: &SigningRoot, payload: &[u8]) -> bool {
         if self.records.contains_key(duty) {
             return false;
@@ -62,18 +63,18 @@ impl Register {
         true
     }
 
-    /// Takes over records without payloads.
+    /// Replaces the records with imported records, which have no payloads.
     pub(crate) fn import(&mut self, records: BTreeMap<Duty, SigningRoot>) {
         self.records = records;
     }
 
-    /// Forgets everything at or below `slot`.
+    /// Deletes all records and payloads at or below `slot`.
     pub(crate) fn forget(&mut self, slot: Slot) {
         self.records.retain(|duty, _| duty.slot > slot);
         self.drop_payloads(slot);
     }
 
-    /// Forgets payloads at or below `slot`.
+    /// Deletes the payloads at or below `slot`, and keeps their roots.
     pub(crate) fn drop_payloads(&mut self, slot: Slot) {
         self.payloads.retain(|key, _| key.slot > slot);
     }
@@ -106,7 +107,7 @@ impl Register {
         self.records.is_empty()
     }
 
-    /// Whether every payload belongs to a record and is within its limit.
+    /// Checks whether every payload belongs to a bound duty, is not empty, and is within the size limit.
     pub(crate) fn payloads_are_sound(&self) -> bool {
         let keys: BTreeSet<_> = self.records.iter().map(|(duty, root)| PayloadKey::new(duty, root)).collect();
         let fits = |payload: &[u8]| !payload.is_empty() && payload.len() <= limit::MAX_PAYLOAD_BYTES;

@@ -1,4 +1,4 @@
-//! Why a whole command was not applied.
+//! The reasons for which the guard rejects a whole command.
 
 use alloy_primitives::Address;
 use ollin_protocol::units::{SigningRoot, Slot};
@@ -6,177 +6,133 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Duty, Phase};
 
-/// Why a command was not applied. The state is unchanged, and every replica answers the same.
+/// The reason that the guard rejected a command. The state is unchanged, and every replica computes the same rejection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum CommandRejection {
-    /// The command has no place in this phase (`Bind`, `Import`, `Open`, then the others).
+    /// The command is not allowed in the current setup phase. The order is `Bind`, optionally `Import`, `Open`, and then all
+    /// other commands.
     #[error("command out of order: the signing log is {phase}")]
     OutOfOrder {
-        /// The present phase.
+        /// The guard's current setup phase.
         phase: Phase,
     },
-    /// A binding names no attester.
+    /// The `Bind` command lists no attester.
     #[error("a binding needs at least one attester")]
     NoAttesters,
-    /// More attesters than [`crate::limit::MAX_ATTESTERS`], released ones included.
+    /// The cluster would have more than [`crate::limit::MAX_ATTESTERS`] attesters, including released attesters.
     #[error("{count} attesters, expected at most {limit}")]
     TooManyAttesters {
-        /// How many there would be.
+        /// The number of attesters that the cluster would have.
         count: usize,
-        /// The limit.
         limit: usize,
     },
     /// The cluster does not sign for this attester.
     #[error("attester {attester} is not bound to this cluster")]
-    Unbound {
-        /// Its address.
-        attester: Address,
-    },
-    /// The attester is bound already.
+    Unbound { attester: Address },
+    /// The attester has already been added to the cluster.
     #[error("attester {attester} is bound already")]
-    AlreadyBound {
-        /// Its address.
-        attester: Address,
-    },
-    /// The attester was given up, irrevocably.
+    AlreadyBound { attester: Address },
+    /// The attester was permanently released from this cluster.
     #[error("attester {attester} was released after slot {last_slot}, irrevocably")]
     Released {
-        /// Its address.
         attester: Address,
-        /// The last slot in which it may be granted duties.
+        /// The last slot in which the attester may be granted duties.
         last_slot: Slot,
     },
-    /// The attester cannot be released after a slot below one that it has a bound duty in.
+    /// The attester cannot be released after `last_slot`, because it has a duty bound in a later slot.
     #[error("attester {attester} has a duty bound in slot {bound_slot}, cannot be released after slot {last_slot}")]
     BoundLater {
-        /// Its address.
         attester: Address,
-        /// Its highest bound slot.
+        /// The highest slot in which the attester has a bound duty.
         bound_slot: Slot,
-        /// The last slot that was asked for.
+        /// The last slot that the release command specified.
         last_slot: Slot,
     },
-    /// Two imported records give one duty two roots.
+    /// Two imported records give different roots for the same duty.
     #[error("import gives {duty} two roots: {first} and {second}")]
     ImportConflict {
-        /// The duty.
         duty: Duty,
         /// The earlier record's root.
         first: SigningRoot,
         /// The later record's root.
         second: SigningRoot,
     },
-    /// More imported records than [`crate::limit::MAX_IMPORTED_DUTIES`].
+    /// The import has more than [`crate::limit::MAX_IMPORTED_DUTIES`] records.
     #[error("{count} imported records, expected at most {limit}")]
-    ImportTooLarge {
-        /// How many there are.
-        count: usize,
-        /// The limit.
-        limit: usize,
-    },
-    /// A command without claims, or more claims than [`crate::limit::MAX_CLAIMS`].
+    ImportTooLarge { count: usize, limit: usize },
+    /// The command has no claims, or more than [`crate::limit::MAX_CLAIMS`].
     #[error("{count} claims in one command, expected 1 to {limit}")]
-    ClaimCount {
-        /// How many there are.
-        count: usize,
-        /// The limit.
-        limit: usize,
-    },
-    /// A claim without duties, or with more than [`crate::limit::MAX_CLAIM_DUTIES`].
+    ClaimCount { count: usize, limit: usize },
+    /// A claim has no duties, or more than [`crate::limit::MAX_CLAIM_DUTIES`].
     #[error("{count} duties in claim {claim}, expected 1 to {limit}")]
     DutyCount {
-        /// Position of the claim in the command.
+        /// The index of the claim within the command.
         claim: usize,
-        /// How many there are.
         count: usize,
-        /// The limit.
         limit: usize,
     },
-    /// An empty payload, or one of more than [`crate::limit::MAX_PAYLOAD_BYTES`].
+    /// A claim's payload is empty, or larger than [`crate::limit::MAX_PAYLOAD_BYTES`].
     #[error("payload of {bytes} bytes in claim {claim}, expected 1 to {limit}")]
     PayloadSize {
-        /// Position of the claim in the command.
+        /// The index of the claim within the command.
         claim: usize,
-        /// Its payload's size.
         bytes: usize,
-        /// The limit.
         limit: usize,
     },
-    /// The payloads of all claims together are more than [`crate::limit::MAX_COMMAND_PAYLOAD_BYTES`].
+    /// The total size of the command's payloads exceeds [`crate::limit::MAX_COMMAND_PAYLOAD_BYTES`].
     #[error("payloads of {bytes} bytes in one command, expected at most {limit}")]
-    CommandPayloadSize {
-        /// Their size.
-        bytes: usize,
-        /// The limit.
-        limit: usize,
-    },
-    /// A claim's duties differ in slot or kind: one root cannot be right for both.
+    CommandPayloadSize { bytes: usize, limit: usize },
+    /// A claim contains duties with different slots or kinds, which cannot share a signing root.
     #[error("claim {claim} mixes {first} with {other}")]
     MixedBatch {
-        /// Position of the claim in the command.
+        /// The index of the claim within the command.
         claim: usize,
-        /// Its first duty.
+        /// The claim's first duty.
         first: Duty,
-        /// A duty of another slot or kind.
+        /// A duty whose slot or kind differs from that of `first`.
         other: Duty,
     },
-    /// The command could bind more duties than the state has room for; raise the watermark.
+    /// The command could take the number of stored duties over its limit. Raising the watermark frees space.
     #[error("{live} duties are live and {asked} more were asked for, expected at most {limit}")]
     Full {
-        /// Live duties.
+        /// The number of bound duties that the guard currently stores.
         live: usize,
-        /// Duties of the command that are not bound yet.
+        /// The number of duties in the command that are not bound yet.
         asked: usize,
         /// The limit, [`crate::limit::MAX_LIVE_DUTIES`].
         limit: usize,
     },
-    /// The reported root is the one we bound: no evidence of a foreign signer.
+    /// The reported signature is over the root that this cluster bound, so it is not evidence of another signer.
     #[error("{duty} is bound to the reported root")]
-    NotForeign {
-        /// The duty.
-        duty: Duty,
-    },
-    /// At or below the floor our memory may be incomplete: a signature there is no evidence.
+    NotForeign { duty: Duty },
+    /// The reported signature is at or below the floor, where the guard's records may be incomplete. It is therefore not evidence
+    /// of another signer.
     #[error("{duty} is not above the floor {floor}: no evidence of a foreign signer")]
     NoEvidence {
-        /// The duty.
         duty: Duty,
         /// The cluster's or the attester's floor, whichever is higher.
         floor: Slot,
     },
-    /// The attester is not frozen: there is nothing to answer.
+    /// The `Unfreeze` command names an attester that is not frozen.
     #[error("attester {attester} is not frozen")]
-    NotFrozen {
-        /// Its address.
-        attester: Address,
-    },
-    /// An answer without a reason, or with one that the audit has no room for.
+    NotFrozen { attester: Address },
+    /// The reason in an `Unfreeze` command is blank or too long.
     #[error("the reason has {bytes} bytes, expected 1 to {limit}")]
-    Reason {
-        /// Its size.
-        bytes: usize,
-        /// The limit.
-        limit: usize,
-    },
-    /// An imported record lies above the stop line: the line is wrong, and with it the floor.
+    Reason { bytes: usize, limit: usize },
+    /// An imported record is above the import's stop line. The stop line must be wrong, so it cannot be used as the floor.
     #[error("import has {duty}, above its stop line {stop_line}")]
-    ImportBeyondStopLine {
-        /// The duty.
-        duty: Duty,
-        /// The stop line.
-        stop_line: Slot,
-    },
-    /// An operator answers a proof that is not the last one: the copy that is called gone may have signed since.
+    ImportBeyondStopLine { duty: Duty, stop_line: Slot },
+    /// The `Unfreeze` command does not refer to the latest evidence. The other copy of the key may have signed again since the
+    /// operator checked.
     #[error(
-        "the last signature elsewhere with the key of {attester} is of slot {slot}, not {answered}: if it is new to you, find what still \
+        "the last signature elsewhere with the key of {attester} is of slot {slot}, not {answered}: if you did not know of it, find what still \
          signs, and stop that first"
     )]
     OtherEvidence {
-        /// Its address.
         attester: Address,
-        /// The slot of the last proof.
+        /// The slot of the latest known signature from outside this cluster.
         slot: Slot,
-        /// The slot that the operator named.
+        /// The slot that the operator gave as `last_seen`.
         answered: Slot,
     },
 }

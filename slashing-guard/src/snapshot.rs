@@ -1,48 +1,42 @@
-//! The state as bytes: `version (1) ‖ postcard body ‖ CRC-32 of both (4, little-endian)`.
+//! The snapshot format of the guard's state. It is one version byte, a postcard body, and a little-endian CRC-32 of both.
 //!
-//! The checksum finds damage, not forgery: whoever hands snapshots around authenticates the sender.
+//! The checksum detects corruption but not forgery. The code that transfers snapshots must authenticate the sender.
 
 use crate::guard::State;
 
-/// The only version that this build reads and writes.
+/// The only snapshot version that this build reads and writes.
 const VERSION: u8 = 4;
 
-/// Bytes of the checksum.
+/// The length of the CRC-32 checksum, in bytes.
 const CHECKSUM_BYTES: usize = 4;
 
-/// Why bytes were not taken as a guard's state.
+/// An error from decoding a snapshot of the guard.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    /// Too short to hold version and checksum.
+    /// The snapshot is too short to hold a version byte and a checksum.
     #[error("snapshot of {bytes} bytes is truncated")]
-    Truncated {
-        /// How many there are.
-        bytes: usize,
-    },
-    /// Written by another version.
+    Truncated { bytes: usize },
+    /// The snapshot has a format version that this build does not support.
     #[error("snapshot version {found}, expected {VERSION}")]
-    Version {
-        /// The version byte.
-        found: u8,
-    },
-    /// The bytes were damaged.
+    Version { found: u8 },
+    /// The checksum does not match, so the snapshot is corrupt.
     #[error("snapshot checksum {found:08x}, computed {computed:08x}")]
     Checksum {
-        /// The checksum at the end of the bytes.
+        /// The checksum stored at the end of the snapshot.
         found: u32,
-        /// The checksum of the bytes before it.
+        /// The checksum computed from the version byte and the body.
         computed: u32,
     },
-    /// The body is no state.
+    /// The body cannot be deserialized as a guard state.
     #[error("snapshot body cannot be decoded")]
     Body(#[from] postcard::Error),
-    /// Something follows the body, or the body is spelled in another way than a guard spells it.
+    /// The body has trailing bytes, or is encoded differently from how a guard would encode the same state.
     #[error("snapshot is not in canonical form")]
     NotCanonical,
-    /// No sequence of commands leads to this state.
+    /// The state breaks an invariant, so no sequence of commands can have produced it.
     #[error("snapshot breaks a rule of the state: {rule}")]
     Inconsistent {
-        /// What does not hold.
+        /// A description of the broken invariant.
         rule: &'static str,
     },
 }
@@ -70,7 +64,8 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<State, SnapshotError> {
     }
     let state: State = postcard::from_bytes(body)?;
     state.check()?;
-    // Equal states must have equal bytes on every replica, and postcard alone takes repeated keys and trailing bytes.
+    // Encode again and compare, because postcard accepts duplicate map keys and trailing bytes. Equal states must have equal
+    // bytes on every replica.
     if encode(&state) != bytes {
         return Err(SnapshotError::NotCanonical);
     }

@@ -1,4 +1,4 @@
-//! The answers to a claim.
+//! The guard's verdicts on a claim, and its reasons for refusing a duty.
 
 use alloy_primitives::Address;
 use ollin_protocol::units::{SigningRoot, Slot};
@@ -6,96 +6,83 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Duty, Usage};
 
-/// The guard's answer for one duty of a claim.
+/// The guard's decision for one duty of a claim.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verdict {
-    /// The duty is bound to the root that was asked for.
+    /// The duty is bound to the requested root.
     Granted {
-        /// `false` if it had been bound to this root before.
+        /// True if this claim bound the duty, and false if it was already bound to the same root.
         newly_bound: bool,
     },
-    /// It is not; nothing was changed for this duty.
+    /// The requested root was not granted, and the duty's state is unchanged.
     Refused(Refusal),
 }
 
-/// Why a duty was not bound to the root that was asked for. Final for that root, save [`Refusal::Sealed`].
+/// The reason that the guard refused the requested root for a duty. Every refusal except [`Refusal::Sealed`] is final for that
+/// root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// The duty is bound to another root: adopt the bound payload, never sign the requested one.
+    /// The duty is already bound to a different root. The caller must continue with the bound payload and must never sign the
+    /// requested root.
     #[error("{duty} is bound to {bound}, requested {requested}")]
     Conflict {
-        /// The duty.
         duty: Duty,
-        /// The root it is bound to.
+        /// The root that the duty is already bound to.
         bound: SigningRoot,
-        /// The root that was asked for.
+        /// The root in the refused claim.
         requested: SigningRoot,
-        /// The bound payload, unless it was imported without one or dropped.
+        /// The payload of the bound root. It is `None` if the duty was imported or the payload has been deleted.
         payload: Option<Vec<u8>>,
     },
-    /// Nothing new is bound at or below the floor.
+    /// The duty is unbound and its slot is at or below the floor, where nothing new may be bound.
     #[error("{duty} is not above the floor {floor}")]
     BelowFloor {
-        /// The duty.
         duty: Duty,
         /// The cluster's or the attester's floor, whichever is higher.
         floor: Slot,
     },
-    /// Records at or below the watermark are gone.
+    /// The duty's slot is at or below the watermark. The records of those slots were deleted, so a conflict could not be
+    /// detected.
     #[error("{duty} is not above the watermark {watermark}")]
-    BelowWatermark {
-        /// The duty.
-        duty: Duty,
-        /// The watermark.
-        watermark: Slot,
-    },
+    BelowWatermark { duty: Duty, watermark: Slot },
     /// The cluster does not sign for this attester.
     #[error("attester {attester} is not bound to this cluster")]
-    Unbound {
-        /// Its address.
-        attester: Address,
-    },
-    /// The attester is used by another way than the claim comes by.
+    Unbound { attester: Address },
+    /// The claim's mode (native or drop-in) differs from the attester's mode.
     #[error("attester {attester} is bound as {bound}, the claim is {requested}: an attester is never both")]
     OtherUsage {
-        /// Its address.
         attester: Address,
-        /// The way that it was bound with.
+        /// The mode that the attester was added with.
         bound: Usage,
-        /// The claim's.
+        /// The mode of the refused claim.
         requested: Usage,
     },
-    /// A signature of this attester was seen that is not ours.
+    /// The attester is frozen, because its key has signed outside this cluster.
     #[error("attester {attester} is frozen: its key has signed elsewhere")]
-    Frozen {
-        /// Its address.
-        attester: Address,
-    },
-    /// The attester was given up after an earlier slot.
+    Frozen { attester: Address },
+    /// The attester was released, and the duty is later than its last permitted slot.
     #[error("attester {attester} was released after slot {last_slot}")]
     Released {
-        /// Its address.
         attester: Address,
-        /// The last slot in which it may be granted duties.
+        /// The last slot in which the attester may be granted duties.
         last_slot: Slot,
     },
-    /// The cluster is not open yet.
+    /// The cluster's setup is not complete, because `Open` has not been applied yet.
     #[error("the signing log is sealed: it was not opened yet")]
     Sealed,
-    /// The cluster's memory had a gap when this slot was at hand: nothing is granted there, not even what is bound.
-    #[error("{duty} is not above slot {closed}, closed since the memory of a replica had a gap")]
+    /// The slot was closed because the log may have lost claims for it. Even duties that are already bound there are refused.
+    #[error("{duty} is not above slot {closed}, closed because a replica may have lost claims")]
     Closed {
-        /// The duty.
         duty: Duty,
-        /// The last closed slot.
+        /// The highest closed slot.
         closed: Slot,
     },
-    /// The attester's key had signed elsewhere, up to this slot as far as is known: nothing is granted there, not even what is bound.
+    /// The attester has been unfrozen, but its key may have signed outside this cluster in the duty's slot. Even duties that are
+    /// already bound there are refused.
     #[error("{duty} is not above slot {thawed}, up to which the attester was frozen")]
     Thawed {
-        /// The duty.
         duty: Duty,
-        /// The last slot in which nothing is granted to it.
+        /// The highest slot in which the attester is granted nothing.
         thawed: Slot,
     },
 }

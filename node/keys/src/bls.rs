@@ -1,4 +1,4 @@
-//! BLS keys on BN254, and the proof of possession that the escrow asks for.
+//! BLS keys on the BN254 curve, and the proof of possession that the staking escrow contract (GSE) requires with a deposit.
 //!
 //! Sources: npm @aztec/foundation 4.1.2, `src/crypto/bls/index.ts`; npm @aztec/l1-artifacts 4.1.2, `BN254Lib.sol`.
 
@@ -15,23 +15,25 @@ use zeroize::Zeroizing;
 const DERIVATION_DOMAIN: &[u8] = b"Aztec bn254 key";
 const POSSESSION_DOMAIN: &[u8] = b"AZTEC_BLS_POP_BN254_V1";
 
-/// A scalar other than zero.
+/// A BLS private key, which is a non-zero scalar of BN254.
 pub(crate) struct BlsKey(Zeroizing<Fr>);
 
 impl BlsKey {
-    /// The derivation path of the attester at that index.
+    /// Returns the BLS derivation path of the attester at `index`.
     pub(crate) fn path(index: u32) -> String {
         format!("m/12381/3600/0/0/{index}")
     }
 
-    /// From a BIP-39 seed. Despite the look of the path this is no EIP-2333 tree: its text is hashed.
+    /// Derives the key of the attester at `index` from a BIP-39 seed.
+    ///
+    /// The path looks like an EIP-2333 path, but no key tree is used. The path's text is simply hashed together with the seed.
     pub(crate) fn derive(seed: &[u8; 64], index: u32) -> Option<Self> {
         let message = Zeroizing::new([&[0], seed.as_slice(), Self::path(index).as_bytes()].concat());
         let digest = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA512, DERIVATION_DOMAIN), &message);
         Self::new(Fr::from_be_bytes_mod_order(digest.as_ref()))
     }
 
-    /// `None` for zero, and from the order of the group on.
+    /// Parses a big-endian scalar. Returns `None` if it is zero or not below the group order.
     pub(crate) fn from_bytes(bytes: &[u8; 32]) -> Option<Self> {
         Self::new(element(U256::from_be_slice(bytes))?)
     }
@@ -48,7 +50,7 @@ impl BlsKey {
         self.times(G1Affine::generator())
     }
 
-    /// The x of the public key, with the parity of its y in the highest bit.
+    /// Returns the compressed G1 public key, which is its x coordinate with the parity of y in the highest bit.
     pub(crate) fn public_compressed(&self) -> B256 {
         let G1Point { mut x, y } = self.public_g1();
         x.set_bit(255, y.bit(0));
@@ -70,14 +72,17 @@ impl BlsKey {
     }
 }
 
-/// Whether one key stands behind both public keys and the proof.
+/// Checks whether both public keys and the proof of possession were made with the same private key.
 pub(crate) fn proves_possession(public_g1: &G1Point, public_g2: &G2Point, proof: &G1Point) -> bool {
     let (Some(first), Some(second), Some(proof)) = (in_g1(public_g1), in_g2(public_g2), in_g1(proof)) else { return false };
     let is_multiple = |point, base: G1Affine| Bn254::multi_pairing([point, -base], [G2Affine::generator(), second]).is_zero();
     is_multiple(first, G1Affine::generator()) && is_multiple(proof, digest(public_g1))
 }
 
-/// `GSE.getRegistrationDigest`: the first hash that is an x of the curve; one more hash chooses between its two y.
+/// Hashes a public key to the curve point that its proof of possession signs, as the contract's `GSE.getRegistrationDigest` does.
+///
+/// The key is hashed with a rising counter until the hash is a valid x coordinate. A further hash selects one of the two y
+/// coordinates.
 fn digest(public: &G1Point) -> G1Affine {
     let (domain, message) = (B256::right_padding_from(POSSESSION_DOMAIN), Bytes::from(public.abi_encode()));
     let hash = |counter: U256| U256::from_be_bytes(keccak256((domain, message.clone(), counter).abi_encode_params()).0);

@@ -1,4 +1,4 @@
-//! `ollin keys check`.
+//! The `ollin keys check` command, which loads a keystore as a replica would and reports its faults and warnings.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::error::KeysError;
 use crate::new_files::NewFiles;
 
-/// The exit code of a refusal: a replica would refuse these files.
+/// The exit code for a keystore that a replica would reject.
 const INVALID: u8 = 3;
 
 #[derive(Debug, clap::Args)]
@@ -42,7 +42,8 @@ pub(crate) fn run(arguments: &CheckArgs, json: bool) -> Result<ExitCode, KeysErr
     Ok(if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(INVALID) })
 }
 
-/// The reader leaves the remedy out where the rule says it.
+/// Adds a generic suggested fix to a fault that has none. The keystore loader omits the fix when the expected value makes it
+/// obvious.
 fn with_remedy(mut fault: Fault) -> Fault {
     if fault.remedy.is_empty() {
         fault.remedy = "change it to what is expected".to_owned();

@@ -1,4 +1,4 @@
-//! Why a command on keys was not carried out. No variant holds a secret.
+//! The error type of `ollin keys`. No variant contains a secret.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,53 +6,53 @@ use std::path::PathBuf;
 use alloy::primitives::Address;
 use ollin_keystore::KeystoreError;
 
-/// Why nothing was written or shown.
+/// An error that stopped an `ollin keys` command. No file was kept and no result was printed.
 #[derive(Debug, thiserror::Error)]
 pub enum KeysError {
-    /// A file is in the way.
-    #[error("{0} exists already, and no file is ever written over: name another place, or move it away")]
+    /// A file already exists at the output path.
+    #[error("{0} exists already and will not be overwritten: choose another path, or move the file away")]
     Exists(PathBuf),
-    /// The staker output would be taken for a keystore.
+    /// The staker output would be written into the keystore directory, where an official node would try to load it as a keystore.
     #[error(
-        "{0} would lie beside the keystore, where an official node fails on it: give --staker-output a file in another folder"
+        "{0} would be in the keystore directory, where an official node fails to load it: give --staker-output a file in another folder"
     )]
     BesideKeystore(PathBuf),
-    /// A file does not hold what its flag asks for.
+    /// The file given with a flag does not have the content that the flag requires.
     #[error("the file of {flag} {found}, expected {expected}")]
     Content {
-        /// The flag that names it.
+        /// The command-line flag that names the file.
         flag: &'static str,
-        /// What is wrong.
+        /// A description of what is wrong with the content.
         found: String,
-        /// The rule, with the remedy.
+        /// A description of valid content, with a suggested fix.
         expected: &'static str,
     },
-    /// An attester has no BLS key that can be used.
+    /// An attester's BLS key is missing or unusable.
     #[error(
         "the BLS key of attester {attester} {found}: `ollin keys new --from-mnemonic FILE --count N --staker-output` derives it"
     )]
     Bls {
-        /// Whose.
         attester: Address,
-        /// What is wrong.
+        /// A description of what is wrong with the key.
         found: String,
     },
-    /// The keystore is refused.
+    /// The keystore could not be loaded.
     #[error(transparent)]
     Keystore(#[from] KeystoreError),
-    /// A file cannot be read. Its name is left out: it may be the secret itself, typed in the wrong place.
+    /// The file given with the named flag cannot be read. The error omits the path, because the operator may have typed the
+    /// secret itself in place of a path.
     #[error("the file of {0} cannot be read (give the name of a file, or - for standard input)")]
     Read(&'static str, #[source] io::Error),
     /// A file cannot be written.
     #[error("{0} cannot be written, and nothing was kept")]
     Write(PathBuf, #[source] io::Error),
-    /// A chance of 2^-127 for each key.
+    /// The mnemonic yields no valid key at this index. The probability is 2^-127 for each key.
     #[error("the mnemonic has no key at index {0}: use another one")]
     Derivation(u32),
 }
 
 impl KeysError {
-    /// The code of a refusal; `None` for what could not be done.
+    /// Returns a machine-readable code if the command rejected its input, or `None` if IO or key derivation failed.
     pub fn code(&self) -> Option<&'static str> {
         match self {
             Self::Exists(_) => Some("exists"),

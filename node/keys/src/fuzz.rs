@@ -1,4 +1,4 @@
-//! Hostile files of an operator.
+//! Fuzz tests for the files that an operator supplies: mnemonics, BLS key files and staker outputs.
 
 use ollin_fuzz::Fuzz;
 

@@ -1,4 +1,4 @@
-//! What an operator hands to a command: addresses on the command line, secrets in files.
+//! Parsing of operator input. Addresses come from the command line, and secrets come from files.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -10,27 +10,27 @@ use zeroize::Zeroizing;
 
 use crate::error::KeysError;
 
-/// The staker output of a thousand attesters has less.
+/// The maximum size of an input file. A staker output for a thousand attesters fits within it.
 const FILE_BYTES_MAX: usize = 1 << 20;
 
-/// Why a text is no address to send anything to.
+/// The reason that a string was rejected as an Ethereum address.
 #[derive(Debug, thiserror::Error)]
 pub enum AddressFault {
-    /// Not 20 bytes in hex.
+    /// The string is not 20 bytes in hex.
     #[error("expected an Ethereum address: 0x and 40 hex digits")]
     Form,
-    /// Mixed case that is not that of EIP-55.
+    /// The string has mixed case that does not match the EIP-55 checksum.
     #[error("its checksum (EIP-55) is wrong: copy the address again")]
     Checksum,
-    /// All zeros.
-    #[error("the zero address is nobody's")]
+    /// The string is the zero address.
+    #[error("the zero address is not allowed, as nobody has its key")]
     Zero,
 }
 
-/// An address in one case, or with a right checksum.
+/// Parses a non-zero Ethereum address. An address in mixed case must have a valid EIP-55 checksum.
 ///
 /// # Errors
-/// [`AddressFault`].
+/// [`AddressFault`] if the address is malformed, has a wrong checksum, or is zero.
 pub fn address(text: &str) -> Result<Address, AddressFault> {
     let address: Address = text.parse().map_err(|_| AddressFault::Form)?;
     let digits = text.trim_start_matches("0x");
@@ -40,7 +40,7 @@ pub fn address(text: &str) -> Result<Address, AddressFault> {
     if address.is_zero() { Err(AddressFault::Zero) } else { Ok(address) }
 }
 
-/// The private key in the file that `flag` names.
+/// Reads a hex private key from the file at `path`. `flag` is the command-line flag to name in errors.
 ///
 /// # Errors
 /// [`KeysError::Read`], [`KeysError::Content`].
@@ -49,20 +49,21 @@ pub fn private_key(flag: &'static str, path: &Path) -> Result<PrivateKeySigner, 
     let decoded = hex::decode_to_slice(text.trim(), bytes.as_mut_slice()).ok();
     decoded.and_then(|()| PrivateKeySigner::from_slice(bytes.as_slice()).ok()).ok_or_else(|| KeysError::Content {
         flag,
-        found: format!("holds {} characters that are no key", text.trim().chars().count()),
+        found: format!("holds {} characters that are not a private key", text.trim().chars().count()),
         expected: "one private key: 0x and 64 hex digits",
     })
 }
 
-/// The text of the file that `flag` names; `-` is standard input.
+/// Reads the text of the file at `path`, or of standard input if the path is `-`. `flag` is the command-line flag to name in
+/// errors.
 pub(crate) fn text(flag: &'static str, path: &Path) -> Result<Zeroizing<String>, KeysError> {
     let text = if path == Path::new("-") { read(io::stdin()) } else { File::open(path).and_then(read) };
     text.map_err(|error| KeysError::Read(flag, error))
 }
 
-/// A text of bounded length, wiped when dropped.
+/// Reads at most `FILE_BYTES_MAX` bytes of text into a string that is zeroed when dropped. Longer input is an error.
 pub(crate) fn read(source: impl Read) -> io::Result<Zeroizing<String>> {
-    // Room for all of it at once: a growing buffer would leave copies behind.
+    // Allocate the full capacity now, because growing the buffer would leave copies of the secret in freed memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_BYTES_MAX + 1));
     if source.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)? > FILE_BYTES_MAX {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("more than {FILE_BYTES_MAX} bytes")));

@@ -1,5 +1,5 @@
-//! Encrypted key files: JSON V3 for accounts, EIP-2335 for BLS keys. Both with PBKDF2, the only derivation that the official tools take for
-//! the second.
+//! Encrypted key files, in JSON V3 format for Ethereum accounts and in EIP-2335 format for BLS keys. Both use PBKDF2, because the
+//! official tools accept no other key derivation function for BLS key files.
 //!
 //! Source: npm @aztec/foundation 4.1.2, `src/crypto/bls/bn254_keystore.ts`.
 
@@ -16,38 +16,39 @@ use zeroize::Zeroizing;
 use crate::bls::BlsKey;
 use crate::error::KeysError;
 
-/// The flag that names a file with a password.
+/// The command-line flag that names the password file.
 pub(crate) const FLAG: &str = "--password-file";
 const CIPHER: &str = "aes-128-ctr";
 const PRF: &str = "hmac-sha256";
-/// For a password that a person chose: as EIP-2335 has it.
+/// The number of PBKDF2 rounds for a password that a person chose. The value is from EIP-2335.
 const ROUNDS_CHOSEN: NonZeroU32 = NonZeroU32::new(262_144).expect("not zero");
-/// 256 random bits need no stretching, and a replica pays the rounds for each key at each start.
+/// The number of PBKDF2 rounds for a generated password. It is low because 256 random bits need no stretching, and a replica runs
+/// these rounds for every key at every start.
 const ROUNDS_RANDOM: NonZeroU32 = NonZeroU32::new(1024).expect("not zero");
-/// A file that asks for more is not opened.
+/// The maximum number of PBKDF2 rounds. A key file that specifies more is rejected.
 pub(crate) const ROUNDS_MAX: u32 = 10_000_000;
 
-/// What key files are written with.
+/// A password for encrypting key files, with the number of PBKDF2 rounds that suits it.
 pub(crate) struct Password {
     pub(crate) text: Zeroizing<String>,
     rounds: NonZeroU32,
 }
 
-/// Why a BLS key file was not opened.
+/// An error from decrypting a BLS key file.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
-    #[error("is no EIP-2335 file with pbkdf2 and {CIPHER}")]
+    #[error("is not an EIP-2335 file with pbkdf2 and {CIPHER}")]
     Form,
     #[error("the password does not open")]
     Password,
 }
 
-/// A key under a password, before it is laid out as a file.
+/// An encrypted key and its encryption parameters, before they are formatted as a key file.
 struct Sealed {
     parameters: Value,
     iv: String,
     ciphertext: String,
-    /// What the file's checksum is taken of.
+    /// The bytes from which the file's MAC or checksum is computed.
     authenticated: Zeroizing<Vec<u8>>,
 }
 
@@ -56,7 +57,8 @@ impl Password {
         Self { text: Zeroizing::new(hex::encode(rand::random::<[u8; 32]>())), rounds: ROUNDS_RANDOM }
     }
 
-    /// One line of ASCII: readers of key files normalise other characters in different ways.
+    /// Validates a password that the operator chose. It must be one line of at least 12 printable ASCII characters, because tools
+    /// that read key files normalise other characters in different ways.
     pub(crate) fn chosen(text: &str) -> Result<Self, KeysError> {
         let text = text.trim_end_matches(['\r', '\n']);
         if text.len() < 12 || !text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
@@ -100,7 +102,8 @@ impl Password {
     }
 }
 
-/// The key in an EIP-2335 file. The format's checksum does not cover the IV, so the key is compared with the file's public one.
+/// Decrypts the BLS key in an EIP-2335 file. The format's checksum does not cover the IV, so the result is also checked against
+/// the public key in the file.
 pub(crate) fn open_bls(text: &str, password: &str, rounds_max: u32) -> Result<BlsKey, OpenError> {
     fn bytes<T: TryFrom<Vec<u8>>>(value: &Value) -> Result<T, OpenError> {
         value.as_str().and_then(|text| hex::decode(text).ok()?.try_into().ok()).ok_or(OpenError::Form)

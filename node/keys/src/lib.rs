@@ -1,12 +1,24 @@
-//! `ollin keys`: makes keystores, lists and checks them, and writes what registration asks for.
+//! The `ollin keys` command, which creates, lists and checks keystores. It also writes the staker output, the file of public keys
+//! that is needed to register an attester on L1.
+//!
+//! A call of `ollin keys new` goes through these steps:
+//!
+//! 1. [`run`] receives the parsed [`KeysArgs`] and selects the subcommand.
+//! 2. `Mnemonic` generates a BIP-39 phrase, or parses the phrase that [`input`] read from a file. It derives the attester and
+//!    publisher keys.
+//! 3. With `--staker-output`, a `BlsKey` is derived for each attester. A [`Registration`] holds its public keys and proof of
+//!    possession.
+//! 4. With `--encrypted`, `Password` encrypts each key into a separate key file.
+//! 5. `NewFiles` writes the files and prints the result. If a step fails, it removes the files again.
 //!
 //! Invariants:
-//! - one mnemonic gives the keys and the staker output that `aztec validator-keys new --publisher-count 1` gives;
-//! - no file is written over, and a command that fails leaves none of its own behind;
-//! - the only secret that is ever printed is a fresh mnemonic, once; none is taken from the command line;
-//! - nothing here needs a network.
+//! - A mnemonic gives the same keys and staker output as with `aztec validator-keys new --publisher-count 1`.
+//! - No file is overwritten, and a command that fails removes the files that it created.
+//! - The only secret that is ever printed is a newly generated mnemonic, once. No secret is taken from the command line.
+//! - No command needs a network.
 //!
-//! Reading keystores is left to `ollin-keystore`, so what passes the check starts a replica.
+//! Keystores are read by `ollin-keystore`, as in a replica. A keystore that passes `ollin keys check` is therefore also accepted
+//! at startup.
 
 mod bls;
 mod check;
@@ -26,30 +38,30 @@ use std::process::ExitCode;
 pub use error::KeysError;
 pub use registration::Registration;
 
-/// `ollin keys`.
+/// The arguments of `ollin keys`.
 #[derive(Debug, clap::Args)]
 pub struct KeysArgs {
     #[command(subcommand)]
     command: Command,
-    /// Print one JSON object, also for a refusal
+    /// Print the result, or the reason for a refusal, as one JSON object
     #[arg(long, global = true)]
     pub json: bool,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Make a mnemonic, and a keystore of attesters and publishers derived from it
+    /// Generate a mnemonic and create a keystore with attester and publisher keys derived from it
     New(new::NewArgs),
-    /// Show what a keystore holds, without a secret
+    /// List the attesters and publishers of a keystore, without showing any secret
     List(list::ListArgs),
-    /// Name each fault of a keystore with file, field and remedy
+    /// Validate a keystore, and report each problem with its file, field and fix
     Check(check::CheckArgs),
 }
 
-/// Carries the command out and prints its answer.
+/// Runs the selected subcommand and prints its result.
 ///
 /// # Errors
-/// [`KeysError`].
+/// [`KeysError`] if an input is invalid, or a file cannot be read or written.
 pub fn run(arguments: &KeysArgs) -> Result<ExitCode, KeysError> {
     match &arguments.command {
         Command::New(new) => new::run(new, arguments.json).map(|()| ExitCode::SUCCESS),

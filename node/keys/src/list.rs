@@ -1,4 +1,4 @@
-//! `ollin keys list`.
+//! The `ollin keys list` command, which shows the attesters of a keystore and can write their staker output.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ pub(crate) struct ListArgs {
     /// Keystore file, or directory of keystore files
     #[arg(env = "KEY_STORE_DIRECTORY", hide_env_values = true, default_value = "keys")]
     keystore: PathBuf,
-    /// Also write what registration asks for (to staker_output.json)
+    /// Write the public keys needed for registration to this file as well (staker_output.json if no name is given)
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = Registration::FILE)]
     staker_output: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! A BIP-39 phrase and the keys at its indices.
+//! BIP-39 mnemonics, and the derivation of Ethereum and BLS keys from them.
 
 use alloy::signers::local::coins_bip39::{self, English, Wordlist};
 use alloy::signers::local::{MnemonicBuilder, PrivateKeySigner};
@@ -7,19 +7,20 @@ use zeroize::Zeroizing;
 use crate::bls::BlsKey;
 use crate::error::KeysError;
 
-/// The flag that names a file with a phrase.
+/// The command-line flag that names the mnemonic file.
 pub(crate) const FLAG: &str = "--from-mnemonic";
 
-/// An English phrase with a right checksum.
+/// An English BIP-39 phrase with a valid checksum.
 pub(crate) struct Mnemonic(coins_bip39::Mnemonic<English>);
 
 impl Mnemonic {
-    /// 24 words, from a cryptographic generator that the operating system seeds.
+    /// Generates a 24-word mnemonic with a cryptographic random generator that the operating system seeds.
     pub(crate) fn fresh() -> Self {
         Self(coins_bip39::Mnemonic::new_from_entropy(rand::random::<[u8; 32]>().into()))
     }
 
-    /// Words between any white space, in any case. The library's errors quote them, so faults are named here.
+    /// Parses a mnemonic, ignoring letter case and extra whitespace. The errors are built here because the BIP-39 library's
+    /// errors quote the secret words.
     pub(crate) fn parse(text: &str) -> Result<Self, KeysError> {
         let expected = "12, 15, 18, 21 or 24 English words of BIP-39: compare their spelling and order with your copy";
         let fault = |found| KeysError::Content { flag: FLAG, found, expected };
@@ -29,7 +30,7 @@ impl Mnemonic {
             return Err(fault(format!("holds {} words", words.len())));
         }
         if let Some(index) = words.iter().position(|word| English::get_index(word).is_err()) {
-            return Err(fault(format!("has an unknown word at place {}", index + 1)));
+            return Err(fault(format!("has an unknown word at position {}", index + 1)));
         }
         Zeroizing::new(words.join(" ")).parse().map(Self).map_err(|_| fault("holds words with a wrong checksum".to_owned()))
     }
@@ -38,14 +39,14 @@ impl Mnemonic {
         Zeroizing::new(self.0.to_phrase())
     }
 
-    /// The first accounts below `m/44'/60'/0'/0`, where wallets look for them.
+    /// Derives the first `count` accounts under `m/44'/60'/0'/0`, the path that wallets use.
     pub(crate) fn accounts(&self, count: u32) -> Result<Vec<PrivateKeySigner>, KeysError> {
         let parent =
             MnemonicBuilder::from_phrase(self.phrase().as_str()).build_parent_key().map_err(|_| KeysError::Derivation(0))?;
         (0..count).map(|index| Ok(parent.child(index).map_err(|_| KeysError::Derivation(index))?.signer())).collect()
     }
 
-    /// The BLS key of the attester at that index.
+    /// Derives the BLS key of the attester at `index`.
     pub(crate) fn bls_key(&self, index: u32) -> Result<BlsKey, KeysError> {
         let seed = self.0.to_seed(None).ok().map(Zeroizing::new);
         seed.and_then(|seed| BlsKey::derive(&seed, index)).ok_or(KeysError::Derivation(index))

@@ -1,4 +1,4 @@
-//! `ollin keys new`.
+//! The `ollin keys new` command, which derives keys from a mnemonic and writes them as a keystore.
 
 use std::path::PathBuf;
 
@@ -16,36 +16,39 @@ use crate::new_files::NewFiles;
 use crate::registration::Registration;
 
 const KEYSTORE: &str = "keystore.json";
-/// Key files get a folder of their own: an official node takes every `*.json` beside the keystore for another one.
+/// The subdirectory for encrypted key files. They cannot be next to the keystore, because an official node loads every `*.json`
+/// file there as a keystore.
 const ENCRYPTED: &str = "encrypted";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct NewArgs {
-    /// Your account on Aztec, which receives the fees
+    /// Your Aztec account, which receives the fees
     #[arg(long, value_name = "AZTEC_ADDRESS", value_parser = aztec_address)]
     fee_recipient: Fr,
-    /// Who receives the rewards on L1; by default each attester itself
+    /// Address that receives the rewards on L1; defaults to each attester's own address
     #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
     coinbase: Option<Address>,
-    /// Folder for keystore.json
+    /// Directory to write keystore.json to
     #[arg(long, value_name = "DIRECTORY", default_value = "keys")]
     out: PathBuf,
-    /// Attesters, each with a publisher of its own
+    /// Number of attesters to create; each gets its own publisher
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     count: u32,
-    /// Derive from the mnemonic in this file (- is standard input) instead of a fresh one. With another --count than before, attesters become publishers
+    /// Derive the keys from the mnemonic in this file (- for standard input) instead of generating one. Use the same --count as
+    /// before, or some keys switch between the attester and publisher roles
     #[arg(long, value_name = "FILE", requires = "count")]
     from_mnemonic: Option<PathBuf>,
-    /// Put the keys into encrypted files; keystore.json names them, with their password
+    /// Store the keys in encrypted files; keystore.json then holds their paths and the password
     #[arg(long)]
     encrypted: bool,
-    /// File that holds that password; by default it is random
+    /// File that holds the password for --encrypted; by default a random password is generated
     #[arg(long, value_name = "FILE", requires = "encrypted")]
     password_file: Option<PathBuf>,
-    /// Where the node will see the folder, such as /var/lib/keystore in a container
+    /// Path at which the node will see the --out directory, such as /var/lib/keystore in a container
     #[arg(long, value_name = "DIRECTORY", requires = "encrypted")]
     mounted_at: Option<PathBuf>,
-    /// Also derive BLS keys, and write what registration asks for (to staker_output.json)
+    /// Derive BLS keys as well, and write the public keys needed for registration to this file (staker_output.json if no name is
+    /// given)
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = Registration::FILE)]
     staker_output: Option<PathBuf>,
 }
@@ -59,7 +62,7 @@ pub(crate) fn run(arguments: &NewArgs, json: bool) -> Result<(), KeysError> {
         Some(file) => Some(Password::chosen(&input::text(key_file::FLAG, file)?)?),
         None => arguments.encrypted.then(Password::random),
     };
-    // The official order: all attesters, then their publishers.
+    // Derive all attesters first and then their publishers, in the same order as the official tool.
     let accounts = mnemonic.accounts(2 * arguments.count)?;
     let (attesters, publishers) = accounts.split_at(accounts.len() / 2);
     let mut writer = Writer { arguments, password, files: NewFiles::default() };
@@ -88,7 +91,8 @@ pub(crate) fn run(arguments: &NewArgs, json: bool) -> Result<(), KeysError> {
     writer.files.announce(&answer(arguments, &made, fresh.as_deref().map(String::as_str)))
 }
 
-/// Turns keys into what stands for them in the keystore: themselves, or the files that it writes for them.
+/// A writer of the keystore's key entries. An entry is the key in hex or, if a password is set, a reference to an encrypted key
+/// file that this type writes.
 struct Writer<'a> {
     arguments: &'a NewArgs,
     password: Option<Password>,
@@ -108,7 +112,8 @@ impl Writer<'_> {
         let Some(password) = &self.password else { return Ok(hex::encode_prefixed(key).into()) };
         let NewArgs { out, mounted_at, .. } = self.arguments;
         self.files.write(&out.join(ENCRYPTED).join(name), &file(password))?;
-        // A node resolves a relative path against its working directory, not against the keystore.
+        // Store an absolute path, because a node resolves a relative path against its working directory and not against the
+        // keystore.
         let seen = std::path::absolute(mounted_at.as_ref().unwrap_or(out).join(ENCRYPTED).join(name));
         let seen = seen.and_then(|path| Ok(serde_json::to_value(path)?)).map_err(|error| KeysError::Write(out.clone(), error))?;
         Ok(json!({"path": seen, "password": password.text.as_str()}))
@@ -125,12 +130,17 @@ fn as_json(arguments: &NewArgs, made: &[(Address, Address)], fresh: Option<&str>
 
 fn as_text(arguments: &NewArgs, made: &[(Address, Address)], fresh: Option<&str>) -> String {
     let count = arguments.count;
-    let once =
-        format!("Write these words down, with `--count {count}`. Both make all the keys again; the words are shown only now:");
+    let once = format!(
+        "Write these words down, with `--count {count}`. You need both to recreate the keys; the words are shown only now:"
+    );
     let mut lines = Vec::from_iter(fresh.map(|phrase| format!("{once}\n\n{phrase}\n")));
     lines.extend(made.iter().map(|(attester, publisher)| format!("attester {attester}  publisher {publisher}")));
     lines.push(format!("wrote {}: copy it to every replica", arguments.out.join(KEYSTORE).display()));
-    lines.extend(arguments.encrypted.then(|| format!("wrote {}: it goes with it", arguments.out.join(ENCRYPTED).display())));
+    lines.extend(
+        arguments
+            .encrypted
+            .then(|| format!("wrote {}: copy it together with the keystore", arguments.out.join(ENCRYPTED).display())),
+    );
     lines.extend(arguments.staker_output.iter().map(|path| format!("wrote {}, for `ollin sequencer register`", path.display())));
     lines.push("send each publisher at least 0.1 ETH".to_owned());
     lines.join("\n")

@@ -1,4 +1,4 @@
-//! The files of one command: all of them or none, and never over another.
+//! All-or-nothing creation of a command's output files. An existing file is never overwritten.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -9,12 +9,13 @@ use serde::Serialize;
 
 use crate::error::KeysError;
 
-/// Files that were written so far. Dropping it removes them.
+/// The files that a command has created so far. Dropping this value deletes them, unless `announce` has succeeded.
 #[derive(Default)]
 pub(crate) struct NewFiles(Vec<PathBuf>);
 
 impl NewFiles {
-    /// Writes JSON durably, for its owner alone from the first byte on.
+    /// Writes `content` as JSON to a new file and syncs it to disk. Only the owner can access the file, from the moment it is
+    /// created.
     pub(crate) fn write(&mut self, path: &Path, content: &impl Serialize) -> Result<(), KeysError> {
         let failed = |error| KeysError::Write(path.to_owned(), error);
         let folder = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -28,7 +29,8 @@ impl NewFiles {
         file.sync_all().and_then(|()| File::open(folder)?.sync_all()).map_err(failed)
     }
 
-    /// Prints the command's answer and keeps the files. Keys whose mnemonic nobody has seen must not stay to be staked on.
+    /// Prints the command's result, and keeps the files only if printing succeeds. Otherwise an operator could stake on keys
+    /// whose mnemonic was never shown.
     pub(crate) fn announce(mut self, answer: &str) -> Result<(), KeysError> {
         writeln!(io::stdout(), "{answer}").map_err(|error| KeysError::Write("standard output".into(), error))?;
         self.0.clear();

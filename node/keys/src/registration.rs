@@ -1,4 +1,4 @@
-//! The staker output: what a deposit needs to know of an attester. All of it is public.
+//! The staker output, a JSON file with the data that the staking deposit needs for each attester. It contains no secrets.
 //!
 //! Source: npm @aztec/cli 4.1.2, `src/cmds/validator_keys/staker.ts`.
 
@@ -18,23 +18,23 @@ use crate::new_files::NewFiles;
 
 const FLAG: &str = "--staker-output";
 
-/// One attester of a staker output.
+/// One attester's entry in a staker output, with the public data that its deposit needs.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Registration {
-    /// Its address.
+    /// The attester's address.
     #[serde(deserialize_with = "checked_address")]
     pub attester: Address,
-    /// Its BLS key in the first group.
+    /// The attester's BLS public key in the group G1.
     pub public_key_g1: G1Point,
-    /// The same in the second.
+    /// The attester's BLS public key in the group G2.
     pub public_key_g2: G2Point,
-    /// The key's signature under itself.
+    /// A BLS signature over the attester's own public key, which proves possession of the private key.
     pub proof_of_possession: G1Point,
 }
 
 impl Registration {
-    /// The file where none is named.
+    /// The default file name of a staker output.
     pub const FILE: &str = "staker_output.json";
 
     pub(crate) fn of(attester: Address, key: &BlsKey) -> Self {
@@ -46,7 +46,8 @@ impl Registration {
         }
     }
 
-    /// Reads a staker output and verifies its proofs. The rollup does so only at the end of the queue, with the stake locked until then.
+    /// Reads a staker output and verifies its proofs of possession. The rollup verifies a proof only when the deposit leaves the
+    /// entry queue, so a wrong proof would lock the stake until then.
     ///
     /// # Errors
     /// [`KeysError::Read`], [`KeysError::Content`].
@@ -56,7 +57,8 @@ impl Registration {
 
     pub(crate) fn parse_all(text: &str) -> Result<Vec<Self>, KeysError> {
         let fault = |found| KeysError::Content { flag: FLAG, found, expected: "what `ollin keys list --staker-output` writes" };
-        // The parser's words may quote a value, and this may be a file of keys.
+        // Report only the line number. The parser's message may quote a value, and the operator may have passed a file of private
+        // keys by mistake.
         let all: Vec<Self> =
             serde_json::from_str(text).map_err(|error| fault(format!("is malformed in line {}", error.line())))?;
         let (mut attesters, mut keys) = (BTreeSet::new(), BTreeSet::new());
@@ -71,7 +73,8 @@ impl Registration {
         if all.is_empty() { Err(fault("names no attester".to_owned())) } else { Ok(all) }
     }
 
-    /// Writes a staker output, but not where a node looks for keystores.
+    /// Writes a staker output to `path`. Fails if it is a `*.json` file in the `keystore` directory, where a node would load it
+    /// as a keystore.
     pub(crate) fn write_all(all: &[Self], path: &Path, keystore: &Path, files: &mut NewFiles) -> Result<(), KeysError> {
         files.write(path, &all)?;
         let is_json = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
@@ -85,7 +88,8 @@ impl Registration {
 }
 
 impl Serialize for Registration {
-    /// The official spelling: keys have 64 digits, the proof has no leading zeros.
+    /// Serializes in the official tool's format, which pads key coordinates to 64 hex digits and writes the proof without leading
+    /// zeros.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { attester, public_key_g1: g1, public_key_g2: g2, proof_of_possession: proof } = self;
         let [x, y, x0, x1, y0, y1] = [g1.x, g1.y, g2.x0, g2.x1, g2.y0, g2.y1].map(B256::from);
@@ -98,7 +102,8 @@ impl Serialize for Registration {
     }
 }
 
-/// The proof does not cover the address: its checksum is all that guards it.
+/// Deserializes an address and validates its EIP-55 checksum. The proof of possession does not cover the address, so only the
+/// checksum can detect a typo.
 fn checked_address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Address, D::Error> {
     input::address(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
 }

@@ -1,17 +1,17 @@
-//! An attester without its key.
+//! The public settings of an attester, without its key.
 
 use alloy_primitives::Address;
 use ollin_protocol::field::Fr;
 
-/// What an attester's file says beside its key.
+/// An attester's address and settings from the keystore file, without its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttesterEntry {
-    /// Its identity.
+    /// The attester's address.
     pub address: Address,
-    /// L1 recipient of rewards; its own address where the file names none.
+    /// The L1 address that receives rewards. It defaults to the attester's own address.
     pub coinbase: Address,
-    /// L2 recipient of fees.
+    /// The Aztec address that receives fees on L2.
     pub fee_recipient: Fr,
-    /// Accounts that may pay for its L1 transactions, in order of preference; never empty.
+    /// The accounts that may pay for the attester's L1 transactions, in order of preference. The list is never empty.
     pub publishers: Vec<Address>,
 }

@@ -1,46 +1,39 @@
-//! Why a keystore is refused: file, field, value, rule, remedy. Never a secret.
+//! Errors from loading a keystore. A fault gives the file, the field, the value found, the value expected and a fix, but never a
+//! secret.
 
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Why no keystore was loaded.
+/// An error from loading a keystore.
 #[derive(Debug, thiserror::Error)]
 pub enum KeystoreError {
-    /// The path leads nowhere, or the system refuses to read it.
+    /// The path does not exist or cannot be read.
     #[error("the keystore {} cannot be read: check KEY_STORE_DIRECTORY and the owner of the file", path.display())]
-    Unreadable {
-        /// The path.
-        path: PathBuf,
-        /// What the system said.
-        source: io::Error,
-    },
-    /// A directory without keystore files.
+    Unreadable { path: PathBuf, source: io::Error },
+    /// The directory contains no keystore files.
     #[error("{} holds no *.json file, expected at least one keystore file", path.display())]
-    Empty {
-        /// The directory.
-        path: PathBuf,
-    },
-    /// Files that break rules; all faults found.
+    Empty { path: PathBuf },
+    /// The files failed validation.
     #[error("the keystore has {} fault(s){}", faults.len(), Listed(faults))]
     Invalid {
-        /// In the order of files and fields; never empty.
+        /// All faults that were found, ordered by file and field. The list is never empty.
         faults: Vec<Fault>,
     },
 }
 
-/// One rule that a file breaks.
+/// One validation failure in a keystore file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// The file.
+    /// The path of the invalid file.
     pub file: PathBuf,
-    /// The field, such as `validators[0].attester[1]`; empty for the file as a whole.
+    /// The path of the invalid field, such as `validators[0].attester[1]`. It is empty if the fault concerns the whole file.
     pub field: String,
-    /// What is there, without anything secret.
+    /// A description of the value that was found, with secrets left out.
     pub found: String,
-    /// What should be there.
+    /// A description of a valid value.
     pub expected: String,
-    /// What to do about it; empty where the rule says it.
+    /// A suggested fix. It is empty if `expected` makes the fix obvious.
     pub remedy: String,
 }
 
@@ -64,7 +57,7 @@ impl fmt::Display for Listed<'_> {
     }
 }
 
-/// A place in a file.
+/// A location in a keystore file, given as the file's path and a JSON field path. Faults and warnings refer to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     file: PathBuf,
@@ -72,28 +65,28 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// The whole file.
+    /// Returns the location that refers to the whole file.
     pub(crate) fn file(file: &Path) -> Self {
         Self { file: file.to_owned(), field: String::new() }
     }
 
-    /// A member of this object.
+    /// Returns the location of the member `name` of the object at this location.
     pub(crate) fn key(&self, name: &str) -> Self {
         let dot = if self.field.is_empty() { "" } else { "." };
         Self { file: self.file.clone(), field: format!("{}{dot}{name}", self.field) }
     }
 
-    /// An element of this array.
+    /// Returns the location of element `index` of the array at this location.
     pub(crate) fn index(&self, index: usize) -> Self {
         Self { file: self.file.clone(), field: format!("{}[{index}]", self.field) }
     }
 
-    /// The file it is in.
+    /// Returns the path of the file.
     pub(crate) fn path(&self) -> &Path {
         &self.file
     }
 
-    /// A fault here.
+    /// Creates a fault at this location.
     pub(crate) fn fault(&self, found: impl Into<String>, expected: impl Into<String>, remedy: impl Into<String>) -> Fault {
         let (found, expected, remedy) = (found.into(), expected.into(), remedy.into());
         Fault { file: self.file.clone(), field: self.field.clone(), found, expected, remedy }

@@ -1,4 +1,4 @@
-//! Hostile answers of a remote signer.
+//! A fuzz test for the parsing of a remote signer's responses.
 
 use alloy_primitives::B256;
 use ollin_fuzz::Fuzz;
@@ -9,7 +9,8 @@ use serde_json::json;
 use crate::key::Key;
 use crate::remote::read;
 
-/// A signature has one spelling that L1 takes, and whoever lacks the key cannot make another: what is accepted is the one.
+/// Checks that any accepted response contains exactly the expected signature. L1 accepts only one encoding of a signature, and
+/// the fuzzer cannot create another valid signature without the key.
 #[test]
 fn an_answer_is_taken_only_for_the_signature_that_was_asked_for() {
     let key = Key::from_bytes(&[7; 32]).unwrap();

@@ -1,4 +1,4 @@
-//! JSON whose strings are wiped when dropped, and in which no key stands twice.
+//! A JSON parser for files that contain secrets. String values are zeroed when dropped, and duplicate object keys are rejected.
 
 use std::fmt;
 
@@ -6,27 +6,27 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use zeroize::Zeroizing;
 
-/// A JSON value. It has no `Debug`: it may hold keys.
+/// A JSON value. It does not implement `Debug`, because it may contain private keys.
 pub(crate) enum Json {
     Null,
     Bool,
-    /// A whole number from 0 to `u64::MAX`.
+    /// The value is an integer from 0 to `u64::MAX`.
     Number(u64),
-    /// Any other number.
+    /// The value is a number that is not a `u64`, such as a negative number or a fraction.
     OtherNumber,
     Text(Zeroizing<String>),
     List(Vec<Self>),
-    /// Members in the order of the file.
+    /// The value is an object, whose members are kept in file order.
     Object(Vec<(String, Self)>),
 }
 
 impl Json {
-    /// Reads a whole document.
+    /// Parses a complete JSON document.
     pub(crate) fn parse(text: &str) -> Result<Self, serde_json::Error> {
         serde_json::from_str(text)
     }
 
-    /// What kind of value it is, for a fault.
+    /// Returns the name of the value's JSON type, for use in error messages.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
             Self::Null => "null",
@@ -38,13 +38,14 @@ impl Json {
         }
     }
 
-    /// The member of that name, if this is an object that has it. One that is null counts as absent, as with the official node.
+    /// Returns the member `name`, if this value is an object that has it. A null member counts as absent, as in the official
+    /// node.
     pub(crate) fn member(&self, name: &str) -> Option<&Self> {
         let Self::Object(members) = self else { return None };
         members.iter().find(|(key, value)| key == name && !matches!(value, Self::Null)).map(|(_, value)| value)
     }
 
-    /// The text, if this is one.
+    /// Returns the string, or `None` if this value has another JSON type.
     pub(crate) fn text(&self) -> Option<&str> {
         match self {
             Self::Text(text) => Some(text),
@@ -108,8 +109,8 @@ impl<'de> Visitor<'de> for JsonVisitor {
         let mut members: Vec<(String, Json)> = Vec::new();
         while let Some(key) = access.next_key::<String>()? {
             if members.iter().any(|(known, _)| *known == key) {
-                // Which of the two would count differs between readers.
-                return Err(A::Error::custom("a key stands twice in one object"));
+                // Reject a duplicate key, because JSON parsers disagree on which of the two values applies.
+                return Err(A::Error::custom("a key appears twice in one object"));
             }
             members.push((key, access.next_value()?));
         }

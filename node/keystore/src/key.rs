@@ -1,4 +1,4 @@
-//! One secp256k1 key. Private to this crate: what reaches [`Key::sign`] was granted.
+//! A local secp256k1 key. The type is private to this crate, so that [`Key::sign`] is called only for roots that were granted.
 
 use std::fmt;
 
@@ -8,14 +8,14 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::signature::{Signature, SignatureError, recover};
 use ollin_protocol::units::SigningRoot;
 
-/// A private key and its address. `k256` wipes it when dropped.
+/// A private key and its address. `k256` zeroes the key when it is dropped.
 #[derive(Clone)]
 pub(crate) struct Key {
     address: Address,
     secret: SigningKey,
 }
 
-/// Why a signature was made but must not be used.
+/// An error from signing with a local key, or from verifying the resulting signature.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KeyError {
     #[error("the key did not sign")]
@@ -27,14 +27,15 @@ pub(crate) enum KeyError {
 }
 
 impl Key {
-    /// Wraps 32 bytes, or `None` if they are zero or not below the curve's order. Not a slice: `k256` pads shorter ones in silence.
+    /// Creates a key from 32 bytes, or returns `None` if they are zero or not below the curve order. The argument is an array
+    /// because `k256` silently pads a shorter slice.
     pub(crate) fn from_bytes(bytes: &[u8; 32]) -> Option<Self> {
         SigningKey::from_slice(bytes).ok().map(Self::from_secret)
     }
 
     pub(crate) fn from_secret(secret: SigningKey) -> Self {
         let point = secret.verifying_key().to_encoded_point(false);
-        // The first byte tells that the point is not compressed.
+        // Skip the first byte, which only marks the point as uncompressed.
         let address = Address::from_raw_public_key(&point.as_bytes()[1..]);
         Self { address, secret }
     }
@@ -43,11 +44,12 @@ impl Key {
         self.address
     }
 
-    /// Signs deterministically (RFC 6979), and recovers the signer before the signature is used (safety rule R18).
+    /// Signs deterministically (RFC 6979), then checks that the signature recovers to this key's address (safety rule R18).
     pub(crate) fn sign(&self, root: &SigningRoot) -> Result<Signature, KeyError> {
         let (signature, recovery) = self.secret.sign_prehash_recoverable(root.get().as_slice())?;
         let (r, s) = signature.split_bytes();
-        // An x above the order (a chance of 2^-127) gives 29 or 30, which `Signature::new` refuses.
+        // If the nonce point's x coordinate exceeds the curve order (probability 2^-127), `v` is 29 or 30, which `Signature::new`
+        // rejects.
         let signature = Signature::new(B256::from_slice(&r), B256::from_slice(&s), recovery.to_byte().saturating_add(27))?;
         let (expected, recovered) = (self.address, recover(root, &signature)?);
         if recovered != expected && !planted(Fault::SignerUnchecked) {
@@ -69,7 +71,7 @@ mod tests {
 
     use super::*;
 
-    /// The first account of anvil's well-known phrase.
+    /// The private key of the first account of anvil's well-known mnemonic.
     const SECRET: [u8; 32] = hex!("ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80");
 
     #[test]
@@ -92,7 +94,7 @@ mod tests {
         assert!(matches!(signed, Err(KeyError::Signer { expected, .. }) if expected == key.address()), "{signed:?}");
     }
 
-    /// Value made with npm viem, the library of the official node: see `fixtures/README.md`.
+    /// Compares with a signature made by viem, the npm library that the official node uses. See `fixtures/README.md`.
     #[test]
     fn a_signature_equals_the_one_that_viem_makes() {
         let root = SigningRoot::new(b256!("1111111111111111111111111111111111111111111111111111111111111111"));

@@ -1,4 +1,4 @@
-//! The keys of one replica, bound to one chain and rollup, and the ways to use them.
+//! The [`Keystore`], which signs duties and L1 transactions with one replica's keys, for one chain and rollup.
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
@@ -24,110 +24,95 @@ use crate::remote::{self, Asking, RemoteError, RemoteSigner};
 use crate::signer::Signer;
 use crate::transaction::{self, Bound, SignedTransaction, TransactionError, TransactionParts, Unsigned};
 
-/// Fewer signatures are not worth a thread.
+/// The minimum number of signatures for each extra thread in a batch. Fewer do not justify starting a thread.
 const SHARE_MIN: usize = 16;
 
-/// Keys, reachable by grants only.
+/// The attester and publisher keys of one replica. Every signing method requires a grant from the signing log.
 #[derive(Debug)]
 pub struct Keystore {
     pub(crate) attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
     pub(crate) publishers: BTreeMap<Address, Key>,
-    /// Made when a remote signer is first asked.
+    /// The HTTP client for remote signers, created on first use.
     pub(crate) client: OnceLock<reqwest::Client>,
-    /// By attester: in how many looks in a row its remote signer could not have signed, and why.
+    /// The attesters whose remote signer failed its latest health check, each with the number of consecutive failures and the
+    /// latest reason.
     pub(crate) unreachable: Mutex<BTreeMap<Address, (u32, String)>>,
     pub(crate) outlets: Outlets,
 }
 
-/// A signature with what it is for.
+/// A signature for a duty, together with the root and payload that it covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signed {
-    /// The duty.
+    /// The duty that was signed.
     pub duty: Duty,
     /// The root that was signed.
     pub root: SigningRoot,
-    /// The signature.
+    /// The attester's signature over `root`.
     pub signature: Signature,
-    /// The payload as the log holds it.
+    /// The duty's payload, as stored in the signing log.
     pub payload: Arc<DutyPayload>,
 }
 
-/// A granted duty of a batch, its place there, and the key that signs it.
+/// One item of a signing batch: its index in the batch, the grant, and the local key to sign with.
 type Placed<'a> = (usize, Grant, &'a Key);
 
-/// Why nothing was signed. Asking again cures only what [`SignError::may_pass`] names.
+/// An error from signing. A retry can succeed only if [`SignError::may_pass`] returns true.
 #[derive(Debug, thiserror::Error)]
 pub enum SignError {
-    /// This replica has no key of that address: its keystore differs from the one that the cluster was created with.
+    /// This replica has no key for the address. Its keystore differs from the keystore that the cluster was created with.
     #[error("the keystore holds no key of {address}")]
-    NoKey {
-        /// Whose key is missing.
-        address: Address,
-    },
-    /// The payload is not one of the duty: a fault of the program or of the log.
-    #[error("the granted payload is not one of the duty: {duty}")]
-    Payload {
-        /// The duty.
-        duty: Duty,
-    },
-    /// The payload has another root than the one that was granted: a fault of the program or of the log.
-    #[error("the payload's root is {computed}, granted is {granted}: {duty}")]
+    NoKey { address: Address },
+    /// The payload's kind or slot does not match the duty. This indicates a bug or a corrupt log.
+    #[error("the granted payload's kind or slot does not match the duty: {duty}")]
+    Payload { duty: Duty },
+    /// The root computed from the payload differs from the granted root. This indicates a bug or a corrupt log.
+    #[error("the payload's root is {computed}, but the granted root is {granted}: {duty}")]
     Root {
-        /// The duty.
         duty: Duty,
-        /// The root that the log binds.
+        /// The root that the signing log has bound the duty to.
         granted: SigningRoot,
-        /// The root computed here.
+        /// The root that the keystore computed from the payload.
         computed: SigningRoot,
     },
-    /// A vote of another chain or rollup than this keystore is bound to.
+    /// The payload is a vote for a different chain or rollup than the keystore is bound to.
     #[error("the vote is for rollup {instance} on chain {found}, this keystore is bound to rollup {rollup} on chain {chain_id}")]
     OtherChain {
-        /// The vote's L1 chain id.
+        /// The L1 chain id in the vote.
         found: u64,
-        /// The vote's rollup.
+        /// The rollup address in the vote.
         instance: Address,
-        /// The bound L1 chain id.
+        /// The L1 chain id that the keystore is bound to.
         chain_id: u64,
-        /// The bound rollup.
+        /// The rollup that the keystore is bound to.
         rollup: Address,
     },
-    /// The attempt and the parts given for it are no transaction.
-    #[error("no transaction")]
+    /// The L1 transaction could not be built from the recorded attempt and the caller's `TransactionParts`.
+    #[error("the transaction cannot be built")]
     Transaction(#[from] TransactionError),
-    /// The signer did not do what a signer does.
+    /// The local key or remote signer could not produce a valid signature for this request.
     #[error("signer failure for {address}: {reason}")]
-    Signer {
-        /// Whose key it was.
-        address: Address,
-        /// What went wrong.
-        reason: String,
-    },
-    /// A remote signer gave no signature.
+    Signer { address: Address, reason: String },
+    /// The remote signer timed out, was unreachable, or responded without a signature.
     #[error("the remote signer of {address} gave no signature: {reason}")]
-    NoAnswer {
-        /// Whose key it holds.
-        address: Address,
-        /// What happened instead.
-        reason: String,
-    },
-    /// A signature of a remote signer is not known to be recorded, and so did not leave.
+    NoAnswer { address: Address, reason: String },
+    /// A remote signer's signature was withheld, because the signing log did not confirm that it is recorded.
     #[error("the signature is not recorded: {0}")]
     Unrecorded(#[source] Box<CommandError>),
-    /// The outlet record did not take the line: what is not recorded does not leave.
+    /// The outlet record could not be written, so the signature was withheld.
     #[error(transparent)]
     Outlet(#[from] OutletError),
 }
 
 impl SignError {
-    /// Whether the duty may be claimed and signed again.
+    /// Checks whether the error is transient, so that the caller may claim and sign the duty again.
     pub const fn may_pass(&self) -> bool {
         matches!(self, Self::NoAnswer { .. } | Self::Unrecorded(_))
     }
 }
 
 impl UnboundKeystore {
-    /// Ties the keys to one replica, chain and rollup. `record` is where everything that leaves is written, if anywhere.
+    /// Binds the keys to one replica, chain and rollup, which enables signing. If `record` is given, every signed duty and
+    /// transaction is written to it before being returned.
     pub fn bind(self, replica: ReplicaId, chain_id: u64, rollup: Address, record: Option<OutletRecord>) -> Keystore {
         let context = OutletContext { replica, chain_id, rollup };
         let outlets = Outlets { context, record };
@@ -150,51 +135,55 @@ impl Keystore {
         file::load(path)
     }
 
-    /// No keys at all: for a witness, which signs nothing.
+    /// Returns an empty keystore for a witness, which never signs.
     pub fn without_keys() -> UnboundKeystore {
         UnboundKeystore::default()
     }
 
-    /// All attesters, by address.
+    /// Returns all attesters, ordered by address.
     pub fn attesters(&self) -> impl Iterator<Item = &AttesterEntry> {
         self.attesters.values().map(|(entry, _)| entry)
     }
 
-    /// The attester of that address.
+    /// Returns the attester with this address, if the keystore has it.
     pub fn attester(&self, address: &Address) -> Option<&AttesterEntry> {
         self.attesters.get(address).map(|(entry, _)| entry)
     }
 
-    /// Whether that attester's key is here.
+    /// Checks whether the keystore has a local key or a remote signer for this attester.
     pub fn holds(&self, address: &Address) -> bool {
         self.attesters.contains_key(address)
     }
 
-    /// The accounts that may pay for that attester, in order of preference.
+    /// Returns the accounts that may pay for this attester's L1 transactions, in order of preference.
     pub fn publishers_of(&self, attester: &Address) -> &[Address] {
         self.attester(attester).map_or(&[], |entry| &entry.publishers)
     }
 
-    /// All accounts that pay, by address.
+    /// Returns the addresses of all publishers, in ascending order.
     pub fn publishers(&self) -> Vec<Address> {
         self.publishers.keys().copied().collect()
     }
 
-    /// Signs what was granted: computes the root from the payload again, signs, recovers the signer, writes the outlet line.
-    /// The same grant, given again after a failover or a restart, leads to the same signature: a remote signer's is recorded in the log
-    /// before it is returned, and not asked for again.
+    /// Signs a granted duty. It recomputes the root from the payload, signs, verifies the signer's address, and writes a line to
+    /// the outlet record.
+    ///
+    /// The same grant yields the same signature, even after a failover or restart. To ensure this, a remote signer's signature is
+    /// recorded in the log before it is returned, and is reused from then on.
     ///
     /// # Errors
-    /// [`SignError`]; then nothing has left.
+    /// [`SignError`], in which case no signature has been released.
     pub async fn sign(&self, grant: Grant, deadline: Instant) -> Result<Signed, SignError> {
         self.sign_as_asked(grant, None, deadline).await
     }
 
-    /// The same for an official node. The log holds only the digest of its `typed_data`, which a remote signer gets as it came; a
-    /// signature of anything but the granted root is not taken from there.
+    /// Signs a granted duty for an official node, like [`Keystore::sign`].
+    ///
+    /// The log holds only the digest of the node's EIP-712 `typed_data`, so the original is passed unchanged to a remote signer.
+    /// The response is accepted only if it signs the granted root.
     ///
     /// # Errors
-    /// [`SignError`]; then nothing has left.
+    /// [`SignError`], in which case no signature has been released.
     pub async fn sign_as_asked(&self, grant: Grant, typed_data: Option<&str>, deadline: Instant) -> Result<Signed, SignError> {
         match self.signer(grant.duty().attester)? {
             Signer::Deterministic(key) => self.sign_here(key, &grant),
@@ -202,10 +191,10 @@ impl Keystore {
         }
     }
 
-    /// Signs what is no duty, and so has no line in the outlet record.
+    /// Signs a message that is not a duty, such as an authentication challenge. Nothing is written to the outlet record for it.
     ///
     /// # Errors
-    /// [`SignError`]; then nothing has left.
+    /// [`SignError`], in which case no signature has been released.
     pub async fn sign_waived(&self, waiver: Waiver, typed_data: Option<&str>, deadline: Instant) -> Result<Signature, SignError> {
         let Bound { chain_id, rollup } = self.bound();
         let message @ (NoDuty::Authentication(hash) | NoDuty::Transactions(hash)) = waiver.message();
@@ -220,17 +209,18 @@ impl Keystore {
         }
     }
 
-    /// Writes the outlet record's line of a signature that is about to be gossiped.
+    /// Writes a line to the outlet record for a signature that is about to be gossiped.
     ///
     /// # Errors
-    /// [`OutletError`]; the signature must not be sent then.
+    /// [`OutletError`], in which case the signature must not be sent.
     pub fn record_gossip(&self, accounted: &Accounted) -> Result<(), OutletError> {
         self.outlets.gossip(accounted)
     }
 
-    /// Signs every grant of a batch, with the keys of this host on all cores, and all remote signers at once: the answers are in the
-    /// order of the grants, each as [`Keystore::sign`] gives it. Blocks for as long as the own signatures take, some 0.1 ms of one core
-    /// each.
+    /// Signs a batch of grants as [`Keystore::sign`] does, and returns the results in the order of the grants.
+    ///
+    /// Local keys sign in parallel on all cores, and requests to remote signers run concurrently. The calling thread is blocked
+    /// during local signing, which takes about 0.1 ms of one core for each signature.
     pub async fn sign_all(&self, grants: Vec<Grant>, deadline: Instant) -> Vec<Result<Signed, SignError>> {
         let (mut answers, mut here, mut there) = (Vec::new(), Vec::new(), Vec::new());
         for (place, grant) in grants.into_iter().enumerate() {
@@ -262,7 +252,7 @@ impl Keystore {
                 let own = grants.by_ref().take(share).collect();
                 shares.push(scope.spawn(move || sign_each(own)));
             }
-            // The last share is this thread's.
+            // The calling thread signs the last chunk of the batch itself.
             let mut answers = sign_each(grants.collect());
             for share in shares {
                 answers.extend(share.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
@@ -275,7 +265,8 @@ impl Keystore {
         self.attesters.get(&address).map(|(_, signer)| signer).ok_or(SignError::NoKey { address })
     }
 
-    /// A replica that holds the key itself releases what another one's remote signer has signed first (safety rule R18).
+    /// Signs a grant with a local key. If the log already holds a signature that another replica obtained from a remote signer,
+    /// returns that signature instead (safety rule R18).
     fn sign_here(&self, key: &Key, grant: &Grant) -> Result<Signed, SignError> {
         self.check(grant)?;
         let signature = match grant.recorded() {
@@ -285,7 +276,8 @@ impl Keystore {
         self.release(grant, signature)
     }
 
-    /// Releases the signature that the log holds for the duty, which is asked for only if there is none.
+    /// Returns the signature that the log holds for the duty. If there is none yet, first requests a signature from the remote
+    /// signer and records it in the log.
     async fn sign_there(
         &self,
         remote: &RemoteSigner,
@@ -307,7 +299,7 @@ impl Keystore {
         self.release(grant, recorded)
     }
 
-    /// Whether the payload is the duty's, and has the root that was granted.
+    /// Checks that the grant's payload matches the duty's kind and slot, is for this chain, and has the granted root.
     fn check(&self, grant: &Grant) -> Result<(), SignError> {
         let (duty, granted, payload) = (*grant.duty(), *grant.root(), grant.payload());
         if (payload.kind(), payload.slot()) != (duty.kind, duty.slot) {
@@ -318,7 +310,7 @@ impl Keystore {
         if computed == granted { Ok(()) } else { Err(SignError::Root { duty, granted, computed }) }
     }
 
-    /// Before a signature is returned: what leaves has its line.
+    /// Writes the signature to the outlet record and then returns it, so that no signature leaves the keystore unrecorded.
     fn release(&self, grant: &Grant, signature: Signature) -> Result<Signed, SignError> {
         let (duty, root) = (*grant.duty(), *grant.root());
         let recorded = self.outlets.signature(&duty, &root, &signature);
@@ -326,7 +318,8 @@ impl Keystore {
         Ok(Signed { duty, root, signature, payload: Arc::clone(grant.payload()) })
     }
 
-    /// Votes name their chain and rollup in the clear: one for another chain or rollup is not ours to cast.
+    /// Rejects a vote for a different chain or rollup than the keystore is bound to. Only vote payloads state these explicitly,
+    /// so all other payloads pass.
     fn check_chain(&self, payload: &DutyPayload) -> Result<(), SignError> {
         let Bound { chain_id, rollup } = self.bound();
         let (found, instance) = match payload {
@@ -346,20 +339,21 @@ impl Keystore {
         Err(SignError::OtherChain { found, instance, chain_id, rollup })
     }
 
-    /// Signs a recorded bundle: `aggregate3([propose])` to Multicall3, committing to the checkpoint's blobs.
-    /// The same attempt always gives the same bytes.
+    /// Signs the L1 transaction of a recorded attempt to publish a bundle. The transaction calls `aggregate3([propose])` on
+    /// Multicall3 and commits to the checkpoint's blobs. The same attempt always gives the same bytes.
     ///
     /// # Errors
-    /// [`SignError`]; then nothing has left.
+    /// [`SignError`], in which case no transaction has been released.
     pub fn sign_attempt(&self, grant: AttemptGrant, parts: TransactionParts) -> Result<SignedTransaction, SignError> {
         let unsigned = transaction::of_bundle(self.bound(), grant.attempt(), grant.bundle(), parts)?;
         self.sign_transaction(grant.attempt(), unsigned)
     }
 
-    /// Signs a recorded cancellation: nothing to oneself, with a blob of zeros where the nonce held blobs.
+    /// Signs the L1 transaction of a recorded cancellation, a zero-value transfer from the publisher to itself. It carries a blob
+    /// of zeros if the transaction that it replaces had blobs.
     ///
     /// # Errors
-    /// [`SignError`]; then nothing has left.
+    /// [`SignError`], in which case no transaction has been released.
     pub fn sign_cancellation(&self, grant: AttemptGrant) -> Result<SignedTransaction, SignError> {
         let unsigned = transaction::of_cancellation(self.bound(), grant.attempt())?;
         self.sign_transaction(grant.attempt(), unsigned)
@@ -377,7 +371,7 @@ impl Keystore {
             slot: request.slot,
             root: attempt.root.as_ref(),
         };
-        // Before it is returned: what leaves has its line.
+        // Write to the outlet record first, so that no transaction leaves the keystore unrecorded.
         self.outlets.transaction(&place, signed.hash)?;
         Ok(signed)
     }

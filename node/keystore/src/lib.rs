@@ -1,18 +1,27 @@
-//! Keys: the official keystore files, and the only way from a permission to a signature.
+//! The keystore, which holds a replica's keys and signs only what the signing log has permitted. It reads the official node's
+//! keystore files.
 //!
-//! [`Keystore::load`] reads keystore files, [`UnboundKeystore::bind`] ties the keys to one replica, chain and rollup, and
-//! [`Keystore`] signs.
+//! At startup, [`Keystore::load`] reads the files, and [`UnboundKeystore::bind`] ties the keys to one replica, chain and rollup.
+//! A request to sign a duty then goes through these steps:
+//!
+//! 1. The caller claims the duty in the signing log and passes the resulting grant to [`Keystore::sign`].
+//! 2. The keystore recomputes the signing root from the payload and compares it with the granted root.
+//! 3. If the log already holds a signature for the duty, that signature is used. Otherwise a local `Key` or a `RemoteSigner`
+//!    signs, and the signer's address is recovered and checked.
+//! 4. A new signature from a remote signer is recorded in the log. If there are several, the first record wins.
+//! 5. A line is appended to the [`OutletRecord`], if one is configured, and the caller receives a [`Signed`].
 //!
 //! Invariants:
-//! - a guarded key is reached only through a [`ollin_consensus::Grant`], a [`ollin_consensus::AttemptGrant`] or a
-//!   [`ollin_consensus::Waiver`]; no function signs a root that a duty could have and no claim backs (safety R26, R27);
-//! - before it signs, the keystore computes the root from the payload again; after, it recovers the signer (R18);
-//! - one grant, however often it is given, leads to the same bytes: a key on this host signs deterministically (RFC 6979), and what a
-//!   remote signer signs leaves only as the log has recorded it, the first signature for ever (R18);
-//! - the outlet record has its line before a signature or transaction is returned;
-//! - no key, password or phrase appears in an error, a log line or a `Debug` text.
+//! - A guarded key can be used only with a [`ollin_consensus::Grant`], a [`ollin_consensus::AttemptGrant`] or a
+//!   [`ollin_consensus::Waiver`]. No function signs a root that could belong to a duty unless that root was claimed (safety rules
+//!   R26, R27).
+//! - The keystore recomputes the root before signing, and recovers the signer afterwards (R18).
+//! - The same grant always yields the same bytes. A local key signs deterministically (RFC 6979), and for a remote signer only
+//!   the first signature recorded in the log is ever returned (R18).
+//! - The line in the outlet record is written before a signature or transaction is returned.
+//! - No key, password or mnemonic appears in an error, a log line or `Debug` output.
 //!
-//! Left to others: deciding what to sign, sending it.
+//! Other crates decide what to sign, and send the result.
 //!
 //! Sources: npm @aztec/node-keystore 4.1.2, `src/{schemas,loader,keystore_manager,signer}.ts`.
 

@@ -1,6 +1,8 @@
-//! The outlet record: one line for everything that leaves under the cluster's name, written before it leaves.
+//! The outlet record, a file with one line for each duty signature or L1 transaction. The line is written before the bytes leave
+//! the replica.
 //!
-//! Oracles read it next to the chain, never the signing log; so it says what the keystore did, not what it was allowed to do.
+//! Test oracles check this file and the chain, and never read the signing log. The file therefore records what the keystore
+//! actually did, and not what it was permitted to do.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, Write};
@@ -16,26 +18,26 @@ use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use serde::Serialize;
 
-/// An append-only file of JSON lines. Several processes may share one, and whoever keeps it may move it away: the next line goes into a
-/// new one.
+/// An append-only file with one JSON line for each duty signature or transaction that leaves the replica. Several processes may
+/// share the file. If it is moved away, as in log rotation, the next write creates a new file.
 #[derive(Debug)]
 pub struct OutletRecord {
     path: PathBuf,
-    /// Held for one line.
+    /// The open file and its state. The lock is held while one line is written.
     open: Mutex<Open>,
 }
 
 #[derive(Debug)]
 struct Open {
-    /// Replaced when it was moved away.
+    /// The file handle, which is reopened if the file was moved away.
     file: File,
-    /// Its last line was cut off.
+    /// True if the file ends with a partially written line.
     is_torn: bool,
-    /// Why the last line could not be written.
+    /// The error message of the latest write, if that write failed.
     fault: Option<String>,
 }
 
-/// Why nothing may leave: its line could not be written.
+/// An error from opening or writing the outlet record. The signature or transaction that was to be recorded must not be sent.
 #[derive(Debug, thiserror::Error)]
 #[error("the outlet record {} cannot be written", path.display())]
 pub struct OutletError {
@@ -45,17 +47,17 @@ pub struct OutletError {
 }
 
 impl OutletRecord {
-    /// Opens or makes the file.
+    /// Opens the file for appending, and creates it if needed.
     ///
     /// # Errors
-    /// [`OutletError`] if the system refuses.
+    /// [`OutletError`] if the file cannot be opened or read.
     pub fn open(path: &Path) -> Result<Self, OutletError> {
         let open = || Ok(Open { file: append_to(path)?, is_torn: ends_in_a_line(path)?, fault: None });
         let open = open().map_err(|source| OutletError { path: path.to_owned(), source })?;
         Ok(Self { path: path.to_owned(), open: Mutex::new(open) })
     }
 
-    /// One line in one write: lines of several threads or processes never mix.
+    /// Appends one JSON line with a single write call, so that lines from different threads or processes never interleave.
     fn append<L: Serialize>(&self, line: &L) -> Result<(), OutletError> {
         let failed = |source| OutletError { path: self.path.clone(), source };
         let bytes = serde_json::to_vec(line).map_err(|error| failed(error.into()))?;
@@ -69,15 +71,17 @@ impl OutletRecord {
         written
     }
 
-    /// Why nothing may leave at present: the last line could not be written, nor an empty one now.
+    /// Returns the error message of the latest write if it failed, which means that signing is currently blocked. A successful
+    /// `try_again` clears the error.
     pub(crate) fn fault(&self) -> Option<String> {
         self.open.lock().fault.clone()
     }
 
-    /// After a line that could not be written, tries an empty one: whoever keeps the file may have made room.
+    /// Writes an empty line if the latest write failed, to detect that the file is writable again. The operator may have freed
+    /// disk space in the meantime.
     pub(crate) fn try_again(&self) {
         if self.fault().is_some() {
-            // What comes of it is kept.
+            // The result can be ignored here, because `write` stores it for `fault` to report.
             let _ = self.write(b"");
         }
     }
@@ -88,7 +92,8 @@ impl Open {
         if !is_at(&self.file, path)? {
             (self.file, self.is_torn) = (append_to(path)?, false);
         }
-        // A line that was cut off is ended, and an empty one follows: nothing left under it. Behind a whole line an empty one says nothing.
+        // Terminate a partial line and add an empty line after it. This marks the partial line as a failed write, for which
+        // nothing was sent. An empty line after a complete line has no meaning.
         let end: &[u8] = if self.is_torn { b"\n\n" } else { b"" };
         let bytes = [end, line, b"\n"].concat();
         let written = self.file.write(&bytes)?;
@@ -97,7 +102,7 @@ impl Open {
     }
 }
 
-/// Whether a file ends in the middle of a line.
+/// Checks whether the file ends with a partial line, that is, without a final newline.
 fn ends_in_a_line(path: &Path) -> io::Result<bool> {
     let mut file = File::open(path)?;
     if file.metadata()?.len() == 0 {
@@ -113,13 +118,13 @@ fn append_to(path: &Path) -> io::Result<File> {
     OpenOptions::new().append(true).create(true).mode(0o600).open(path)
 }
 
-/// Whether `path` still names the open file.
+/// Checks whether `path` still refers to the open file.
 fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     let open = file.metadata()?;
     Ok(fs::metadata(path).is_ok_and(|found| (found.dev(), found.ino()) == (open.dev(), open.ino())))
 }
 
-/// Whose outlets they are: the same in every line of a process.
+/// The replica, chain and rollup, which are repeated in every line that this process writes to the outlet record.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct OutletContext {
     pub(crate) replica: ReplicaId,
@@ -127,14 +132,14 @@ pub(crate) struct OutletContext {
     pub(crate) rollup: Address,
 }
 
-/// The outlets of a process: a record if one is configured.
+/// The writer of this process's lines in the outlet record. It does nothing if no record is configured.
 #[derive(Debug)]
 pub(crate) struct Outlets {
     pub(crate) context: OutletContext,
     pub(crate) record: Option<OutletRecord>,
 }
 
-/// A signature that leaves the keystore, or is gossiped.
+/// A line of the outlet record for a signature that the keystore returns or that is gossiped.
 #[derive(Serialize)]
 struct SignatureLine<'a> {
     time_ms: u64,
@@ -149,7 +154,7 @@ struct SignatureLine<'a> {
     signature: String,
 }
 
-/// A transaction that is about to be sent.
+/// A line of the outlet record for an L1 transaction that is about to be sent.
 #[derive(Serialize)]
 struct TransactionLine<'a> {
     time_ms: u64,
@@ -164,7 +169,7 @@ struct TransactionLine<'a> {
     root: Option<&'a SigningRoot>,
 }
 
-/// The place of a transaction in the log.
+/// The fields that identify a transaction's recorded attempt in the signing log.
 pub(crate) struct TransactionPlace<'a> {
     pub(crate) publisher: Address,
     pub(crate) nonce: u64,
@@ -174,12 +179,12 @@ pub(crate) struct TransactionPlace<'a> {
 }
 
 impl Outlets {
-    /// Writes the line of a signature that leaves the keystore.
+    /// Writes a line for a signature that the keystore is about to return.
     pub(crate) fn signature(&self, duty: &Duty, root: &SigningRoot, signature: &Signature) -> Result<(), OutletError> {
         self.signature_at("keystore", duty, root, signature)
     }
 
-    /// Writes the line of a signature that is about to be gossiped.
+    /// Writes a line for a signature that is about to be gossiped.
     pub(crate) fn gossip(&self, accounted: &Accounted) -> Result<(), OutletError> {
         self.signature_at("gossip", accounted.duty(), accounted.root(), &accounted.signature())
     }
@@ -206,7 +211,7 @@ impl Outlets {
         })
     }
 
-    /// Writes the line of a transaction.
+    /// Writes a line for a signed L1 transaction.
     pub(crate) fn transaction(&self, place: &TransactionPlace<'_>, transaction: B256) -> Result<(), OutletError> {
         let Some(record) = &self.record else { return Ok(()) };
         record.append(&TransactionLine {
@@ -234,8 +239,8 @@ fn words(kind: &DutyKind) -> (&'static str, Option<u64>) {
     }
 }
 
-/// Wall clock in the record only: no decision is made by it. It is the kernel's, asked without libc: a process whose clock is turned
-/// (libfaketime) still gives evidence that can be put in order.
+/// Returns the Unix time in milliseconds, which is used only to timestamp lines. It reads the kernel's clock without libc, so
+/// that lines can still be ordered when libfaketime shifts a process's clock.
 fn now_ms() -> u64 {
     let now = clock_gettime(ClockId::Realtime);
     let since = Duration::try_from(now).unwrap_or_default();

@@ -1,6 +1,6 @@
-//! Whether remote signers could sign: asked now and then, so that a silent one is known before a slot needs it.
+//! Periodic health checks of remote signers, which detect an unresponsive signer before a slot needs it.
 //!
-//! Source: npm @aztec/node-keystore 4.1.2, `src/signer.ts`, which asks the same once, at the start.
+//! Source: npm @aztec/node-keystore 4.1.2, `src/signer.ts`, which makes the same request once, at startup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,9 @@ use crate::remote::{self, RemoteSigner};
 use crate::signer::Signer;
 
 impl Keystore {
-    /// Asks every remote signer which keys it holds. One that answers and does not say counts as well.
+    /// Requests the account list of every remote signer, and records the attesters whose signer is unreachable or lacks their
+    /// key. A signer that responds but declines to list its accounts counts as healthy. Also retries the outlet record if its
+    /// latest write failed.
     pub async fn look_at_signers(&self) {
         if let Some(record) = &self.outlets.record {
             record.try_again();
@@ -40,8 +42,8 @@ impl Keystore {
         *unreachable = faults.collect();
     }
 
-    /// Why nothing could be signed for that attester: its remote signer failed both times that it was last looked at, for one look may
-    /// fail by chance, or the outlet record cannot be written.
+    /// Returns the reason that signing for this attester would fail now, if any. Either the outlet record cannot be written, or
+    /// the attester's remote signer failed its last two health checks. A single failed check is ignored, as it may be transient.
     pub fn signer_fault(&self, attester: &Address) -> Option<String> {
         if let Some(fault) = self.outlets.record.as_ref().and_then(OutletRecord::fault) {
             return Some(format!("the outlet record cannot be written: {fault}"));

@@ -1,4 +1,4 @@
-//! A key that somebody else holds: the JSON-RPC of a Web3Signer, as the official node speaks it.
+//! A client for remote signers. It uses Web3Signer's JSON-RPC API in the same way as the official node.
 //!
 //! Source: npm @aztec/node-keystore 4.1.2, `src/signer.ts`; npm @aztec/validator-client 4.1.2,
 //! `src/key_store/web3signer_key_store.ts`.
@@ -18,21 +18,22 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-/// A signature takes a fraction of it.
+/// The maximum size of a response to a signing request. A valid response is much smaller.
 const ANSWER_BYTES_MAX: usize = 4096;
-/// A list of 20,000 accounts.
+/// The maximum size of an `eth_accounts` response, enough for 20,000 accounts.
 const ACCOUNTS_BYTES_MAX: usize = 1 << 20;
-/// How long a signer may take to say which keys it holds.
+/// The timeout of an `eth_accounts` request to a remote signer.
 const ACCOUNTS_WAIT: Duration = Duration::from_secs(2);
 
-/// An account of a remote signer. Its URL may carry credentials, and is not shown.
+/// An account whose key is held by a remote signer. The URL may contain credentials, so it is never printed.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct RemoteSigner {
     pub(crate) address: Address,
     pub(crate) url: Url,
 }
 
-/// A root, and what a signer could compute it from.
+/// A request to a remote signer. It holds the expected signing root, and the message hash or EIP-712 typed data from which the
+/// signer computes that root.
 #[derive(Clone, Copy)]
 pub(crate) struct Asking<'a> {
     pub(crate) root: SigningRoot,
@@ -40,7 +41,7 @@ pub(crate) struct Asking<'a> {
     pub(crate) typed_data: Option<&'a str>,
 }
 
-/// Why there is no signature that may be used.
+/// An error from a request to a remote signer, or from verifying the signature that it returned.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RemoteError {
     #[error("no answer in time")]
@@ -53,7 +54,7 @@ pub(crate) enum RemoteError {
     TooLarge { longest: usize },
     #[error("JSON-RPC error {code}: {message}")]
     Refused { code: i64, message: String },
-    #[error("a remote signer is not asked for votes: their digest is none that `eth_sign` signs")]
+    #[error("a remote signer cannot sign votes: `eth_sign` cannot produce their digest")]
     Vote,
     #[error("the signature is not in the form that L1 takes")]
     Form(#[from] SignatureError),
@@ -73,15 +74,17 @@ struct Refused {
     message: String,
 }
 
-/// The HTTP client of all remote signers. Neither a proxy nor a redirect: a signer is what was configured.
+/// Builds the HTTP client that is used for all remote signers. Proxies and redirects are disabled so that requests go only to the
+/// configured URL.
 pub(crate) fn client() -> Client {
-    // Another part of the process may have installed a provider: either will do.
+    // Ignore the error, which means that a TLS crypto provider is already installed. Any provider works here.
     let _ = rustls::crypto::ring::default_provider().install_default();
     Client::builder().redirect(Policy::none()).no_proxy().build().expect("a TLS provider is installed")
 }
 
 impl RemoteSigner {
-    /// Has the granted root signed. What comes back can be recorded, and nothing else.
+    /// Requests a signature of the granted root and verifies it. The returned value gives no access to the signature until it is
+    /// recorded in the log.
     pub(crate) async fn sign(
         &self,
         client: &Client,
@@ -93,7 +96,7 @@ impl RemoteSigner {
         Ok(UnrecordedSignature::verified(grant, self.ask(client, asking, deadline).await?)?)
     }
 
-    /// Has a root signed that is no duty's.
+    /// Requests a signature of a message that is not a duty, and checks that it recovers to this account's address.
     pub(crate) async fn sign_waived(
         &self,
         client: &Client,
@@ -117,12 +120,13 @@ impl RemoteSigner {
     }
 }
 
-/// The accounts that a signer holds; `None` if it does not say.
+/// Requests the list of accounts that a remote signer holds. Returns `None` if the signer rejects the request or the list is too
+/// large.
 pub(crate) async fn accounts(client: &Client, url: &Url) -> Result<Option<Vec<Address>>, RemoteError> {
     let asked = call(client, url, "eth_accounts", json!([]), ACCOUNTS_BYTES_MAX);
     match tokio::time::timeout(ACCOUNTS_WAIT, asked).await.unwrap_or(Err(RemoteError::Timeout)) {
         Ok(accounts) => Ok(Some(accounts)),
-        // A proxy may let through what signs, and nothing else.
+        // These errors do not mean that the signer is down. A proxy in front of it may allow only the signing methods.
         Err(RemoteError::Refused { .. } | RemoteError::NoJsonRpc { status: 400..=499 } | RemoteError::TooLarge { .. }) => {
             Ok(None)
         }
@@ -150,7 +154,7 @@ async fn call<T: DeserializeOwned>(
     read(status, &body)
 }
 
-/// The result in the body of an answer.
+/// Parses the body of a JSON-RPC response and returns its result. `status` is the HTTP status, used in the error.
 pub(crate) fn read<T: DeserializeOwned>(status: u16, body: &[u8]) -> Result<T, RemoteError> {
     match serde_json::from_slice(body) {
         Ok(Answer { error: Some(Refused { code, message }), .. }) => Err(RemoteError::Refused { code, message }),
@@ -160,7 +164,8 @@ pub(crate) fn read<T: DeserializeOwned>(status: u16, body: &[u8]) -> Result<T, R
 }
 
 impl From<reqwest::Error> for RemoteError {
-    /// Keeps the innermost cause: it says what happened, and holds no URL.
+    /// Converts an HTTP error, keeping only its innermost cause. That cause describes the failure without the URL, which may
+    /// contain credentials.
     fn from(error: reqwest::Error) -> Self {
         let error = error.without_url();
         let mut cause: &dyn Error = &error;

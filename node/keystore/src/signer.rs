@@ -1,16 +1,19 @@
-//! Who signs for an attester: declared by whether the same root always gets the same signature (safety rule R18).
+//! The two kinds of signer for an attester. They differ in whether the same root is guaranteed to get the same signature (safety
+//! rule R18).
 
 use alloy_primitives::Address;
 
 use crate::key::Key;
 use crate::remote::RemoteSigner;
 
-/// What stands behind an attester's address.
+/// The local key or remote signer that signs for an attester.
 #[derive(Clone, Debug)]
 pub(crate) enum Signer {
-    /// A key on this host. It signs by RFC 6979, every time the same bytes, which may leave at once.
+    /// The key is on this host. It signs deterministically (RFC 6979), so a signature may be released without first being
+    /// recorded in the log.
     Deterministic(Key),
-    /// A key elsewhere, of which that is not known: what it signs leaves only as the log has recorded it.
+    /// The key is at a remote signer, which may sign the same root differently each time. Only the signature recorded in the log
+    /// is released.
     Varying(RemoteSigner),
 }
 

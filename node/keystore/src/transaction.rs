@@ -1,4 +1,5 @@
-//! The L1 transactions that a recorded attempt stands for, built from the log and nothing else (safety R20, R27).
+//! Construction of the L1 transaction for a recorded attempt. The transaction is built only from data in the signing log, never
+//! from bytes that a caller chose (safety rules R20, R27).
 
 use std::sync::Arc;
 
@@ -14,28 +15,31 @@ use ollin_protocol::payload::{BundlePayload, DutyPayload, encode_bundle_calldata
 use ollin_protocol::signature::{Signature, SignatureError, recover};
 use ollin_protocol::units::{SigningRoot, Slot};
 
-/// What the publisher adds to a recorded bundle. Everything in it is checked against the log.
+/// The values that the publisher supplies to turn a recorded bundle into a transaction. Each is validated against the log or the
+/// keystore's own settings before signing.
 #[derive(Clone, Debug)]
 pub struct TransactionParts {
-    /// Chain id of L1.
+    /// The L1 chain id.
     pub chain_id: u64,
-    /// The Multicall3 contract.
+    /// The address of the Multicall3 contract.
     pub multicall: Address,
-    /// The rollup contract.
+    /// The address of the rollup contract.
     pub rollup: Address,
-    /// The proposer's signature over attestations and signers, as [`crate::Keystore::sign`] made it under its own grant.
+    /// The proposer's signature over the attestations and their signers. It is a separate duty, signed earlier with
+    /// [`crate::Keystore::sign`].
     pub attestations_and_signers_signature: Signature,
 }
 
-/// A transaction that may be sent, with the blobs that it commits to. The same attempt always gives the same bytes.
+/// A signed L1 transaction. It holds the hashes of its blobs, and the blobs themselves are attached by `raw`. The same attempt
+/// always gives the same bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SignedTransaction {
     envelope: Envelope,
-    /// The transaction's hash. It covers the blobs' commitments, not their proofs.
+    /// The transaction hash. It covers the blob commitments but not their proofs.
     pub hash: B256,
-    /// Who signed and pays.
+    /// The account that signed the transaction and pays for it.
     pub publisher: Address,
-    /// Its nonce.
+    /// The publisher's nonce in this transaction.
     pub nonce: u64,
 }
 
@@ -46,16 +50,17 @@ enum Envelope {
 }
 
 impl SignedTransaction {
-    /// Whether it commits to blobs.
+    /// Checks whether this is a blob transaction (EIP-4844).
     pub fn holds_blobs(&self) -> bool {
         matches!(self.envelope, Envelope::Blob(_))
     }
 
-    /// The bytes for `eth_sendRawTransaction`; `blobs` are those that the transaction commits to, with their proofs.
+    /// Encodes the transaction for `eth_sendRawTransaction`. `blobs` must hold the blobs that the transaction commits to, with
+    /// their proofs.
     ///
     /// # Errors
-    /// [`TransactionError::Sidecar`] if they are not. Whether each blob is what its commitment says is checked by the pool that takes
-    /// the transaction.
+    /// [`TransactionError::Sidecar`] if the commitments or the number of blobs or proofs do not match. The content of each blob
+    /// is not verified here, as the L1 transaction pool does that.
     pub fn raw(&self, blobs: Option<BlobTransactionSidecarVariant>) -> Result<Vec<u8>, TransactionError> {
         match (&self.envelope, blobs) {
             (Envelope::Plain(signed), None) => Ok(encode(signed)),
@@ -73,7 +78,7 @@ impl SignedTransaction {
     }
 }
 
-/// Whether there is a blob and all of its proofs for each commitment.
+/// Checks whether the sidecar has one blob and the right number of proofs for each commitment.
 fn is_whole(sidecar: &BlobTransactionSidecarVariant) -> bool {
     let (blobs, commitments) = (sidecar.blobs().len(), sidecar.commitments().len());
     let (proofs, expected) = match sidecar {
@@ -89,76 +94,59 @@ impl std::fmt::Debug for SignedTransaction {
     }
 }
 
-/// Why an attempt and the parts given for it are no transaction.
+/// An error from building or encoding the L1 transaction of a recorded attempt.
 #[derive(Debug, thiserror::Error)]
 pub enum TransactionError {
-    /// A bundle's attempt was given to the function for cancellations, or the other way round.
+    /// A bundle attempt was passed to the function for cancellations, or a cancellation to the function for bundles.
     #[error("the attempt carries {found}, expected {expected}")]
     Content {
-        /// What it carries.
+        /// The kind of attempt that was passed.
         found: &'static str,
-        /// What this function is for.
+        /// The kind of attempt that the function handles.
         expected: &'static str,
     },
-    /// The parts name another chain than the one this keystore is bound to.
+    /// The chain id in `TransactionParts` differs from the chain id that the keystore is bound to.
     #[error("chain id {found}, expected {expected}")]
-    Chain {
-        /// In the parts.
-        found: u64,
-        /// Bound.
-        expected: u64,
-    },
-    /// The parts name another contract.
+    Chain { found: u64, expected: u64 },
+    /// The rollup or Multicall3 address in `TransactionParts` is not the expected address.
     #[error("{contract} is {found}, expected {expected}")]
     Target {
-        /// Which one.
+        /// The name of the contract, `rollup` or `multicall`.
         contract: &'static str,
-        /// In the parts.
         found: Address,
-        /// Bound.
         expected: Address,
     },
-    /// The bundle is of another slot than the attempt.
-    #[error("the bundle is of slot {bundle}, the attempt of slot {attempt}")]
-    Slot {
-        /// The bundle's.
-        bundle: Slot,
-        /// The attempt's.
-        attempt: Slot,
-    },
-    /// The bundle's root is not the one that was recorded.
-    #[error("the bundle's root is {computed}, recorded is {recorded:?}")]
-    Root {
-        /// Computed from the bundle.
-        computed: SigningRoot,
-        /// In the log.
-        recorded: Option<SigningRoot>,
-    },
-    /// The signature over attestations and signers is not the proposer's.
+    /// The bundle's slot differs from the slot of the attempt or of its duty.
+    #[error("the bundle is for slot {bundle}, but the attempt is for slot {attempt}")]
+    Slot { bundle: Slot, attempt: Slot },
+    /// The root computed from the bundle differs from the root recorded with the attempt.
+    #[error("the bundle's root is {computed}, but the recorded root is {recorded:?}")]
+    Root { computed: SigningRoot, recorded: Option<SigningRoot> },
+    /// The signature over the attestations and their signers was not made by the proposer.
     #[error("the signature over attestations and signers is by {found}, expected {expected}")]
     Signer {
-        /// Recovered.
+        /// The address recovered from the signature.
         found: Address,
-        /// The duty's attester.
+        /// The proposer's address, taken from the duty.
         expected: Address,
     },
-    /// That signature has no signer at all.
-    #[error("the signature over attestations and signers")]
+    /// No address can be recovered from the signature over the attestations and their signers.
+    #[error("the signature over attestations and signers is invalid")]
     Signature(#[from] SignatureError),
-    /// The bundle's blob input cannot be read.
-    #[error("the bundle's blob input")]
+    /// The bundle's `blob_input`, which holds the blob commitments, cannot be decoded.
+    #[error("the bundle's blob input cannot be decoded")]
     BlobInput(#[from] BlobError),
-    /// The sidecar is not that of the transaction's blobs.
+    /// The blob sidecar does not match the blobs that the transaction commits to.
     #[error("the sidecar holds {found} blob(s), expected the {expected} that the transaction commits to, with their proofs")]
     Sidecar {
-        /// Blobs in the sidecar.
+        /// The number of blobs in the sidecar.
         found: usize,
-        /// Commitments in the transaction.
+        /// The number of blob commitments in the transaction.
         expected: usize,
     },
 }
 
-/// A transaction that waits for its signature.
+/// An L1 transaction that is built but not yet signed.
 #[derive(Debug)]
 pub(crate) enum Unsigned {
     Blob(TxEip4844),
@@ -166,7 +154,7 @@ pub(crate) enum Unsigned {
 }
 
 impl Unsigned {
-    /// The hash that is signed.
+    /// Returns the hash that the publisher's key must sign.
     pub(crate) fn root(&self) -> SigningRoot {
         SigningRoot::new(match self {
             Self::Blob(transaction) => transaction.signature_hash(),
@@ -174,7 +162,7 @@ impl Unsigned {
         })
     }
 
-    /// The transaction with its signature.
+    /// Attaches the signature and returns the signed transaction.
     pub(crate) fn signed(self, signature: &Signature, attempt: &RecordedAttempt) -> SignedTransaction {
         let [r, s] = [signature.r(), signature.s()].map(|half| U256::from_be_bytes(half.0));
         let signature = AlloySignature::new(r, s, signature.v() == 28);
@@ -198,14 +186,15 @@ fn encode<T: RlpEcdsaEncodableTx>(signed: &Signed<T>) -> Vec<u8> {
     raw
 }
 
-/// The chain and rollup that transactions are for.
+/// The L1 chain and rollup that the keystore is bound to and builds transactions for.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bound {
     pub(crate) chain_id: u64,
     pub(crate) rollup: Address,
 }
 
-/// `aggregate3([propose])`, committing to the checkpoint's blobs.
+/// Builds the blob transaction that publishes a bundle by calling `aggregate3([propose])` on Multicall3. It first validates
+/// `bundle` and `parts` against the recorded attempt.
 pub(crate) fn of_bundle(
     bound: Bound,
     attempt: &RecordedAttempt,
@@ -234,7 +223,8 @@ pub(crate) fn of_bundle(
     Ok(blob_transaction(bound.chain_id, attempt, parts.multicall, input.into(), &commitments))
 }
 
-/// Nothing sent to oneself; with a blob of zeros where the nonce held blobs, since pools replace a blob transaction only by one.
+/// Builds a cancellation, which is a zero-value transfer from the publisher to itself. It carries a blob of zeros if the
+/// transaction that it replaces had blobs, because L1 pools replace a blob transaction only with another blob transaction.
 pub(crate) fn of_cancellation(bound: Bound, attempt: &RecordedAttempt) -> Result<Unsigned, TransactionError> {
     if !matches!(attempt.request.content, AttemptContent::Cancellation) {
         return Err(TransactionError::Content { found: "a bundle", expected: "a cancellation" });

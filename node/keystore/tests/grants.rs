@@ -1,4 +1,5 @@
-//! From a committed claim to bytes: a real signing log of one replica, real grants, the outlet record.
+//! Tests of signing, from a committed claim to the signed bytes. They use a real single-replica signing log, real grants and an
+//! outlet record.
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
@@ -43,7 +44,7 @@ const ROLLUP: Address = Address::repeat_byte(0xcc);
 const CHAIN: u64 = 31337;
 const SLOT: Slot = Slot::new(10);
 
-/// A cluster of one with a keystore and an outlet record.
+/// A test cluster of one replica, with a keystore and an outlet record.
 struct World {
     directory: TempDir,
     log: SigningLog,
@@ -61,7 +62,7 @@ impl World {
         certificates::create(&path("certificates"), &[certificates::NewReplica::full(replica, listen.to_string())]).unwrap();
         let log =
             SigningLog::open(ConsensusConfig::new(path("store"), path("certificates/replica-1"), replica, listen)).await.unwrap();
-        // The stranger is bound in the log, but its key is not in the file.
+        // `STRANGER` is an attester of the cluster whose key is missing from the keystore file.
         let attesters = BTreeSet::from([ATTESTER, STRANGER]);
         log.create_cluster(Binding::native(CHAIN, ROLLUP, attesters), Slot::new(5)).await.unwrap();
         log.set_slot_horizon(Slot::new(100));
@@ -86,7 +87,7 @@ impl World {
         self.keystore.sign(grant, deadline()).await
     }
 
-    /// The keystore of another process, in which a remote signer holds the attester's key.
+    /// Returns a second keystore, as another process would have, in which the remote signer at `url` holds the attester's key.
     fn with_signer(&self, url: &str) -> Keystore {
         let account = json!({"address": ATTESTER.to_string(), "remoteSignerUrl": url});
         let record = OutletRecord::open(&self.directory.path().join("outlets.jsonl")).unwrap();
@@ -104,7 +105,7 @@ fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(10)
 }
 
-/// A Web3Signer on the loopback interface whose signatures of one root are all different, as those of a KMS may be.
+/// A mock Web3Signer on the loopback interface. It returns a different signature each time for the same root, as a KMS may do.
 struct VaryingSigner {
     url: String,
     asked: Arc<AtomicU8>,
@@ -115,7 +116,7 @@ impl VaryingSigner {
         let (secret, asked): (SecretKey, _) = (secret[2..].parse().unwrap(), Arc::new(AtomicU8::new(0)));
         let count = Arc::clone(&asked);
         let answer = move |Json(call): Json<Value>| async move {
-            // Typed data is passed on unread, so here it is its own digest.
+            // The keystore forwards typed data without parsing it, so the tests pass the digest itself as the typed data.
             let hash = call["params"][1].as_str().unwrap().parse().unwrap();
             let root = match call["method"].as_str().unwrap() {
                 "eth_sign" => eip191(hash),
@@ -212,7 +213,7 @@ async fn a_grant_becomes_one_signature_however_often_it_is_given() {
 async fn a_batch_gives_each_grant_the_signature_that_it_has_alone_in_its_place() {
     let world = World::created().await;
     let duty = |slot, attester| Duty { attester, slot: Slot::new(slot), kind: DutyKind::Attestation };
-    // More than one thread's share, and a key that is missing here and there.
+    // Use enough duties to need several signing threads. Every seventh slot has an attester whose key is missing.
     let duties: Vec<Duty> = (10..60).map(|slot| duty(slot, if slot % 7 == 0 { STRANGER } else { ATTESTER })).collect();
     let claim = async |duty: &Duty| {
         let DutyPayload::Attestation(mut payload) = attestation() else { unreachable!("an attestation") };
@@ -300,7 +301,7 @@ async fn what_cannot_be_signed_or_recorded_does_not_leave() {
     assert!(matches!(refused, Err(SignError::NoKey { address: STRANGER })));
     assert_eq!(world.outlets().len(), 0);
 
-    // A device that is always full.
+    // Every write to `/dev/full` fails, as on a full disk.
     let full = OutletRecord::open(std::path::Path::new("/dev/full")).unwrap();
     let keystore = Keystore::load(&keystore_file(&world.directory, &json!([KEY_0]))).unwrap().bind(
         ReplicaId::new(1),
@@ -314,7 +315,8 @@ async fn what_cannot_be_signed_or_recorded_does_not_leave() {
     world.log.shutdown().await;
 }
 
-/// Safety rule R18: two processes, one duty, and a signer that signs differently each time.
+/// Checks safety rule R18. Two keystores return the same signature for a duty, although their remote signer signs differently
+/// each time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_remote_signers_signature_leaves_as_it_is_recorded_and_is_the_same_ever_after() {
     let world = World::created().await;
@@ -330,7 +332,7 @@ async fn a_remote_signers_signature_leaves_as_it_is_recorded_and_is_the_same_eve
     let here = world.sign(grant().await).await.unwrap();
     assert_eq!(here.signature, first.signature, "a replica that holds the key itself releases the recorded one too");
 
-    // Both may have asked before either one's answer is recorded.
+    // Sign concurrently, so that both keystores may call the remote signer before either signature is recorded.
     let grant = async || world.claim(ATTESTER, &bundle(), DutyKind::AttestationsAndSigners).await;
     let grants = (grant().await, grant().await);
     let signed = tokio::join!(one.sign(grants.0, deadline()), other.sign(grants.1, deadline()));
@@ -360,7 +362,7 @@ async fn what_a_remote_signer_gets_wrong_is_neither_used_nor_recorded() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_remote_signer_is_not_waited_for_beyond_the_deadline() {
     let world = World::created().await;
-    // The system accepts the connection; nobody ever answers.
+    // The kernel accepts connections to this listener, but no response is ever sent.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let keystore = world.with_signer(&format!("http://{}", silent.local_addr().unwrap()));
     let grant = world.claim(ATTESTER, &attestation(), DutyKind::Attestation).await;

@@ -1,4 +1,4 @@
-//! The transactions of a command, as they are shown before and after they are sent.
+//! The L1 transactions of a staking command, in the form that is shown to the operator before and after sending.
 
 use std::fmt;
 
@@ -6,19 +6,19 @@ use alloy::primitives::{Address, B256, Bytes};
 use alloy::sol_types::SolCall;
 use serde::Serialize;
 
-/// One transaction.
+/// One L1 transaction of a staking command, with the results of simulating and sending it.
 #[derive(Debug, Serialize)]
 pub(crate) struct Call {
-    /// What it does, for whoever is to sign it.
+    /// A description of the transaction's effect, for the person who will sign it.
     pub(crate) explanation: String,
     pub(crate) function: &'static str,
     pub(crate) to: Address,
-    /// Ether that goes with it: none, but wallets ask.
+    /// The amount of ether to send. It is always zero, but is shown because wallets require it.
     value: &'static str,
     pub(crate) data: Bytes,
-    /// What the simulation needed; `None` while the call depends on an approval that is not mined.
+    /// The gas used in the simulation. It is `None` while the call depends on a token approval that is not yet mined.
     pub(crate) gas: Option<u64>,
-    /// Once it is mined.
+    /// The transaction hash, set once the transaction is mined.
     pub(crate) hash: Option<B256>,
     #[serde(skip)]
     pub(crate) awaits_approval: bool,
@@ -31,14 +31,14 @@ impl Call {
     }
 }
 
-/// The answer of a command that sends, or prints what it would send.
+/// The output of a staking command. It lists the transactions that were sent or, with `--print`, that the operator should send.
 #[derive(Debug, Serialize)]
 pub(crate) struct Plan {
     pub(crate) chain_id: u64,
-    /// `None`: anybody may send them.
+    /// The sending account, or `None` if any account may send the transactions.
     pub(crate) from: Option<Address>,
     pub(crate) transactions: Vec<Call>,
-    /// What to do when they are mined.
+    /// Instructions for the operator on what to do after the transactions are mined.
     pub(crate) next: String,
 }
 

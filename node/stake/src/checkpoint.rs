@@ -1,4 +1,4 @@
-//! A checkpoint on L1 and its attestations, for a rollup of 4.1.2, 5 or 6.
+//! Reading of a checkpoint from L1 and verification of its attestations, for rollups of Aztec 4.1.2, 5 or 6.
 
 use alloy::primitives::{Address, B256};
 use ollin_archiver::recover_propose;
@@ -7,7 +7,7 @@ use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry};
 use ollin_protocol::signature::{eip191, recover};
 use ollin_protocol::units::{SigningRoot, Slot};
 
-/// The parts of a proposed checkpoint from which the rates are counted.
+/// The parts of a published checkpoint that are needed to compute attestation and proposal rates.
 pub(crate) struct Checkpoint {
     pub(crate) slot: Slot,
     /// The account that sent the transaction.
@@ -19,11 +19,11 @@ pub(crate) struct Checkpoint {
 
 /// The result of verifying a checkpoint's attestations. The rollup verifies only the proposer's, while nodes verify all of them.
 pub(crate) enum Verification {
-    /// Attestations that nodes accept, with one entry for each member in committee order.
+    /// Nodes accept the attestations. The list has one entry for each member, in committee order.
     Valid(Vec<CommitteeEntry>),
-    /// Attestations that nodes reject, because one is wrong or there are too few.
+    /// Nodes reject the attestations, because a signature is wrong or there are too few.
     Invalid,
-    /// Attestations that were not found, or that are signed in a form which this program does not know.
+    /// The attestations were not found, or are signed in a format that this program does not support.
     Unreadable,
 }
 
@@ -32,7 +32,7 @@ impl Checkpoint {
     pub(crate) async fn read(l1: &L1, event: &CheckpointProposed) -> Result<Self, L1Error> {
         let (transaction, payer) = l1.logged_with_payer(event.l1_block, event.transaction).await?;
         let (slot, attestations) = match recover_propose(&transaction, l1.contracts().rollup, event) {
-            // The header of 4.1.2 names the slot, which saves a request for the L1 block.
+            // In Aztec 4.1.2 the slot can be read from the decoded header, which saves a request for the L1 block.
             Some(call) => (call.slot, Some(call.attestations)),
             None => {
                 let members = usize::try_from(l1.constants().target_committee_size).unwrap_or(usize::MAX);
@@ -52,7 +52,8 @@ impl Checkpoint {
         if roots.iter().any(|root| attestations.validate(committee, root).is_ok()) {
             return attestations.unpack(committee.len()).map_or(Verification::Unreadable, Verification::Valid);
         }
-        // If not even the proposer's signature recovers, the fault is in this program's reading and not in the checkpoint.
+        // The rollup has verified the proposer's signature. If no member's signature recovers here, this program has misread the
+        // format, and the checkpoint may well be valid.
         let is_understood = roots.iter().any(|root| has_member_signed(attestations, committee, root));
         if is_understood { Verification::Invalid } else { Verification::Unreadable }
     }

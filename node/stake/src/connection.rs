@@ -1,4 +1,5 @@
-//! From an L1 endpoint to a rollup. Flags and variables have the names that `ollin start` has for them.
+//! Connection to L1 and lookup of the rollup for the staking commands. The flags and environment variables have the same names as
+//! in `ollin start`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -13,11 +14,11 @@ use url::Url;
 
 use crate::error::StakeError;
 
-/// A person waits here, not a slot.
+/// The timeout of one L1 request. It can be long, because these commands are interactive and have no slot deadline.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-/// Only paces the probing of endpoints here.
+/// The duration of an L1 slot in seconds. The staking commands use it only to set how often endpoints are probed.
 const L1_SLOT_S: u64 = 12;
-/// By chain id: Aztec's mainnet, its testnet on Sepolia, the development L1.
+/// The known registry contract addresses by L1 chain id, for Aztec's mainnet, its testnet on Sepolia, and the development L1.
 ///
 /// Source of the first two: `network_config.json` of github.com/AztecProtocol/networks at 0d6c8c8, which the official node downloads.
 const REGISTRIES: [(u64, Address); 3] = [
@@ -26,32 +27,32 @@ const REGISTRIES: [(u64, Address); 3] = [
     (31_337, address!("610178da211fef7d417bc0e6fed39f05609ad788")),
 ];
 
-// Texts that are parsed later: clap would repeat a URL, with its key, in an error.
+// The fields are strings that are parsed later, because an error from clap would print a URL together with its API key.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Network")]
 pub(crate) struct ConnectionArgs {
     /// L1 execution endpoints, separated by commas
     #[arg(long, global = true, value_name = "URLS", env = "ETHEREUM_HOSTS", hide_env_values = true)]
     l1_rpc_urls: Option<String>,
-    /// The chain that they must serve; by default that of the first to answer
+    /// Chain id that the L1 endpoints must serve; defaults to that of the first endpoint that responds
     #[arg(long, global = true, value_name = "ID", env = "L1_CHAIN_ID")]
     l1_chain_id: Option<String>,
-    /// Registry contract; known for mainnet, the testnet on Sepolia and the development L1
+    /// Address of the registry contract; has a default for mainnet, the testnet on Sepolia and the development L1
     #[arg(long, global = true, value_name = "ADDRESS", env = "REGISTRY_CONTRACT_ADDRESS", hide_env_values = true)]
     registry_address: Option<String>,
-    /// Rollup version; by default the canonical one
+    /// Rollup version; defaults to the registry's canonical rollup
     #[arg(long, global = true, value_name = "VERSION", env = "ROLLUP_VERSION")]
     rollup_version: Option<String>,
-    /// Keystore that names your attesters and publishers
+    /// Keystore that lists your attesters and publishers
     #[arg(long, global = true, value_name = "PATH", env = "KEY_STORE_DIRECTORY", hide_env_values = true)]
     key_store_directory: Option<String>,
 }
 
-/// The rollup that a command is about.
+/// The context of a staking command: the L1 connection, the rollup's staking parameters and the operator's attesters.
 pub(crate) struct Rollup {
     pub(crate) l1: L1,
     pub(crate) terms: Terms,
-    /// The attesters of the keystore, if one is named.
+    /// The attesters in the operator's keystore. The list is empty if no keystore was given.
     pub(crate) ours: Vec<AttesterEntry>,
 }
 
@@ -94,7 +95,7 @@ impl ConnectionArgs {
         Ok(Rollup { terms: l1.staking_terms().await?, l1, ours })
     }
 
-    /// The chain of the first endpoint that answers.
+    /// Returns the chain id of the first endpoint that responds and, if `--l1-chain-id` is set, serves that chain.
     async fn chain_id(&self, urls: &[Url]) -> Result<u64, StakeError> {
         const CHAIN: &str = "--l1-chain-id (L1_CHAIN_ID)";
         let expected =

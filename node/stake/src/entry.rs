@@ -1,4 +1,5 @@
-//! `ollin sequencer register` and `flush`: into the entry queue, and out of it into the set.
+//! The `ollin sequencer register` and `flush` commands. `register` puts attesters in the rollup's entry queue, and `flush` moves
+//! them from there to the validator set.
 
 use std::path::PathBuf;
 
@@ -13,18 +14,19 @@ use crate::error::StakeError;
 use crate::wallet::{Wallet, WalletArgs};
 use crate::words::stake;
 
-/// Admissions in one transaction: each verifies a proof, and all must fit the gas limit.
+/// The maximum number of attesters admitted in one transaction. Each admission verifies a BLS proof, and all of them must fit
+/// within the gas limit.
 const FLUSH_MAX: u64 = 10;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RegisterArgs {
-    /// What `ollin keys new --staker-output` wrote
+    /// File written by `ollin keys new --staker-output`
     #[arg(long, value_name = "FILE", default_value = Registration::FILE)]
     staker_output: PathBuf,
-    /// Who alone can take the stake out again; keep its key off the replicas
+    /// The only account that can withdraw the stake; keep its key off the replicas
     #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
     withdrawer: Address,
-    /// With --print: who pays the stake, if not the withdrawer
+    /// Account that pays the stake when --print is used; defaults to the withdrawer
     #[arg(long, value_name = "ADDRESS", value_parser = input::address, conflicts_with = "key_file")]
     from: Option<Address>,
     /// Leave the stake with this rollup when governance moves to a newer one
@@ -64,7 +66,8 @@ pub(crate) async fn register(rollup: &Rollup, arguments: &RegisterArgs) -> Resul
     wallet.carry_out(Some(owner), calls, next.to_owned()).await
 }
 
-/// Those that have no deposit yet. The rollup would take a second one, and refund it only at the end of the queue.
+/// Returns the registrations of attesters that have no deposit yet. The rollup would accept a second deposit, and refund it only
+/// after it has passed through the entry queue.
 async fn newcomers(rollup: &Rollup, all: Vec<Registration>) -> Result<Vec<Registration>, StakeError> {
     let (queue, mut newcomers) = (rollup.l1.entry_queue().await?, Vec::new());
     for registration in all {

@@ -1,40 +1,40 @@
-//! Why a command on the stake was not carried out.
+//! The error type of `ollin sequencer`.
 
 use alloy::primitives::B256;
 use ollin_keys::KeysError;
 use ollin_l1::L1Error;
 
-/// Split by what the operator does next.
+/// An error from a staking command. The variants are distinguished by what the operator should do next.
 #[derive(Debug, thiserror::Error)]
 pub enum StakeError {
-    /// A rule forbids it, and nothing was sent.
+    /// A precondition is not met, so nothing was sent.
     #[error("{message}")]
     Refused {
-        /// For programs.
+        /// The machine-readable error code.
         code: &'static str,
-        /// What is wrong, and what to do.
+        /// A description of the problem and its fix.
         message: String,
     },
-    /// A file of keys cannot be used.
+    /// A key file, keystore or staker output is unreadable or invalid.
     #[error(transparent)]
     Keys(#[from] KeysError),
-    /// L1 cannot be read, or the simulation was refused.
+    /// An L1 request failed, or the simulated transaction reverted.
     #[error(transparent)]
     L1(#[from] L1Error),
-    /// The key made no signature.
+    /// The transaction could not be signed with the key from `--key-file`.
     #[error("the transaction cannot be signed")]
     Sign(#[from] alloy::signers::Error),
-    /// The transaction has left, and may yet be mined.
-    #[error("transaction {0} is not known to be mined ({1}): see `ollin sequencer status` before you give the command again")]
+    /// The transaction was sent, but its outcome is unknown. It may still be mined.
+    #[error("transaction {0} is not known to be mined ({1}): see `ollin sequencer status` before you run the command again")]
     Unknown(B256, String),
-    /// L1 changed between the simulation and the block.
-    #[error("transaction {0} was mined and reverted: give the command again to learn why")]
+    /// The transaction was mined but reverted, because the L1 state changed after the simulation.
+    #[error("transaction {0} was mined and reverted: run the command again to learn why")]
     Reverted(B256),
-    /// Some of the transactions were mined.
-    #[error("{0} transaction(s) were mined, and the same command goes on from there; the next one was not")]
+    /// A transaction failed after earlier transactions of the same command were mined.
+    #[error("{0} transaction(s) were mined (run the same command again to continue), but the next one failed")]
     HalfDone(usize, #[source] Box<Self>),
-    /// The command was carried out.
-    #[error("the answer cannot be printed")]
+    /// The command succeeded, but its result could not be printed.
+    #[error("the result cannot be printed")]
     Output(#[source] std::io::Error),
 }
 
@@ -43,7 +43,8 @@ impl StakeError {
         Self::Refused { code, message: message.into() }
     }
 
-    /// The code of a refusal, or `unknown`; `None` for what could not be done.
+    /// Returns a machine-readable code if the command was refused, or `unknown` if its outcome is uncertain or partial. Returns
+    /// `None` for other failures.
     pub fn code(&self) -> Option<&'static str> {
         match self {
             Self::Refused { code, .. } => Some(code),

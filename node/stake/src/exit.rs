@@ -1,4 +1,4 @@
-//! `ollin sequencer exit` and `finalize`: the two transactions that take a stake out.
+//! The `ollin sequencer exit` and `finalize` commands, which send the two transactions that withdraw a stake.
 
 use alloy::primitives::Address;
 use ollin_keys::input;
@@ -13,10 +13,10 @@ use crate::words::{date, stake};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ExitArgs {
-    /// The attester that leaves
+    /// Address of the attester that leaves the validator set
     #[arg(value_parser = input::address)]
     attester: Address,
-    /// Who gets the stake; by default the withdrawer
+    /// Address that receives the stake; defaults to the withdrawer
     #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
     recipient: Option<Address>,
     #[command(flatten)]
@@ -25,7 +25,7 @@ pub(crate) struct ExitArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FinalizeArgs {
-    /// The attester that has left
+    /// Address of the attester whose exit to complete
     #[arg(value_parser = input::address)]
     attester: Address,
     #[command(flatten)]
@@ -76,8 +76,11 @@ pub(crate) async fn finalize(rollup: &Rollup, arguments: &FinalizeArgs) -> Resul
     };
     let now = l1.head().await?.timestamp;
     if now < finalizable_at {
-        let message =
-            format!("the stake is locked until {}, and L1 is at {}: give the command then", date(finalizable_at), date(now));
+        let message = format!(
+            "the stake is locked until {}, and L1 is at {}: run the command again after that",
+            date(finalizable_at),
+            date(now)
+        );
         return Err(StakeError::refused("too_early", message));
     }
     let explanation = format!("Pays {}, the stake of attester {attester}, to {recipient}.", stake(amount, terms));
@@ -87,7 +90,9 @@ pub(crate) async fn finalize(rollup: &Rollup, arguments: &FinalizeArgs) -> Resul
 
 fn wrong_state(attester: Address, state: State) -> StakeError {
     let (code, remedy) = match state {
-        State::None => ("no_stake", "check the address and --rollup-version; one in the entry queue has to be admitted first"),
+        State::None => {
+            ("no_stake", "check the address and --rollup-version; an attester in the entry queue has to be admitted first")
+        }
         State::Validating | State::Zombie => ("not_exiting", "`ollin sequencer exit` comes first"),
         State::Exiting => ("exiting", "`ollin sequencer finalize` comes next"),
     };

@@ -1,9 +1,19 @@
-//! `ollin sequencer`: an attester's stake on L1, from registration to exit. Needs an L1 endpoint and no replica.
+//! The `ollin sequencer` command, which manages an attester's stake on L1 from registration to exit. It needs an L1 endpoint, but
+//! no running replica.
+//!
+//! A call of `ollin sequencer register` goes through these steps:
+//!
+//! 1. [`run`] uses the `ConnectionArgs` to connect to L1, find the rollup and read its staking parameters.
+//! 2. `entry::register` reads the staker output and skips attesters that already have a deposit. It builds a `Call` for each
+//!    deposit, preceded by a token approval if needed.
+//! 3. `Wallet` simulates the calls. With `--key-file` it then explains each call, asks for confirmation, sends it and waits for
+//!    the receipt. With `--print` it sends nothing.
+//! 4. The resulting `Plan` is printed as text or JSON.
 //!
 //! Invariants:
-//! - a transaction is sent only after it was simulated from its sender, explained, and confirmed;
-//! - each command reads what L1 has before it plans, so one that broke off may be given again;
-//! - the only key that signs here is that of `--key-file`, and no publisher's: their nonces belong to the cluster.
+//! - A transaction is sent only after it was simulated from its sender's address, explained to the operator, and confirmed.
+//! - Each command reads the current L1 state before it plans its transactions, so an interrupted command can be run again.
+//! - Only the key in `--key-file` signs here. A publisher's key is refused, because the cluster manages publishers' nonces.
 
 mod call;
 mod checkpoint;
@@ -23,12 +33,12 @@ use std::process::ExitCode;
 pub use error::StakeError;
 pub use status::PUBLISHER_BALANCE_MIN_WEI;
 
-/// `ollin sequencer`.
+/// The arguments of `ollin sequencer`.
 #[derive(Debug, clap::Args)]
 pub struct SequencerArgs {
     #[command(subcommand)]
     command: Command,
-    /// Print one JSON object, also for a refusal
+    /// Print the result, or the reason for a refusal, as one JSON object
     #[arg(long, global = true)]
     pub json: bool,
     #[command(flatten)]
@@ -39,20 +49,20 @@ pub struct SequencerArgs {
 enum Command {
     /// Show an attester's state, stake, funds and performance
     Status(status::StatusArgs),
-    /// Deposit the stake for the attesters of a staker output; they join the entry queue
+    /// Deposit the stake for the attesters in a staker output file, which puts them in the entry queue
     Register(entry::RegisterArgs),
-    /// Admit attesters from the entry queue, as far as this epoch allows; anybody may
+    /// Admit attesters from the entry queue, up to this epoch's limit; any account may send this
     Flush(wallet::WalletArgs),
-    /// Leave the set and name who gets the stake; only the withdrawer may
+    /// Leave the validator set and choose who receives the stake; only the withdrawer may send this
     Exit(exit::ExitArgs),
-    /// Pay the stake out when the exit's delay is over; anybody may
+    /// Pay out the stake once the exit delay has passed; any account may send this
     Finalize(exit::FinalizeArgs),
 }
 
-/// Carries the command out and prints its answer.
+/// Runs the selected subcommand and prints its result.
 ///
 /// # Errors
-/// [`StakeError`].
+/// [`StakeError`] if the command is refused, an L1 request fails, or a transaction is not confirmed.
 pub async fn run(arguments: &SequencerArgs) -> Result<ExitCode, StakeError> {
     let rollup = arguments.connection.connect().await?;
     match &arguments.command {

@@ -1,7 +1,7 @@
-//! Who did their duties in the last epochs, as far as L1 shows it.
+//! Attestation and proposal rates over recent epochs, computed from the checkpoints on L1.
 //!
-//! A proposer publishes only as many attestations as it needs, and leaves out a slot that has too few transactions. So a rate says
-//! little by itself, and is given beside that of all members of the same epochs' committees.
+//! A proposer publishes only as many attestations as it needs, and skips a slot that has too few transactions. An attester's rate
+//! therefore means little on its own, and is shown next to the rate of all committee members in the same epochs.
 
 use std::collections::BTreeMap;
 
@@ -14,33 +14,34 @@ use serde::Serialize;
 
 use crate::checkpoint::{Checkpoint, Verification};
 
-/// Transactions that are asked for at a time.
+/// The maximum number of checkpoint transactions that are fetched concurrently.
 const FETCHED_AT_ONCE: usize = 4;
 
-/// The duties of the slots from `from_slot` up to, and without, `until_slot`.
+/// The counts of due and completed duties in the slots from `from_slot` up to, but not including, `until_slot`.
 #[derive(Debug, Serialize)]
 pub(crate) struct Performance {
     pub(crate) from_slot: Slot,
     pub(crate) until_slot: Slot,
-    /// Of all members together.
+    /// The totals over all committee members.
     pub(crate) committee: Duties,
-    /// Number of checkpoints whose attestations are unreadable. They count as proposals, and for nobody's attestations.
+    /// The number of checkpoints whose attestations could not be read. They count as proposals, but are left out of all
+    /// attestation rates.
     pub(crate) unread_checkpoints: u64,
-    /// Number of checkpoints with unreadable attestations in each member's committees.
+    /// The number of checkpoints with unreadable attestations, for each member of the committees concerned.
     #[serde(skip)]
     pub(crate) unread_by_member: BTreeMap<Address, u64>,
     #[serde(skip)]
     pub(crate) members: BTreeMap<Address, Duties>,
-    /// Who paid for each proposer's last checkpoint.
+    /// The account that paid for each proposer's latest checkpoint, keyed by proposer.
     #[serde(skip)]
     pub(crate) payers: BTreeMap<Address, Address>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct Duties {
-    /// Signatures in the valid checkpoints of its committees.
+    /// The number of valid checkpoints that contain the member's signature, out of all valid checkpoints of its committees.
     pub(crate) attestations: Rate,
-    /// Valid checkpoints in its slots.
+    /// The number of slots with a valid checkpoint, out of all slots in which the member was the proposer.
     pub(crate) proposals: Rate,
 }
 
@@ -51,7 +52,7 @@ pub(crate) struct Rate {
 }
 
 impl Performance {
-    /// Reads so many whole epochs, and the slots of the present one that are over.
+    /// Reads from L1 the duties of the last `epochs` complete epochs and of the finished slots of the current epoch.
     pub(crate) async fn read(l1: &L1, head: &L1Head, epochs: u64) -> Result<Self, L1Error> {
         let schedule = l1.schedule();
         let until_slot = schedule.slot_at(head.timestamp).unwrap_or(Slot::new(0));
@@ -62,7 +63,7 @@ impl Performance {
         let (committee, unread_by_member, members, payers) = Default::default();
         let mut performance = Self { from_slot, until_slot, committee, unread_checkpoints: 0, unread_by_member, members, payers };
         for epoch in (first.get()..=last.get()).map(Epoch::new) {
-            // While the hatch is open the committee has no duties.
+            // Skip an epoch in which the rollup's escape hatch is open, because the committee has no duties then.
             if l1.escape_hatch_open(head.hash, epoch).await? {
                 continue;
             }
@@ -101,7 +102,7 @@ impl Performance {
     }
 }
 
-/// The last checkpoint of each slot from `first` on.
+/// Fetches the checkpoints published since slot `first`, keyed by slot. If a slot has several, the latest is kept.
 async fn checkpoints(l1: &L1, head: &L1Head, first: Slot) -> Result<BTreeMap<Slot, Checkpoint>, L1Error> {
     let from = l1.first_block_from(l1.schedule().slot_start(first), head.number).await?;
     let shown = l1.checkpoints_proposed(from, head.number, Scrutiny::Check).await?;

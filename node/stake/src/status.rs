@@ -1,4 +1,4 @@
-//! `ollin sequencer status`: what is read, in the shape of its JSON.
+//! The `ollin sequencer status` command, which reads the staking state from L1. The structs here define its JSON output.
 
 #[cfg(test)]
 mod endpoint;
@@ -17,15 +17,15 @@ use crate::error::StakeError;
 use crate::performance::{Duties, Performance};
 use crate::words::{date, decimal};
 
-/// What Aztec's guide asks a publisher to hold: 0.1 ether.
+/// The minimum balance that Aztec's guide recommends for a publisher, 0.1 ether.
 pub const PUBLISHER_BALANCE_MIN_WEI: U256 = uint!(100_000_000_000_000_000_U256);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct StatusArgs {
-    /// Any attester; by default those of the keystore
+    /// Address of the attester to show; defaults to all attesters in the keystore
     #[arg(value_parser = input::address)]
     address: Option<Address>,
-    /// Whole epochs before the present one over which rates are taken
+    /// Number of complete epochs before the current one to include in the attestation and proposal rates
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u64).range(..=256))]
     epochs: u64,
 }
@@ -42,7 +42,8 @@ pub(crate) struct Status {
     pub(crate) checkpointed: CheckpointNumber,
     pub(crate) proven: CheckpointNumber,
     pub(crate) performance: Option<Performance>,
-    /// Why there is no `performance`: an endpoint without logs still tells the stake.
+    /// The reason that `performance` is missing. The command still succeeds, because an endpoint that serves no logs can still
+    /// report the stake.
     pub(crate) performance_error: Option<String>,
     pub(crate) attesters: Vec<Attester>,
 }
@@ -51,7 +52,7 @@ pub(crate) struct Status {
 pub(crate) struct Attester {
     pub(crate) address: Address,
     pub(crate) state: State,
-    /// Counted from 1.
+    /// The attester's position in the entry queue, starting at 1, or `None` if it is not queued.
     pub(crate) queue_position: Option<usize>,
     #[serde(serialize_with = "decimal")]
     pub(crate) effective_balance: U256,
@@ -59,7 +60,8 @@ pub(crate) struct Attester {
     pub(crate) exit: Option<Exit>,
     pub(crate) publishers: Vec<Publisher>,
     pub(crate) performance: Option<Duties>,
-    /// Number of checkpoints of this attester's committees whose attestations are unreadable, and so are missing from `performance`.
+    /// The number of checkpoints of this attester's committees whose attestations could not be read. Those attestations are
+    /// missing from `performance`.
     pub(crate) unread_checkpoints: Option<u64>,
 }
 
@@ -125,7 +127,8 @@ async fn attester(rollup: &Rollup, address: Address, queue: &[Address], past: Op
     })
 }
 
-/// Those of the keystore; of any other attester, who paid for its last checkpoint.
+/// Returns the attester's publishers with their balances. For an attester that is not in the keystore, returns the account that
+/// paid for its latest checkpoint.
 async fn publishers(rollup: &Rollup, attester: Address, past: Option<&Performance>) -> Result<Vec<Publisher>, L1Error> {
     let entry = rollup.ours.iter().find(|entry| entry.address == attester);
     let payer = past.and_then(|past| past.payers.get(&attester).copied());

@@ -1,4 +1,4 @@
-//! `ollin sequencer status` for a person.
+//! The human-readable output of `ollin sequencer status`.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -66,7 +66,8 @@ fn standing(f: &mut Formatter<'_>, attester: &Attester, terms: &Terms) -> fmt::R
     Ok(())
 }
 
-/// Describes a rate of attestations that leaves out `unread` checkpoints. Attestations were due in those too.
+/// Formats an attestation rate. `unread` is the number of checkpoints left out of the rate because their attestations were
+/// unreadable. It is shown too, since attestations were also due in those checkpoints.
 fn attestations(rate: Rate, unread: u64) -> String {
     match (rate.due, unread) {
         (_, 0) => rate.to_string(),

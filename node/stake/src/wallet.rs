@@ -1,4 +1,5 @@
-//! The way of a transaction: simulated, then printed, or explained, confirmed, sent and awaited.
+//! Sending of staking transactions. Each transaction is simulated first. It is then either printed for an external wallet, or
+//! confirmed by the operator, sent and awaited.
 
 use std::io::{self, BufRead, Read};
 use std::path::PathBuf;
@@ -18,32 +19,36 @@ use crate::connection::Rollup;
 use crate::error::StakeError;
 use crate::words::ether;
 
-/// The escrow and governance keep histories by the second. A simulation in the second of another staker's transaction overwrites their
-/// newest entries, where the real block has to append to each. Gas that is not used is not paid.
+/// The extra gas that is added to every estimate.
+///
+/// The staking escrow and governance contracts keep histories with one entry for each timestamp. A simulation at the same
+/// timestamp as another staker's transaction only overwrites the newest entries, whereas the real transaction must append
+/// entries, which costs more. Unused gas is not charged.
 const HISTORY_GAS: u64 = 500_000;
 const RECEIPT_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct WalletArgs {
-    /// File that holds the sender's private key (- is standard input, with --yes)
+    /// File that holds the sender's private key (- for standard input, which also needs --yes)
     #[arg(long, value_name = "FILE", required_unless_present = "print")]
     key_file: Option<PathBuf>,
-    /// Send nothing: print the calldata, for a hardware wallet or a Safe
+    /// Print the calldata for a hardware wallet or a Safe instead of sending anything
     #[arg(long, conflicts_with_all = ["key_file", "yes"])]
     print: bool,
-    /// Do not ask before sending
+    /// Send without asking for confirmation
     #[arg(long)]
     yes: bool,
-    /// How long to wait for each transaction to be mined
+    /// Time to wait for each transaction to be mined
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     timeout: u64,
 }
 
-/// Whoever sends a command's transactions.
+/// The sender of a staking command's transactions. It signs with the key from `--key-file`, or only simulates if `--print` is
+/// set.
 pub(crate) struct Wallet<'a> {
     l1: &'a L1,
     arguments: &'a WalletArgs,
-    /// `None`: another wallet, for which they are printed.
+    /// The key from `--key-file`, or `None` if the transactions are printed for an external wallet.
     key: Option<PrivateKeySigner>,
 }
 
@@ -56,21 +61,23 @@ impl<'a> Wallet<'a> {
                 let remedy = "use another account, or stop the replicas and give --key-store-directory ''";
                 return Err(StakeError::refused(
                     "publisher",
-                    format!("{sender} is a publisher, whose nonces the cluster keeps: {remedy}"),
+                    format!("{sender} is a publisher, whose nonces the cluster manages: {remedy}"),
                 ));
             }
-            // Before L1 is read for the plan: what waits may be this very command, given before.
+            // Fail on a pending transaction before L1 is read for the plan. It may be from an earlier run of this command, and
+            // the plan would then repeat it.
             wallet.free_nonce(sender).await?;
         }
         Ok(wallet)
     }
 
-    /// The account of `--key-file`.
+    /// Returns the address of the key from `--key-file`, if a key was given.
     pub(crate) fn address(&self) -> Option<Address> {
         self.key.as_ref().map(PrivateKeySigner::address)
     }
 
-    /// Simulates the calls and, with a key, sends them in order. `from`: who has to send them, if not anybody.
+    /// Simulates the calls and, if the wallet has a key, sends them in order. `from` is the account that must send them, or
+    /// `None` if any account may. `next` is advice to print afterwards.
     pub(crate) async fn carry_out(&self, from: Option<Address>, calls: Vec<Call>, next: String) -> Result<Plan, StakeError> {
         let (chain_id, from) = (self.l1.constants().chain_id, self.address().or(from));
         let mut plan = Plan { chain_id, from, transactions: calls, next };
@@ -115,7 +122,7 @@ impl<'a> Wallet<'a> {
         let signature = key.sign_hash_sync(&transaction.signature_hash())?;
         let signed = transaction.into_signed(signature);
         match self.l1.send_raw(&signed.encoded_2718()).await {
-            // An endpoint that did not answer may have taken it.
+            // Wait for a receipt even if the endpoint did not respond, because it may still have accepted the transaction.
             Ok(_) | Err(SendError::AlreadyKnown | SendError::Unreachable(_)) => self.mined(*signed.hash()).await,
             Err(refusal) => Err(StakeError::Unknown(*signed.hash(), refusal.to_string())),
         }
@@ -125,7 +132,10 @@ impl<'a> Wallet<'a> {
         let (pending, mined) = (self.l1.pending_transaction_count(sender).await?, self.l1.transaction_count(sender).await?);
         if pending > mined {
             let remedy = "wait until it is mined, or replace it with your wallet";
-            return Err(StakeError::refused("pending", format!("a transaction of {sender} waits at nonce {mined}: {remedy}")));
+            return Err(StakeError::refused(
+                "pending",
+                format!("a transaction of {sender} is pending at nonce {mined}: {remedy}"),
+            ));
         }
         Ok(mined)
     }
@@ -147,7 +157,7 @@ impl<'a> Wallet<'a> {
         let receipt = async {
             loop {
                 tokio::time::sleep(RECEIPT_EVERY).await;
-                // An endpoint that fails for a moment says nothing about the transaction.
+                // Keep polling after an error, because a temporary endpoint failure does not mean that the transaction failed.
                 if let Ok(Some(receipt)) = self.l1.receipt(hash).await {
                     return receipt;
                 }

@@ -1,20 +1,20 @@
-//! Amounts and times as a person reads them.
+//! Formatting of token amounts and timestamps for command output.
 
 use alloy::primitives::U256;
 use ollin_l1::staking::Terms;
 use time::OffsetDateTime;
 
-/// An amount of the staked token, exactly.
+/// Formats an amount of the staking token with its symbol, without rounding.
 pub fn stake(amount: U256, terms: &Terms) -> String {
     format!("{} {}", with_point(amount, terms.decimals.into()), terms.symbol)
 }
 
-/// An amount of ether, cut to whole gwei.
+/// Formats an amount of wei as ether, rounded down to whole gwei.
 pub fn ether(wei: U256) -> String {
     format!("{} ETH", with_point(wei / U256::from(1_000_000_000), 9))
 }
 
-/// A Unix time in UTC, as RFC 3339 has it.
+/// Formats a Unix timestamp as an RFC 3339 date and time in UTC.
 pub fn date(timestamp: u64) -> String {
     match i64::try_from(timestamp).ok().and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok()) {
         Some(at) => format!("{}T{:02}:{:02}:{:02}Z", at.date(), at.hour(), at.minute(), at.second()),
@@ -22,7 +22,7 @@ pub fn date(timestamp: u64) -> String {
     }
 }
 
-/// An amount in JSON: a decimal string, since readers round numbers of this size.
+/// Serializes an amount as a decimal string, because JSON parsers round numbers of this size.
 pub(crate) fn decimal<S: serde::Serializer>(amount: &U256, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(amount)
 }

@@ -1,14 +1,22 @@
-//! Text from people. Files are read as editors and shells save them: a byte-order mark is passed over, and another encoding than UTF-8 is named.
+//! Helpers for text that people write: configuration files, key files and the values of settings.
+//!
+//! An operator's input goes through these steps:
+//!
+//! 1. [`read`] or [`decode`] converts a file to a string. It skips a UTF-8 byte-order mark, which some editors and shells add.
+//!    For UTF-16 or UTF-32, the error names the encoding.
+//! 2. [`unquoted`] removes quotes that were left around the value of a setting.
+//! 3. If the input is quoted in a message, [`secret`] redacts anything that looks like a key or a mnemonic.
 
 pub mod secret;
 
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
 
-/// The text of a file's bytes.
+/// Decodes a file's bytes as UTF-8, skipping a byte-order mark.
 ///
 /// # Errors
-/// [`ErrorKind::InvalidData`], with the encoding and the command that converts it. It repeats nothing of the bytes, which may be keys.
+/// [`ErrorKind::InvalidData`] if the bytes are not UTF-8. For a recognised encoding, the message names it and gives the command
+/// that converts it. The message never quotes the bytes, which may be keys.
 pub fn decode(bytes: &[u8]) -> Result<&str> {
     let encoding = match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => "UTF-32",
@@ -24,16 +32,16 @@ pub fn decode(bytes: &[u8]) -> Result<&str> {
     Err(invalid(format!("it is saved as {encoding}, expected UTF-8: convert it with `iconv -f {encoding} -t UTF-8`")))
 }
 
-/// The text of a file.
+/// Reads a file as UTF-8 text, skipping a byte-order mark.
 ///
 /// # Errors
-/// Those of the system, and of [`decode`].
+/// An IO error from reading the file, or an error from [`decode`].
 pub fn read(path: &Path) -> Result<String> {
     decode(&std::fs::read(path)?).map(str::to_owned)
 }
 
-/// A value without the quotes around it, or around each item of a list: `docker run --env-file`, a compose list and a unit file are no shell.
-/// A path of that very name keeps them.
+/// Removes the quotes around a value, or around each item of a comma-separated list. Unlike a shell, `docker run --env-file`,
+/// Compose lists and systemd unit files can pass quotes through. The quotes are kept if a path with exactly that name exists.
 pub fn unquoted(text: &str) -> String {
     fn inner(text: &str) -> &str {
         let text = text.trim();

@@ -1,4 +1,4 @@
-//! Claims: the rule itself.
+//! The logic that grants or refuses a claim. It enforces the rule of one signing root for each duty.
 
 use ollin_protocol::units::SigningRoot;
 
@@ -6,7 +6,7 @@ use super::State;
 use crate::{AttesterState, Claim, CommandRejection, Duty, GuardReply, Phase, Refusal, Usage, Verdict, limit};
 
 impl State {
-    /// Decides every duty of every claim, in order; one refusal does not touch the others.
+    /// Decides every duty of every claim, in order. Refusing one duty does not affect the other duties.
     pub(super) fn claim(&mut self, claims: &[Claim]) -> GuardReply {
         if let Err(rejection) = self.check_size(claims) {
             return GuardReply::Rejected(rejection);
@@ -27,7 +27,8 @@ impl State {
         }
     }
 
-    /// Why `duty` may not be granted `root`, or `None`. The order of the tests is part of the answer.
+    /// Returns the reason to refuse `root` for `duty`, or `None` to grant it. The order of the checks matters, because it
+    /// determines which refusal is returned when several apply.
     pub(super) fn refusal(&self, duty: &Duty, usage: Usage, root: &SigningRoot) -> Option<Refusal> {
         if self.phase != Phase::Open {
             return Some(Refusal::Sealed);
@@ -45,8 +46,8 @@ impl State {
             return Some(Refusal::Closed { duty: *duty, closed });
         }
         if attester.frozen.is_some() {
-            // Also for what is bound: a bound root may never have been signed, and the evidence may be of this very duty under
-            // another root. Granting it again would then make the second signature.
+            // Refuse even a duty that is already bound. Its root may not have been signed yet, and the other copy of the key may
+            // have signed the same duty with a different root. A grant would then produce the second signature.
             return Some(Refusal::Frozen { attester: duty.attester });
         }
         if let Some(thawed) = attester.thawed.filter(|thawed| duty.slot <= *thawed) {
@@ -64,7 +65,8 @@ impl State {
         }
     }
 
-    /// Why nothing new may be bound for `duty`, or `None`.
+    /// Returns the reason that the still unbound `duty` may not be bound, or `None` if it may. The reasons are the attester's
+    /// release and the floor.
     fn refusal_to_bind(&self, duty: &Duty, attester: &AttesterState) -> Option<Refusal> {
         if let Some(last_slot) = attester.released.filter(|last_slot| duty.slot > *last_slot) {
             return Some(Refusal::Released { attester: duty.attester, last_slot });
@@ -73,7 +75,8 @@ impl State {
         Some(Refusal::BelowFloor { duty: *duty, floor })
     }
 
-    /// Refuses what no honest caller sends, before anything is decided, so that state and work stay bounded.
+    /// Rejects a malformed or oversized claim command before any duty is decided. Correct callers never send such a command. The
+    /// limits keep the state's size and the work for each command bounded.
     fn check_size(&self, claims: &[Claim]) -> Result<(), CommandRejection> {
         if claims.is_empty() || claims.len() > limit::MAX_CLAIMS {
             return Err(CommandRejection::ClaimCount { count: claims.len(), limit: limit::MAX_CLAIMS });

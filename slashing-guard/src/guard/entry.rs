@@ -1,4 +1,4 @@
-//! The one way in: `Bind`, at most one `Import`, `Open` (safety rule R9).
+//! The guard's setup commands, which must be applied in the order `Bind`, at most one `Import`, `Open` (safety rule R9).
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,8 @@ impl State {
         Ok(())
     }
 
-    /// Whole or not at all: every record is checked before the first one is taken.
+    /// Imports an earlier signer's records and sets the floor to `stop_line`. All records are validated before any is stored, so
+    /// a rejected import changes nothing.
     pub(super) fn import(&mut self, records: &[(Duty, SigningRoot)], stop_line: Slot) -> Result<(), CommandRejection> {
         self.require_phase(&[Phase::Bound])?;
         if records.len() > limit::MAX_IMPORTED_DUTIES {
@@ -52,7 +53,8 @@ impl State {
 
     pub(super) fn open(&mut self, floor: Slot) -> Result<(), CommandRejection> {
         self.require_phase(&[Phase::Bound, Phase::Imported])?;
-        // The stop line of an import is a fact, the asked floor a clock's guess.
+        // Keep an import's stop line if it is higher. The stop line is reliable, whereas the requested floor comes from a clock
+        // that may be wrong.
         self.floor = self.floor.max(Some(floor));
         self.phase = Phase::Open;
         Ok(())

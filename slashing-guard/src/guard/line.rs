@@ -1,4 +1,5 @@
-//! The lines that only rise: floor, closed slot, watermark, and the slot up to which payloads are dropped.
+//! The commands that raise the guard's slot limits: the floor, the closed slot, the watermark, and the slot up to which payloads
+//! are deleted. None of these limits ever decreases.
 
 use ollin_protocol::units::Slot;
 
@@ -12,8 +13,10 @@ impl State {
         Ok(())
     }
 
-    /// A floor lets bound roots stay claimable. After a gap in memory that is not enough: what is bound now may be an entry that had
-    /// lost against one that was signed and forgotten.
+    /// Stops all grants at or below `slot`, after the log may have lost claims.
+    ///
+    /// Raising the floor is not enough, because a floor still lets bound roots be granted again. The root that is bound now may
+    /// come from an entry that was once superseded by a different claim, which was signed and then lost.
     pub(super) fn close(&mut self, slot: Slot) -> Result<(), CommandRejection> {
         self.require_phase(&[Phase::Open])?;
         self.closed = self.closed.max(Some(slot));
@@ -27,7 +30,8 @@ impl State {
             return Ok(());
         };
         self.watermark = self.watermark.max(Some(slot));
-        // Nothing can be bound where every claim is refused: the floor follows, so that the watermark is never above it.
+        // Keep the floor at or above the watermark. Every claim at or below the watermark is refused, so nothing new can be bound
+        // there anyway.
         self.floor = self.floor.max(self.watermark);
         self.register.forget(slot);
         Ok(())
@@ -41,9 +45,11 @@ impl State {
         Ok(())
     }
 
-    /// `asked`, or `keep` slots below the highest bound one if that is lower; `None` if there is no such slot.
+    /// Caps `asked` at `keep` slots below the highest bound slot. Returns `None` if nothing is bound or the highest bound slot is
+    /// less than `keep`.
     ///
-    /// The slots come from what L1 reports as final, and L1 may lie: the clamp is by what we bound ourselves (safety rule R19).
+    /// The requested slot comes from the finality that an L1 endpoint reports, which may be wrong. The cap depends only on the
+    /// guard's own records (safety rule R19).
     fn at_most_below_highest(&self, asked: Slot, keep: u64) -> Option<Slot> {
         let highest = self.register.highest_slot()?.get();
         Some(asked.min(Slot::new(highest.checked_sub(keep)?)))

@@ -1,4 +1,4 @@
-//! Attesters come, go, freeze and thaw (safety rules R9 and R10).
+//! The commands that add, release, freeze and unfreeze attesters (safety rules R9 and R10).
 
 use alloy_primitives::Address;
 use ollin_protocol::units::Slot;
@@ -23,7 +23,8 @@ impl State {
         Ok(())
     }
 
-    /// Irrevocable: the last slot is what the next holder of the key relies on, so it is never moved, in either direction.
+    /// Permanently stops new duties for `attester` after `last_slot`. The key's next signer relies on this slot, so it can never
+    /// be changed in either direction.
     pub(super) fn release_attester(&mut self, attester: Address, last_slot: Slot) -> Result<(), CommandRejection> {
         self.require_phase(&[Phase::Open])?;
         let highest = self.register.highest_slot_of(&attester);
@@ -40,7 +41,8 @@ impl State {
         Ok(())
     }
 
-    /// Takes a verified signature that is not ours as proof of a second live key. The proof of the latest slot is kept.
+    /// Freezes an attester, because a verified signature from outside this cluster proves that a second copy of its key is in
+    /// use. If the attester is already frozen, the evidence with the later slot is kept.
     pub(super) fn freeze(&mut self, evidence: Evidence) -> Result<(), CommandRejection> {
         if let Some(rejection) = self.no_evidence(&evidence) {
             return Err(rejection);
@@ -53,7 +55,8 @@ impl State {
         Ok(())
     }
 
-    /// Why a signature proves nothing. What lies at or below a floor was signed before this cluster, or in a gap of its memory.
+    /// Returns the reason that a signature does not prove use of the key outside this cluster, or `None` if it does. A signature
+    /// at or below the floor is not proof, because it may predate this cluster or belong to a claim that the log has lost.
     pub(super) fn no_evidence(&self, evidence: &Evidence) -> Option<CommandRejection> {
         let Evidence { duty, root, seen: _ } = *evidence;
         let attester = duty.attester;
@@ -64,7 +67,7 @@ impl State {
             return Some(CommandRejection::Unbound { attester });
         };
         if let Some(last_slot) = known.released.filter(|last_slot| duty.slot > *last_slot) {
-            // Its next holder signs here, as agreed.
+            // After the release, the key's next signer is expected to sign in this slot.
             return Some(CommandRejection::Released { attester, last_slot });
         }
         if let Some(floor) = self.floor_of(known).filter(|floor| duty.slot <= *floor) {
@@ -74,7 +77,11 @@ impl State {
         bound.map(|_| CommandRejection::NotForeign { duty })
     }
 
-    /// The floor alone would not do: what is bound below it may never have been signed here, and its duty elsewhere.
+    /// Unfreezes an attester, and blocks all its grants up to the highest of `floor`, the evidence's slot and its latest bound
+    /// slot.
+    ///
+    /// Raising only its floor would still let bound duties be granted again. Such a duty may be unsigned here but already signed
+    /// by the other copy of the key.
     pub(super) fn unfreeze(
         &mut self,
         attester: Address,

@@ -1,4 +1,4 @@
-//! The guard's fields and what must hold between them.
+//! The guard's state, and the consistency checks that a decoded snapshot must pass.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::register::Register;
 use crate::{AttesterState, Binding, CommandRejection, Phase, SnapshotError, limit};
 
-/// Everything that a guard remembers. The order of the fields is the snapshot's format.
+/// The complete state of a guard. The order of the fields is part of the snapshot format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct State {
     pub(crate) phase: Phase,
@@ -21,7 +21,7 @@ pub(crate) struct State {
     pub(crate) register: Register,
 }
 
-/// The chain that duties are bound on.
+/// The L1 chain and the rollup contract that the cluster signs for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Chain {
     pub(super) chain_id: u64,
@@ -52,7 +52,7 @@ impl State {
         Some(Binding { chain_id, rollup, attesters })
     }
 
-    /// The slot at or below which nothing new is bound for an attester: the cluster's floor or its own, whichever is higher.
+    /// Returns an attester's effective floor, which is the higher of the cluster's floor and the attester's own.
     pub(super) fn floor_of(&self, attester: &AttesterState) -> Option<Slot> {
         self.floor.max(attester.floor)
     }
@@ -61,7 +61,8 @@ impl State {
         if allowed.contains(&self.phase) { Ok(()) } else { Err(CommandRejection::OutOfOrder { phase: self.phase }) }
     }
 
-    /// Whether some sequence of commands can have led here. A snapshot that fails this was not written by a guard.
+    /// Checks the invariants that hold after any sequence of commands. A snapshot that breaks any of them was not written by a
+    /// guard.
     pub(crate) fn check(&self) -> Result<(), SnapshotError> {
         let Self { phase, chain, floor, closed, watermark, attesters, register } = self;
         let bound = *phase != Phase::Unbound;

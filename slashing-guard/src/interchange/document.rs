@@ -1,4 +1,4 @@
-//! The file itself: JSON, version 2, with a checksum over everything else.
+//! The format of the interchange file, which is JSON (version 2) with a checksum over all other fields.
 
 use std::collections::BTreeMap;
 
@@ -9,23 +9,23 @@ use serde::{Deserialize, Serialize};
 use super::{Interchange, InterchangeError, Standing};
 use crate::{Duty, DutyKind, Usage};
 
-/// What the field `format` says.
+/// The value of the file's `format` field.
 pub const FORMAT: &str = "ollin-interchange";
 
-/// The only version that is written and read.
+/// The only version of the interchange format that this build reads and writes.
 pub const VERSION: u64 = 2;
 
-/// The most bytes of a file: a hundred thousand duties take a fifth of it.
+/// The maximum size of an interchange file. A hundred thousand duties take about a fifth of it.
 pub const MAX_BYTES: usize = 64 << 20;
 
-/// The two fields that every version has.
+/// The two fields that every version of the interchange file has. They are checked before the rest is parsed.
 #[derive(Deserialize)]
 struct Head {
     format: String,
     version: u64,
 }
 
-/// The order of the fields is that of the file, and part of the checksum.
+/// The JSON layout of an interchange file. The fields are written in this order, and the checksum depends on the order.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Document {
@@ -36,7 +36,7 @@ struct Document {
     stop_line: Slot,
     attesters: Vec<AttesterLine>,
     duties: Vec<DutyLine>,
-    /// `keccak256:` and the hash of the document as compact JSON in which this field is empty.
+    /// The prefix `keccak256:` followed by the hash of the document, serialized as compact JSON with this field empty.
     checksum: String,
 }
 
@@ -61,7 +61,7 @@ struct DutyLine {
     root: SigningRoot,
 }
 
-/// Kinds as outlet records and status pages spell them.
+/// A duty kind as written in the file. The names are the same as in outlet records and status pages.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum KindWord {
@@ -74,7 +74,7 @@ enum KindWord {
 }
 
 impl Interchange {
-    /// The file: indented JSON and a newline. Equal contents give equal files.
+    /// Serializes the file as indented JSON with a final newline. Equal contents give identical files.
     pub fn to_json(&self) -> String {
         let attester = |(address, standing): (&Address, &Standing)| AttesterLine {
             address: *address,
@@ -98,10 +98,10 @@ impl Interchange {
         text + "\n"
     }
 
-    /// Reads what [`Interchange::to_json`] wrote; white space may differ.
+    /// Parses a file that [`Interchange::to_json`] wrote. Differences in whitespace are ignored.
     ///
     /// # Errors
-    /// [`InterchangeError`] for another format or version, a wrong checksum, or contents that no export writes.
+    /// [`InterchangeError`] for another format or version, a wrong checksum, or contents that no export can produce.
     pub fn parse(bytes: &[u8]) -> Result<Self, InterchangeError> {
         if bytes.len() > MAX_BYTES {
             return Err(InterchangeError::TooLarge { bytes: bytes.len() });
@@ -124,7 +124,7 @@ impl Interchange {
 }
 
 impl Document {
-    /// The checksum of everything else; the field itself must be empty.
+    /// Computes the document's checksum. The `checksum` field must be empty when this is called.
     fn computed(&self) -> String {
         let bytes = serde_json::to_vec(self).expect("numbers, texts and lists are JSON");
         format!("keccak256:{}", keccak256(bytes))

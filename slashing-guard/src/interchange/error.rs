@@ -1,4 +1,4 @@
-//! Why a file was not written, read or taken over.
+//! Errors from exporting, parsing and importing an interchange file.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,10 +9,10 @@ use ollin_protocol::units::Slot;
 use super::{FORMAT, MAX_BYTES, VERSION};
 use crate::{Duty, Phase, Usage};
 
-/// What makes an import unsafe unless an operator knows better.
+/// A risk that blocks an import unless the operator explicitly accepts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Doubt {
-    /// An attester was not released: the exporting cluster may sign on.
+    /// An attester was not released, so the exporting cluster may still be signing for it.
     Unreleased,
     /// An attester's key has signed outside of the exporting cluster.
     Frozen,
@@ -39,34 +39,31 @@ impl FromStr for Doubt {
     }
 }
 
-/// A word that names no doubt.
+/// An error from parsing a string that is neither `unreleased` nor `frozen`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{found} cannot be accepted, expected unreleased or frozen")]
 pub struct UnknownDoubt {
     found: String,
 }
 
-/// Why nothing was exported.
+/// The reason that a cluster's signing history cannot be exported.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ExportRefusal {
-    /// Nothing was ever granted.
+    /// The cluster's setup is not complete, so it has never granted a duty.
     #[error("the signing log is {phase}, nothing was signed yet: export after the cluster was created")]
     NotOpen {
-        /// The present phase.
+        /// The guard's current setup phase.
         phase: Phase,
     },
-    /// The cluster never signed for this attester.
+    /// The requested attester was never added to this cluster.
     #[error("attester {attester} is not bound to this cluster")]
-    Unbound {
-        /// Its address.
-        attester: Address,
-    },
+    Unbound { attester: Address },
 }
 
-/// Why a file was not taken over. Nothing of it was.
+/// The reason that an interchange file cannot be imported. No part of the file is imported.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImportRefusal {
-    /// Signatures of one rollup protect nothing on another.
+    /// The file is for a different chain or rollup, so its history gives this cluster no protection.
     #[error(
         "the file is of rollup {rollup} on chain {chain_id}, this cluster is for rollup {bound_rollup} on chain {bound_chain_id}"
     )]
@@ -82,121 +79,88 @@ pub enum ImportRefusal {
     },
     /// The file holds an attester that this cluster does not sign for.
     #[error("the file holds attester {attester}, which is not in this cluster's keystore: export only the attesters that move")]
-    Unbound {
-        /// Its address.
-        attester: Address,
-    },
-    /// The exporting cluster used the attester by another way, and has not released it.
+    Unbound { attester: Address },
+    /// The attester has a different mode (native or drop-in) in the exporting cluster, which has not released it.
     #[error(
         "attester {attester} was bound as {exported} by the cluster that wrote the file, here it is {bound}: bind it as {exported}, or \
          release it there and export again"
     )]
     OtherUsage {
-        /// Its address.
         attester: Address,
-        /// By which way the exporting cluster used it.
+        /// The attester's mode in the exporting cluster.
         exported: Usage,
-        /// By which way it is to be used here.
+        /// The attester's mode in the importing cluster.
         bound: Usage,
     },
-    /// The exporting cluster may sign on.
+    /// The exporting cluster has not released the attester and may still be signing for it.
     #[error(
         "attester {attester} was not released by the cluster that wrote the file, which may still sign: release it there and \
          export again, or accept `unreleased` if that cluster is gone for good"
     )]
-    Unreleased {
-        /// Its address.
-        attester: Address,
-    },
-    /// The key has signed outside of the exporting cluster.
+    Unreleased { attester: Address },
+    /// The attester's key has signed outside the exporting cluster, and the operator has not accepted that risk.
     #[error("the key of attester {attester} has signed elsewhere: find that signer first, then accept `frozen`")]
-    Frozen {
-        /// Its address.
-        attester: Address,
-    },
+    Frozen { attester: Address },
 }
 
-/// Why bytes are no interchange file.
+/// An error from parsing or validating an interchange file.
 #[derive(Debug, thiserror::Error)]
 pub enum InterchangeError {
-    /// Larger than any export.
+    /// The file is larger than any export can be.
     #[error("an interchange file of {bytes} bytes, expected at most {MAX_BYTES}")]
-    TooLarge {
-        /// Its size.
-        bytes: usize,
-    },
-    /// Not JSON, or not of this shape: a field is missing, unknown or of another type.
+    TooLarge { bytes: usize },
+    /// The file is not JSON, or a field is missing, unknown or of the wrong type.
     #[error("not an interchange file")]
     Shape(#[from] serde_json::Error),
-    /// JSON of something else.
+    /// The file's `format` field does not identify it as an interchange file.
     #[error("format is {found:?}, expected {FORMAT:?}")]
-    Format {
-        /// What the file says it is.
-        found: String,
-    },
-    /// Written by another version.
+    Format { found: String },
+    /// The file has a format version that this build does not support.
     #[error("interchange version {found}, this binary reads {VERSION}")]
-    Version {
-        /// The file's version.
-        found: u64,
-    },
+    Version { found: u64 },
     /// The file was changed or damaged after it was written.
     #[error("checksum is {found}, the contents have {computed}: the file was changed after it was written")]
     Checksum {
-        /// The checksum in the file.
+        /// The checksum stored in the file.
         found: String,
-        /// The checksum of its contents.
+        /// The checksum computed from the file's contents.
         computed: String,
     },
-    /// A duty that is listed twice.
+    /// The file lists a duty twice.
     #[error("{duty} is listed twice")]
-    Repeated {
-        /// The duty.
-        duty: Duty,
-    },
-    /// An attester that is listed twice.
+    Repeated { duty: Duty },
+    /// The file lists an attester twice.
     #[error("attester {attester} is listed twice")]
-    RepeatedAttester {
-        /// Its address.
-        attester: Address,
-    },
-    /// A kind with an index it has not, or without one it has.
-    #[error("{kind} has {} index", if *indexed { "no" } else { "an" })]
+    RepeatedAttester { attester: Address },
+    /// A block proposal lacks its block index, or a duty of another kind has a block index.
+    #[error("{kind} must have {} index", if *indexed { "no" } else { "an" })]
     Index {
-        /// The kind, as the file spells it.
+        /// The duty kind, as written in the file.
         kind: &'static str,
-        /// Whether the file gives one.
+        /// True if the file gives a block index for the duty.
         indexed: bool,
     },
-    /// No attester.
+    /// The file's list of attesters is empty.
     #[error("the file lists no attester")]
     NoAttesters,
-    /// A duty of an attester that is not listed.
+    /// A duty belongs to an attester that the file does not list.
     #[error("{duty} is of an attester that the file does not list")]
-    UnlistedAttester {
-        /// The duty.
-        duty: Duty,
-    },
-    /// A duty above its attester's stop line: the line is wrong.
+    UnlistedAttester { duty: Duty },
+    /// A duty's slot is above its attester's stop line, so the stop line must be wrong.
     #[error("{duty} is above its attester's stop line {stop_line}")]
-    BeyondStopLine {
-        /// The duty.
-        duty: Duty,
-        /// The line.
-        stop_line: Slot,
-    },
-    /// Evidence of another attester, or above the stop line.
+    BeyondStopLine { duty: Duty, stop_line: Slot },
+    /// The evidence in an attester's `frozen` field belongs to a different attester, or is above the attester's stop line.
     #[error("the evidence about {duty} is of another attester or above the stop line")]
     MisplacedEvidence {
-        /// The duty that was signed elsewhere.
+        /// The duty that was signed outside the exporting cluster.
         duty: Duty,
     },
-    /// The file's stop line is not the highest of its attesters'.
-    #[error("stop line {found}, the attesters have {computed}")]
+    /// The file's top-level stop line is not the highest of its attesters' stop lines.
+    #[error("the file's stop line is {found}, but the highest stop line of its attesters is {computed}")]
     StopLine {
-        /// The file's.
+        /// The top-level stop line stored in the file.
         found: Slot,
-        /// The highest of the attesters'.
+        /// The highest stop line of the file's attesters.
         computed: Slot,
     },
 }

@@ -40,7 +40,7 @@ fn foreign_in(duty: Duty) -> GuardCommand {
     GuardCommand::Foreign { duty, root: root(5), seen }
 }
 
-/// Alice has signed one duty of every kind in slot 20, Bob one attestation in slot 21.
+/// Returns a guard in which Alice has one duty of every kind bound in slot 20, and Bob has one attestation bound in slot 21.
 fn worked() -> Guard {
     let mut guard = Guard::new();
     done(&mut guard, &GuardCommand::Bind(binding()));
@@ -60,7 +60,7 @@ fn worked() -> Guard {
     guard
 }
 
-/// The same, with both released after slot 30.
+/// Returns the guard from `worked`, with Alice and Bob both released after slot 30.
 fn released() -> Guard {
     let mut guard = worked();
     for attester in [ALICE, BOB] {
@@ -73,7 +73,7 @@ fn exported(guard: &Guard) -> Interchange {
     Interchange::of(guard, None).unwrap()
 }
 
-/// Changes one text of a file and makes the checksum right again, as somebody would who edits it on purpose.
+/// Replaces the first `from` in a file with `to` and repairs the checksum, to simulate a deliberate edit.
 fn forged(text: &str, from: &str, to: &str) -> Vec<u8> {
     assert!(text.contains(from), "{from}");
     let changed = text.replacen(from, to, 1);
@@ -107,7 +107,8 @@ fn the_stop_line_is_the_release_or_else_whatever_is_highest_by_now() {
     assert_eq!(exported(&guard).stop_line(), Slot::new(50));
 }
 
-/// Alice has claimed a duty, and her key has signed it elsewhere under another root: no cluster may sign it under ours any more.
+/// Checks that an export omits a bound duty that Alice's key also signed elsewhere with a different root. No cluster may sign the
+/// bound root after that.
 #[test]
 fn what_a_key_that_signed_elsewhere_had_bound_is_not_handed_on() {
     let stolen = duty(ALICE, 20, DutyKind::Attestation);
@@ -141,7 +142,8 @@ fn what_a_key_that_signed_elsewhere_had_bound_is_not_handed_on() {
     assert_eq!(exported(&late).attesters()[&ALICE].stop_line, Slot::new(40), "what its key may have signed elsewhere");
 }
 
-/// A slot is closed when something may have been signed in it that is forgotten: no cluster may sign what is bound there now.
+/// Checks that an export omits the duties of a closed slot. A lost claim may have been signed in that slot, so no cluster may
+/// sign the roots that are bound there now.
 #[test]
 fn what_is_bound_in_a_closed_slot_is_not_handed_on() {
     let mut guard = worked();
@@ -180,7 +182,7 @@ fn nothing_new_is_granted_at_or_below_the_stop_line_of_an_import() {
     done(&mut next, &GuardCommand::Bind(binding()));
     done(&mut next, &command);
     assert_eq!(next.floor(), Some(Slot::new(30)));
-    // A first floor below the stop line does not lower it: the clock of the new cluster may be wrong.
+    // Opening with a floor below the stop line must not lower the floor, because the new cluster's clock may be wrong.
     done(&mut next, &GuardCommand::Open { floor: Slot::new(12) });
     assert_eq!(next.floor(), Some(Slot::new(30)));
     for slot in [1, 20, 21, 30] {

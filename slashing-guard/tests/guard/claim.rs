@@ -55,7 +55,7 @@ fn a_batch_gets_a_verdict_for_each_duty_and_one_refusal_spares_the_others() {
 #[test]
 fn claims_of_one_entry_are_decided_in_order() {
     let mut guard = open_guard();
-    // Many times: an order by chance would be the right one once in a while.
+    // Repeat for many slots, because an implementation that used a random order would sometimes pass a single round.
     for number in 11..60 {
         let duty = block(ALICE, number, 0);
         let verdicts = claim_all(&mut guard, &[claim_of(&[duty], R1), claim_of(&[duty], R2), claim_of(&[duty], R1)]);

@@ -1,4 +1,4 @@
-//! Short words for the scripted histories.
+//! Constants and helper functions for the guard's scripted tests.
 
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, GuardReply, Refusal, Sighting, Usage, Verdict};
@@ -34,7 +34,7 @@ pub(crate) fn binding_of(attesters: impl IntoIterator<Item = Address>) -> Bindin
     Binding::native(31_337, Address::repeat_byte(0x77), attesters)
 }
 
-/// Bound to Alice and Bob, open above slot 10.
+/// Returns an open guard with the attesters Alice and Bob and the floor at slot 10.
 pub(crate) fn open_guard() -> Guard {
     let mut guard = Guard::new();
     done(&mut guard, &GuardCommand::Bind(binding()));
@@ -70,7 +70,7 @@ pub(crate) fn below_floor(duty: Duty, floor: u64) -> Verdict {
     Verdict::Refused(Refusal::BelowFloor { duty, floor: slot(floor) })
 }
 
-/// A claim whose payload is spelled after its root.
+/// Returns a native claim whose payload is a text derived from `root`.
 pub(crate) fn claim_of(duties: &[Duty], root: SigningRoot) -> Claim {
     Claim::native(duties.to_vec(), root, payload_of(root))
 }

@@ -8,7 +8,7 @@ use ollin_protocol::units::BlockIndex;
 
 use crate::fixture::*;
 
-/// Asserts that `claims` are rejected so and that nothing of them was bound.
+/// Asserts that `claims` are rejected with `rejection` and leave the guard unchanged.
 fn rejects(claims: Vec<Claim>, rejection: CommandRejection) {
     let mut guard = open_guard();
     assert_eq!(guard.apply(&GuardCommand::Claim(claims)), GuardReply::Rejected(rejection));

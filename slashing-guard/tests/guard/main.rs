@@ -1,4 +1,5 @@
-//! The guard from outside: scripted histories, and random ones against a naive model.
+//! Tests of the guard's public API, with scripted command sequences and with random sequences that are compared against a naive
+//! model.
 
 mod claim;
 mod entry;

@@ -1,6 +1,7 @@
-//! The guard as a child would write it: one list of everything ever bound, searched from end to end for every question.
+//! A deliberately naive reference model of the guard. It keeps one list of every duty ever bound and searches it linearly.
 //!
-//! It forgets nothing. Where the guard has forgotten, the model knows what was bound and still must get the guard's answer.
+//! The model never deletes a record. It must still give the same replies as the guard, even for slots whose records the guard has
+//! deleted.
 
 use alloy_primitives::Address;
 use ollin_guard::limit::{KEEP_PAYLOAD_SLOTS, KEEP_SLOTS, MAX_REASON_BYTES};
@@ -83,7 +84,7 @@ impl Model {
         outcome.map_or_else(GuardReply::Rejected, |()| GuardReply::Done)
     }
 
-    /// The highest floor ever set, watermarks and closings included.
+    /// Returns the effective floor, which is the highest slot ever set as a floor, a watermark or a closed slot.
     pub(crate) fn floor(&self) -> Option<Slot> {
         self.floors.iter().chain(&self.watermarks).chain(&self.closings).max().copied()
     }
@@ -96,7 +97,7 @@ impl Model {
         self.watermarks.iter().max().copied()
     }
 
-    /// Everything bound above the watermark.
+    /// Returns the bound duties above the watermark with their roots, sorted by duty.
     pub(crate) fn live(&self) -> Vec<(Duty, SigningRoot)> {
         let mut live: Vec<_> = self.bound.iter().filter(|(duty, _)| Some(duty.slot) > self.watermark()).copied().collect();
         live.sort_unstable();

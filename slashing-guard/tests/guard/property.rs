@@ -1,4 +1,5 @@
-//! Random histories, judged by what the guard answered and against the naive model.
+//! Property tests that apply random command sequences, check invariants on the guard's replies, and compare the replies with a
+//! naive model.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +18,8 @@ fn config() -> ProptestConfig {
     ProptestConfig { failure_persistence: Some(Box::new(persistence)), ..ProptestConfig::default() }
 }
 
-/// Few slots, so that histories meet; far enough apart that the watermark can pass some of them.
+/// Generates a slot from three small ranges. Having few slots makes commands collide, and the ranges are far enough apart for the
+/// watermark to pass the lower slots.
 fn any_slot() -> impl Strategy<Value = Slot> {
     prop_oneof![2 => 0..4_u64, 2 => 64..68_u64, 1 => 130..133_u64].prop_map(Slot::new)
 }
@@ -37,7 +39,7 @@ fn any_attester() -> impl Strategy<Value = Address> {
     prop_oneof![4 => Just(ALICE), 3 => Just(BOB), 2 => Just(CAROL)]
 }
 
-/// Mostly one, so that histories still grant.
+/// Generates a mode that is native nine times out of ten, so that most claims match their attester's mode and can be granted.
 fn any_usage() -> impl Strategy<Value = Usage> {
     prop_oneof![9 => Just(Usage::Native), 1 => Just(Usage::DropIn)]
 }
@@ -67,7 +69,7 @@ fn any_claim() -> impl Strategy<Value = Claim> {
 }
 
 fn any_import() -> impl Strategy<Value = GuardCommand> {
-    // Mostly with the stop line that its records need, sometimes below it.
+    // Usually choose a stop line that covers all records. Sometimes choose a random slot, which may be too low.
     let stop_line = prop_oneof![4 => Just(None), 1 => any_slot().prop_map(Some)];
     (vec((any_duty(), any_root()), 0..4), any_slot(), stop_line).prop_map(|(records, least, wrong)| {
         let highest = records.iter().map(|(duty, _)| duty.slot).fold(least, Slot::max);
@@ -108,7 +110,7 @@ fn any_command() -> impl Strategy<Value = GuardCommand> {
     ]
 }
 
-/// Mostly an opened cluster, sometimes whatever comes.
+/// Generates a command sequence that usually starts with the setup commands, and is sometimes entirely random.
 fn any_history() -> impl Strategy<Value = Vec<GuardCommand>> {
     let set_up = (any_bind(), proptest::option::of(any_import()), any_open());
     let opened = (set_up, vec(any_command(), 1..60))
@@ -116,7 +118,7 @@ fn any_history() -> impl Strategy<Value = Vec<GuardCommand>> {
     prop_oneof![8 => opened, 1 => vec(any_command(), 1..30)]
 }
 
-/// Every (duty, root) that `reply` grants for `command`.
+/// Returns every duty that `reply` grants for `command`, with its root.
 fn granted(command: &GuardCommand, reply: &GuardReply) -> Vec<(Duty, SigningRoot)> {
     let (GuardCommand::Claim(claims), GuardReply::Verdicts(verdicts)) = (command, reply) else {
         return vec![];
@@ -125,7 +127,8 @@ fn granted(command: &GuardCommand, reply: &GuardReply) -> Vec<(Duty, SigningRoot
     asked.zip(verdicts).filter(|(_, verdict)| matches!(verdict, Verdict::Granted { .. })).map(|(asked, _)| asked).collect()
 }
 
-/// Whether `duty` is granted `root` again to a claim that comes by `usage`. Such a grant changes nothing, and a new one would be an answer too: `false`.
+/// Claims `root` for `duty` in mode `usage`, and checks whether it is granted as already bound. Such a grant leaves the guard
+/// unchanged. Returns false if the claim is refused or newly binds the duty.
 fn is_granted_again(guard: &mut Guard, usage: Usage, duty: Duty, root: SigningRoot) -> bool {
     let claim = Claim { usage, duties: vec![duty], root, payload: vec![9] };
     guard.apply(&GuardCommand::Claim(vec![claim])) == GuardReply::Verdicts(vec![Verdict::Granted { newly_bound: false }])

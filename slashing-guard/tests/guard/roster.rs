@@ -99,8 +99,9 @@ fn a_foreign_signature_freezes_its_attester_and_no_other() {
     assert_eq!(claim(&mut guard, block(BOB, 30, 0), R1), GRANTED);
 }
 
-/// A leader claims and dies before it signs; another copy of the key signs the same duty under another root; the successor would
-/// go on with the claimed root and make the second signature, with the proof of the first in hand.
+/// Checks that a freeze also blocks bound duties. Suppose that a leader claims a duty and crashes before signing, and another
+/// copy of the key signs that duty with a different root. If the successor were granted the claimed root, it would make a second,
+/// slashable signature.
 #[test]
 fn a_frozen_attester_is_not_granted_even_what_is_bound() {
     let mut guard = open_guard();
@@ -122,7 +123,8 @@ fn the_latest_evidence_is_kept() {
     assert_eq!(kept, [(ALICE, Evidence { duty: last, root: R1, seen: SEEN })]);
 }
 
-/// An operator looks, stops the wrong host and answers. Meanwhile the copy has signed again: unfrozen, both would sign the next duty.
+/// Checks that `Unfreeze` is rejected if the other copy of the key has signed again since the operator checked. The operator may
+/// have stopped the wrong host, and both copies would then sign the next duty.
 #[test]
 fn who_has_signed_again_since_the_operator_looked_is_not_gone() {
     let mut guard = open_guard();
@@ -143,7 +145,8 @@ fn who_has_signed_again_since_the_operator_looked_is_not_gone() {
     assert_eq!(claim(&mut guard, block(ALICE, 21, 0), R1), GRANTED);
 }
 
-/// Continues the history of `a_frozen_attester_is_not_granted_even_what_is_bound`: the operator's answer must not undo it.
+/// Continues the scenario of `a_frozen_attester_is_not_granted_even_what_is_bound`. Unfreezing the attester must not make the
+/// bound duty grantable again.
 #[test]
 fn an_unfrozen_attester_signs_above_the_new_floor_and_nothing_below_it_not_even_what_is_bound() {
     let mut guard = open_guard();

@@ -7,7 +7,7 @@ use crate::fixture::*;
 const VERSION_BYTES: usize = 1;
 const CHECKSUM_BYTES: usize = 4;
 
-/// A guard with something in every field.
+/// Returns a guard with bound duties, a raised watermark, and added, released and frozen attesters.
 fn lived_in_guard() -> Guard {
     let mut guard = open_guard();
     claim_all(&mut guard, &[claim_of(&[attestation(ALICE, 11), attestation(BOB, 11)], R1)]);
@@ -19,7 +19,7 @@ fn lived_in_guard() -> Guard {
     guard
 }
 
-/// Replaces the body and makes the checksum right again.
+/// Builds a snapshot from `version` and `body`, with a valid checksum.
 fn sealed(version: u8, body: &[u8]) -> Vec<u8> {
     let mut bytes = [&[version], body].concat();
     bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
@@ -78,7 +78,7 @@ fn another_version_is_refused_by_name() {
 
 #[test]
 fn another_spelling_of_the_same_state_is_refused() {
-    // The first byte of the body is the phase; postcard also reads the number 3 in two bytes.
+    // The body's first byte is the phase, here 3. Postcard also accepts a non-canonical two-byte encoding of that number.
     let bytes = lived_in_guard().encode();
     let body = body_of(&bytes);
     assert_eq!(body[0], 3);
@@ -88,7 +88,8 @@ fn another_spelling_of_the_same_state_is_refused() {
 
 #[test]
 fn a_state_that_no_commands_lead_to_is_refused() {
-    // A sealed guard after an import differs from an open one by what the open one has lived through.
+    // Overwrite the phase with an earlier phase that contradicts the rest of the state. An open guard without later commands
+    // would be valid as `Imported` (2), so that case needs a guard with more history.
     for (phase, guard) in [(0, open_guard()), (1, open_guard()), (2, lived_in_guard())] {
         let bytes = guard.encode();
         let mut body = body_of(&bytes).to_vec();
@@ -109,7 +110,8 @@ fn hostile_lengths_are_refused_without_reserving_memory() {
     }
 }
 
-/// 20 slots of a cluster with 500 attesters: each attests, and one of them proposes three blocks, a checkpoint and a bundle.
+/// Checks the snapshot size after 20 slots with 500 attesters. In each slot all of them attest, and one proposes three blocks, a
+/// checkpoint and a bundle.
 #[test]
 fn ten_thousand_live_duties_stay_under_five_mebibytes() {
     let attesters: Vec<_> = (1_u64..=500).map(|number| Address::left_padding_from(&number.to_be_bytes())).collect();
@@ -122,7 +124,8 @@ fn ten_thousand_live_duties_stay_under_five_mebibytes() {
         let proposer = Duty { kind: DutyKind::CheckpointProposal, ..block(attesters[0], number, 0) };
         let bundle = Duty { kind: DutyKind::AttestationsAndSigners, ..proposer };
         let blocks = (0..3).map(|index| block(attesters[0], number, index));
-        // Sizes as of 4.1.2 with a full committee of 48: two headers and up to 250 transaction hashes, 65-byte signatures.
+        // The payload sizes are those of Aztec 4.1.2 with a full committee of 48. They allow for two headers, up to 250
+        // transaction hashes, and signatures of 65 bytes.
         let mut claims = vec![Claim::native(attestations, root(1), vec![1; 450])];
         claims.extend(blocks.map(|duty| Claim::native(vec![duty], root(2), vec![2; 8_700])));
         claims.push(Claim::native(vec![proposer], root(3), vec![3; 9_100]));

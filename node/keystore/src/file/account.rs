@@ -1,4 +1,4 @@
-//! Accounts as the grammar has them, and the keys they stand for.
+//! Parsing of the account entries in a keystore file, and their resolution to keys or remote signers.
 
 use std::path::PathBuf;
 
@@ -17,33 +17,34 @@ use crate::key::Key;
 use crate::remote::RemoteSigner;
 use crate::signer::Signer;
 
-/// Accounts in one list.
+/// The maximum number of accounts in one list.
 const ACCOUNTS_MAX: usize = 10_000;
 
-/// One account of the file, still closed.
+/// An account entry as written in the file, before any key is decrypted or derived.
 pub(super) enum Account {
     Key(Key),
-    /// A JSON V3 file, or a directory of them.
+    /// The keys are in an encrypted JSON V3 file, or in a directory of such files.
     File {
         path: PathBuf,
         password: Zeroizing<String>,
     },
     Mnemonic(Mnemonic),
-    /// An account of a remote signer; without a URL, of the one that is named around it.
+    /// A remote signer holds the key. If `url` is `None`, the `remoteSigner` of the enclosing validator or of the keystore
+    /// applies.
     Remote {
         address: Address,
         url: Option<Url>,
     },
 }
 
-/// An account with the place where it was written.
+/// A parsed account entry, with its location in the file for error messages.
 pub(super) struct Placed {
     pub(super) place: Place,
     account: Account,
     bls: Option<BlsSource>,
 }
 
-/// Who signs for an account, with the place where that was written.
+/// The local key or remote signer that an account entry resolved to, with the entry's location for error messages.
 #[derive(Clone, Debug)]
 pub(super) struct PlacedSigner {
     pub(super) place: Place,
@@ -51,15 +52,15 @@ pub(super) struct PlacedSigner {
     pub(super) bls: Option<BlsSource>,
 }
 
-/// Which form of account stands here.
+/// The purpose of an account entry, which determines the forms that it may take.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
-    /// May be `{eth, bls}`.
+    /// The entry is an attester, so the form `{eth, bls}` is also allowed.
     Attester,
     Other,
 }
 
-/// An account, a list of accounts, or a mnemonic.
+/// Parses a field that holds a single account, a list of accounts, or a mnemonic.
 pub(super) fn read_all(place: &Place, json: &Json, role: Role, reading: &mut Reading) -> Vec<Placed> {
     match json {
         Json::List(items) if items.len() > ACCOUNTS_MAX => {
@@ -83,7 +84,7 @@ pub(super) fn read_all(place: &Place, json: &Json, role: Role, reading: &mut Rea
     }
 }
 
-/// One account.
+/// Parses a single account entry. Returns `None` and records a fault if the entry is invalid.
 pub(super) fn read_one(place: &Place, json: &Json, role: Role, reading: &mut Reading) -> Option<Placed> {
     if role == Role::Attester && json.member("eth").is_some() {
         return read_pair(place, json, reading);
@@ -98,7 +99,7 @@ pub(super) fn read_one(place: &Place, json: &Json, role: Role, reading: &mut Rea
             return read_remote(place, json, reading);
         }
         Json::Object(_) if json.member("mnemonic").is_some() => Err(place.key("mnemonic").fault(
-            "stands in a list",
+            "is inside a list",
             "a mnemonic in place of the whole list",
             "write {\"mnemonic\": ...} without the brackets around it",
         )),
@@ -116,7 +117,7 @@ pub(super) fn read_one(place: &Place, json: &Json, role: Role, reading: &mut Rea
     Some(Placed { place: place.clone(), bls: None, account })
 }
 
-/// `{address, remoteSignerUrl}`.
+/// Parses an account of the form `{address, remoteSignerUrl}`.
 fn read_remote(place: &Place, json: &Json, reading: &mut Reading) -> Option<Placed> {
     super::document::only(place, json, &["address", "remoteSignerUrl", "certPath", "certPass"], reading);
     let url = member_url(place, json, reading);
@@ -129,7 +130,8 @@ fn read_remote(place: &Place, json: &Json, reading: &mut Reading) -> Option<Plac
     Some(Placed { place: place.clone(), bls: None, account: Account::Remote { address, url: Some(url?) } })
 }
 
-/// The signer of all accounts around which it is named and that are mere addresses: a URL, or `{remoteSignerUrl}`.
+/// Parses a `remoteSigner` field, which is a URL or `{remoteSignerUrl}`. This signer is the default for accounts that are given
+/// only as an address.
 pub(super) fn read_signer(place: &Place, json: &Json, reading: &mut Reading) -> Option<Url> {
     if !matches!(json, Json::Object(_)) {
         return reading.keep(value::signer_url(place, json));
@@ -140,7 +142,7 @@ pub(super) fn read_signer(place: &Place, json: &Json, reading: &mut Reading) -> 
 
 fn member_url(place: &Place, json: &Json, reading: &mut Reading) -> Option<Url> {
     for name in ["certPath", "certPass"].into_iter().filter(|name| json.member(name).is_some()) {
-        let remedy = "client certificates are not supported: let the signer listen to this host alone, or a proxy present them";
+        let remedy = "client certificates are not supported: let the signer accept only this host, or use a proxy that presents the certificate";
         reading.fault(place.key(name).fault("is set", "a signer that asks for no certificate", remedy));
     }
     let place = place.key("remoteSignerUrl");
@@ -151,14 +153,14 @@ fn member_url(place: &Place, json: &Json, reading: &mut Reading) -> Option<Url> 
     reading.keep(value::signer_url(&place, url))
 }
 
-/// `{eth, bls?}`.
+/// Parses an attester of the form `{eth, bls}`, in which `bls` is optional.
 fn read_pair(place: &Place, json: &Json, reading: &mut Reading) -> Option<Placed> {
     super::document::only(place, json, &["eth", "bls"], reading);
     let bls = json.member("bls").and_then(|bls| BlsSource::read(&place.key("bls"), bls, reading));
     Some(Placed { bls, ..read_one(&place.key("eth"), json.member("eth")?, Role::Other, reading)? })
 }
 
-/// `{path, password}`.
+/// Parses an account of the form `{path, password}`.
 fn read_file(place: &Place, json: &Json, reading: &mut Reading) -> Option<Placed> {
     super::document::only(place, json, &["path", "password"], reading);
     let path_place = place.key("path");
@@ -175,7 +177,7 @@ fn read_file(place: &Place, json: &Json, reading: &mut Reading) -> Option<Placed
 }
 
 impl Placed {
-    /// Gives a mere address the signer that is named around it.
+    /// Sets `signer` as the remote signer of this account, if the account was given only as an address.
     pub(super) fn signed_by(mut self, signer: Option<&Url>) -> Self {
         if let Account::Remote { url: url @ None, .. } = &mut self.account {
             *url = signer.cloned();
@@ -183,7 +185,7 @@ impl Placed {
         self
     }
 
-    /// Opens the account.
+    /// Resolves the entry to its signers, decrypting key files and deriving keys from a mnemonic as needed.
     pub(super) fn resolve(self, reading: &mut Reading) -> Vec<PlacedSigner> {
         let Self { place, account, bls } = self;
         let keys = match account {
@@ -204,7 +206,7 @@ impl Placed {
     }
 }
 
-/// Decrypts a JSON V3 file, or every `*.json` of a directory with the one password.
+/// Decrypts a JSON V3 file, or every `*.json` file in a directory, using the same password for each.
 fn open(place: &Place, path: &std::path::Path, password: &str, reading: &mut Reading) -> Vec<Key> {
     let unreadable = |error: std::io::Error| {
         place.key("path").fault(

@@ -1,4 +1,5 @@
-//! `bls` beside an attester: the key that it registers with. It signs no duty, so it needs no grant.
+//! Parsing of an attester's `bls` field, which holds the key that the attester registers with. That key signs no duties, so it is
+//! accessible without a grant.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -11,16 +12,16 @@ use super::value;
 use crate::fault::Place;
 use crate::json::Json;
 
-/// A BLS key as a keystore names it. A replica never opens it.
+/// An attester's BLS key, or the path to it, as given in a keystore. A replica never decrypts or uses this key.
 #[derive(Clone)]
 pub enum BlsSource {
-    /// Written out; big-endian.
+    /// The keystore contains the private key itself, as big-endian bytes.
     Key(Zeroizing<[u8; 32]>),
-    /// In an EIP-2335 file.
+    /// The key is in an encrypted EIP-2335 file.
     File {
-        /// The file.
+        /// The path of the key file.
         path: PathBuf,
-        /// Its password, if the keystore has it.
+        /// The password of the key file, if the keystore gives it.
         password: Option<Zeroizing<String>>,
     },
 }

@@ -1,4 +1,4 @@
-//! One keystore file, schema 1 or 2. Every object is strict.
+//! Parsing of a single keystore file with schema version 1 or 2. Unknown fields are rejected in every object.
 //!
 //! Source: npm @aztec/node-keystore 4.1.2, `src/schemas.ts`.
 
@@ -26,7 +26,7 @@ const FIELDS_2: [&str; 9] = [
     "feeRecipient",
 ];
 
-/// A file, still closed.
+/// A parsed keystore file whose keys have not been decrypted or derived yet.
 pub(super) struct Document {
     pub(super) place: Place,
     pub(super) version: u64,
@@ -35,26 +35,27 @@ pub(super) struct Document {
     pub(super) defaults: Defaults,
 }
 
-/// One element of `validators`.
+/// One entry of a keystore file's `validators` array.
 pub(super) struct Validator {
     pub(super) place: Place,
     pub(super) attesters: Vec<Placed>,
     pub(super) coinbase: Option<Address>,
-    /// `None`: the field is absent, which means the attesters themselves; a list that is there is never empty.
+    /// The validator's publisher accounts, or `None` if the field is absent. In that case the default publishers pay, or else the
+    /// attesters themselves. An empty list is rejected.
     pub(super) publishers: Option<Vec<Placed>>,
     pub(super) fee_recipient: Recipient,
 }
 
-/// A fee recipient as the file has it.
+/// The result of parsing a validator's `feeRecipient` field.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Recipient {
     Given(Fr),
     Absent,
-    /// A fault was reported.
+    /// The field is invalid, and a fault has already been recorded.
     Faulty,
 }
 
-/// What schema 2 sets for all validators.
+/// The top-level settings of a schema 2 file, which apply to every validator that does not set its own.
 #[derive(Default)]
 pub(super) struct Defaults {
     pub(super) publishers: Vec<Placed>,
@@ -62,7 +63,8 @@ pub(super) struct Defaults {
     pub(super) fee_recipient: Option<(Place, Fr)>,
 }
 
-/// Reads a file; what is wrong goes to `reading`. `signer` is the remote signer that some file names for all.
+/// Parses one keystore file and records any faults in `reading`. `signer` is the default remote signer, which any of the loaded
+/// files may have set.
 pub(super) fn read(place: &Place, json: &Json, signer: Option<&Url>, reading: &mut Reading) -> Option<Document> {
     if !matches!(json, Json::Object(_)) {
         reading.fault(place.fault(format!("is {}", json.kind()), "a keystore object", "see the guide's keystore.json"));
@@ -94,13 +96,13 @@ pub(super) fn read(place: &Place, json: &Json, signer: Option<&Url>, reading: &m
     Some(Document { place: place.clone(), version, validators, has_prover: json.member("prover").is_some(), defaults })
 }
 
-/// Reports every member that is not one of `names`.
+/// Records a fault for every member of the JSON object whose name is not in `names`.
 pub(super) fn only(place: &Place, json: &Json, names: &[&str], reading: &mut Reading) {
     let Json::Object(members) = json else { return };
     for (name, _) in members.iter().filter(|(name, _)| !names.contains(&name.as_str())) {
         let near = names.iter().find(|known| known.eq_ignore_ascii_case(name));
         let remedy = near.map_or("remove it".to_owned(), |near| format!("write {near}"));
-        // A name may be a secret in the wrong place.
+        // Hide a long field name, because it may be a secret that was pasted in the wrong place.
         let shown: String = match name.len() {
             0..=24 => name.escape_debug().collect(),
             length => format!("<{length} characters>"),
@@ -121,7 +123,7 @@ fn version(place: &Place, json: &Json, reading: &mut Reading) -> Option<u64> {
     None
 }
 
-/// `remoteSigner`, which a validator may have of its own.
+/// Parses the optional `remoteSigner` field of a keystore file or of a single validator.
 pub(super) fn signer(place: &Place, json: &Json, reading: &mut Reading) -> Option<Url> {
     account::read_signer(&place.key("remoteSigner"), json.member("remoteSigner")?, reading)
 }
@@ -194,7 +196,7 @@ fn read_defaults(place: &Place, json: &Json, signer: Option<&Url>, reading: &mut
     Defaults { publishers, coinbase, fee_recipient }
 }
 
-/// Parsed as the official node parses it, and as there without effect.
+/// Validates the account field `name` and warns that it is unused. The official node also parses this field and then ignores it.
 fn check_unused(place: &Place, json: &Json, name: &str, reading: &mut Reading) {
     let Some(json) = json.member(name) else { return };
     let place = place.key(name);
@@ -202,7 +204,7 @@ fn check_unused(place: &Place, json: &Json, name: &str, reading: &mut Reading) {
     reading.warn_unused(&place, "votes go out through the publisher, and nothing funds publishers");
 }
 
-/// `Prover = EthAccount | {id, publisher}`.
+/// Validates the `prover` field, which is an account or `{id, publisher}`, and warns that it is unused.
 fn check_prover(place: &Place, json: &Json, reading: &mut Reading) {
     let Some(prover) = json.member("prover") else { return };
     let place = place.key("prover");

@@ -1,11 +1,12 @@
-//! Hostile keystore files. Keys are not derived here: that is slow by design, and its parameters are what is checked before.
+//! Fuzz tests for keystore files and encrypted key files. Key derivation is slow by design, so the tests skip it and cover only
+//! the validation of its parameters.
 
 use ollin_fuzz::Fuzz;
 use serde_json::json;
 
 use super::{Json, Place, Reading, document, v3};
 
-/// A key of the publicly known development phrase.
+/// A private key from the publicly known development mnemonic.
 const KEY: &str = "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80";
 const PHRASE: &str = "test test test test test test test test test test test junk";
 const RECIPIENT: &str = "0x0000000000000000000000000000000000000000000000000000000000000007";

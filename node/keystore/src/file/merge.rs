@@ -1,7 +1,8 @@
-//! Several files as one keystore, and the keys behind them.
+//! Merging of several keystore files into one keystore, and resolution of their accounts to keys.
 //!
-//! Source: npm @aztec/node-keystore 4.1.2, `src/loader.ts`. Stricter than there: duplicates are found behind JSON V3 files and
-//! mnemonics too, and files that contradict each other are refused where the official loader lets the last one win.
+//! Source: npm @aztec/node-keystore 4.1.2, `src/loader.ts`. This module is stricter. It also detects duplicate attesters that
+//! come from JSON V3 files or mnemonics. It rejects files that contradict each other, whereas the official loader uses the last
+//! file's value.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ use crate::json::Json;
 use crate::key::Key;
 use crate::signer::Signer;
 
-/// What all files stand for.
+/// The attesters, publishers and BLS keys of all keystore files together.
 #[derive(Default)]
 pub(super) struct Resolved {
     pub(super) attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
@@ -28,21 +29,22 @@ pub(super) struct Resolved {
     places: BTreeMap<Address, Place>,
 }
 
-/// Defaults of schema 2, of all files together.
+/// The schema 2 defaults, merged from all keystore files.
 struct Shared {
     publishers: Vec<Key>,
     coinbase: Option<Address>,
     fee_recipient: Option<Fr>,
 }
 
-/// The remote signer of the accounts that name none: whichever file says so, it holds for all of them.
+/// Returns the default remote signer for accounts that specify none. A top-level `remoteSigner` in one file applies to all files,
+/// so differing values are a fault.
 pub(super) fn signer_of_all(files: &[(Place, Json)], reading: &mut Reading) -> Option<Url> {
     let mut known: Option<Url> = None;
     for (place, json) in files {
         let Some(url) = document::signer(place, json, reading) else { continue };
         if known.as_ref().is_some_and(|known| *known != url) {
-            // A URL may carry credentials: it is not shown.
-            let fault = "is another one than in another file";
+            // The fault omits the URL, because a URL may contain credentials.
+            let fault = "differs from the value in another file";
             reading.fault(place.key("remoteSigner").fault(
                 fault,
                 "one value in all files",
@@ -54,7 +56,7 @@ pub(super) fn signer_of_all(files: &[(Place, Json)], reading: &mut Reading) -> O
     known
 }
 
-/// Merges the files and opens all accounts.
+/// Merges the parsed files and resolves every account to a key or a remote signer.
 pub(super) fn resolve(documents: Vec<Document>, reading: &mut Reading) -> Resolved {
     check_versions(&documents, reading);
     let mut provers = documents.iter().filter(|document| document.has_prover);
@@ -84,7 +86,8 @@ fn check_versions(documents: &[Document], reading: &mut Reading) {
     }
 }
 
-/// Takes the defaults out of the files: publishers add up, coinbase and fee recipient must agree.
+/// Merges the files' defaults and returns them with all validators. Default publishers are concatenated. The default coinbase and
+/// fee recipient must be equal in all files that set them.
 fn share(documents: Vec<Document>, reading: &mut Reading) -> (Shared, Vec<Validator>) {
     let mut shared = Shared { publishers: Vec::new(), coinbase: None, fee_recipient: None };
     let mut validators = Vec::new();
@@ -103,7 +106,8 @@ fn share(documents: Vec<Document>, reading: &mut Reading) -> (Shared, Vec<Valida
     (shared, validators)
 }
 
-/// The keys of accounts that pay: a remote signer signs duties, and no transactions.
+/// Returns the local keys of the accounts that pay for L1 transactions. An account at a remote signer is a fault, because remote
+/// signers are not used for transactions.
 fn paying(accounts: Vec<PlacedSigner>, reading: &mut Reading) -> Vec<Key> {
     let mut keys = Vec::new();
     for PlacedSigner { place, signer, .. } in accounts {
@@ -111,8 +115,12 @@ fn paying(accounts: Vec<PlacedSigner>, reading: &mut Reading) -> Vec<Key> {
             Signer::Deterministic(key) => keys.push(key),
             Signer::Varying(_) => {
                 let remedy =
-                    "remote signers sign no transactions here: name an account under `publisher` whose key is on this host";
-                reading.fault(place.fault("has its key at a remote signer", "a key on this host for who pays on L1", remedy));
+                    "remote signers are not used for transactions: name an account under `publisher` whose key is on this host";
+                reading.fault(place.fault(
+                    "has its key at a remote signer",
+                    "a key on this host for the account that pays on L1",
+                    remedy,
+                ));
             }
         }
     }
@@ -172,7 +180,8 @@ impl Resolved {
         }
     }
 
-    /// An attester that stands twice would be one identity with two sets of recipients, or a mistake: never both.
+    /// Adds an attester, or records a fault if it was already added. A duplicate is either a mistake or would give one attester
+    /// two sets of recipients.
     fn add_attester(&mut self, entry: AttesterEntry, attester: PlacedSigner, reading: &mut Reading) {
         let address = entry.address;
         if let Some(known) = self.places.get(&address) {

@@ -1,4 +1,5 @@
-//! `{mnemonic, addressIndex, accountIndex, addressCount, accountCount}`.
+//! Keystore accounts that are derived from a mnemonic, written as `{mnemonic, addressIndex, accountIndex, addressCount,
+//! accountCount}`.
 
 use alloy::signers::local::MnemonicBuilder;
 use zeroize::Zeroizing;
@@ -10,12 +11,12 @@ use crate::fault::Place;
 use crate::json::Json;
 use crate::key::Key;
 
-/// Indices at or above are hardened, which this path does not use.
+/// The upper limit for derivation indices. Higher values denote hardened BIP-32 indices, which cannot be given here.
 const INDEX_MAX: u32 = 0x7fff_ffff;
-/// Keys of one phrase.
+/// The maximum number of keys derived from one mnemonic entry.
 const KEYS_MAX: u32 = 10_000;
 
-/// A BIP-39 phrase and which of its keys are meant.
+/// A BIP-39 phrase, with the ranges of account and address indices to derive keys for.
 pub(super) struct Mnemonic {
     phrase: Zeroizing<String>,
     address_index: u32,
@@ -51,11 +52,11 @@ impl Mnemonic {
         if in_range && keys.is_some_and(|keys| keys <= KEYS_MAX) {
             return true;
         }
-        reading.fault(place.fault("stands for too many keys", format!("at most {KEYS_MAX} keys, with indices below 2^31"), ""));
+        reading.fault(place.fault("specifies too many keys", format!("at most {KEYS_MAX} keys, with indices below 2^31"), ""));
         false
     }
 
-    /// Keys at `m/44'/60'/account'/0/address`: accounts outside, addresses inside.
+    /// Derives the keys at `m/44'/60'/account'/0/address`, ordered by account index and then by address index.
     ///
     /// Source: npm @aztec/node-keystore 4.1.2, `src/keystore_manager.ts`.
     pub(super) fn keys(&self, place: &Place, reading: &mut Reading) -> Vec<Key> {
@@ -65,7 +66,7 @@ impl Mnemonic {
                 let builder = MnemonicBuilder::english().phrase(self.phrase.as_str());
                 let signer =
                     builder.derivation_path(format!("m/44'/60'/{account}'/0/{address}")).and_then(|builder| builder.build());
-                // The library's own text may quote a word of the phrase.
+                // Discard the library's error, because it may quote a word of the secret phrase.
                 let Ok(signer) = signer else {
                     let found = format!("is <{} words>", self.phrase.split_whitespace().count());
                     let remedy = "check the number and the spelling of its words";

@@ -1,4 +1,4 @@
-//! Keystore files: found, parsed, merged, resolved to keys.
+//! Loading of keystore files. This module finds the files, parses and merges them, and resolves their accounts to keys.
 
 mod account;
 mod bls;
@@ -29,13 +29,13 @@ pub use bls::BlsSource;
 use reading::Reading;
 use stranger::Stranger;
 
-/// The code for files that others can read.
+/// The warning code for a file whose permissions give other users access.
 pub(super) const MODE: &str = "keystore_mode";
 
-/// A keystore of hundreds of attesters has far less.
+/// The maximum size of a keystore or key file. A keystore with hundreds of attesters is far smaller.
 const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// Loaded keys that cannot sign yet: they are not bound to a chain and rollup.
+/// A loaded keystore that cannot sign yet, because it is not bound to a chain and rollup.
 #[derive(Debug, Default)]
 pub struct UnboundKeystore {
     pub(crate) attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
@@ -44,44 +44,45 @@ pub struct UnboundKeystore {
     warnings: Vec<Warning>,
 }
 
-/// Something about the files that an operator should know. Holds no secret.
+/// A problem in the keystore files that does not prevent loading. It contains no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// For programs: `keystore_mode`, `keystore_unused`, `keystore_recipient`.
+    /// The machine-readable code: `keystore_mode`, `keystore_unused` or `keystore_recipient`.
     pub code: &'static str,
-    /// For a person.
+    /// The message for the operator.
     pub message: String,
 }
 
 impl UnboundKeystore {
-    /// All attesters, by address.
+    /// Returns all attesters, ordered by address.
     pub fn attesters(&self) -> impl Iterator<Item = &AttesterEntry> {
         self.attesters.values().map(|(entry, _)| entry)
     }
 
-    /// Whether a remote signer holds the attester's key.
+    /// Checks whether a remote signer holds the attester's key.
     pub fn is_remote(&self, attester: &Address) -> bool {
         matches!(self.attesters.get(attester), Some((_, Signer::Varying(_))))
     }
 
-    /// The BLS key that is written beside an attester. Binding drops it.
+    /// Returns the attester's BLS key entry, if it has one. BLS keys are discarded when the keystore is bound.
     pub fn bls(&self, attester: &Address) -> Option<&BlsSource> {
         self.bls.get(attester)
     }
 
-    /// What an operator should know about the files.
+    /// Returns the warnings that were raised while the files were loaded.
     pub fn warnings(&self) -> &[Warning] {
         &self.warnings
     }
 
-    /// Codes of those that stay wrong until somebody acts, each once. The others speak of entries that many a good keystore has.
+    /// Returns the distinct codes of the warnings that the operator needs to act on. Only the file permission warning qualifies,
+    /// as the other warnings concern entries that are common in valid keystores.
     pub fn lasting_warnings(&self) -> Vec<&'static str> {
         let is_open = self.warnings.iter().any(|warning| warning.code == MODE);
         if is_open { vec![MODE] } else { Vec::new() }
     }
 }
 
-/// Loads a file, or every `*.json` of a directory (not recursively), in the order of their names.
+/// Loads a keystore file, or every `*.json` file of a directory in name order. Subdirectories are not searched.
 pub(crate) fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
     let unreadable = |source| KeystoreError::Unreadable { path: path.to_owned(), source };
     let files = match fs::metadata(path).map_err(unreadable)?.is_dir() {
@@ -111,7 +112,8 @@ pub(crate) fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
     })
 }
 
-/// The keystores among the files. Others that are known for what they are may lie beside them.
+/// Parses the files as JSON and returns those that are keystores. Encrypted key files and staker outputs are skipped with a
+/// warning, or are faults if there is no keystore.
 fn parse(files: &[PathBuf], reading: &mut Reading) -> Result<Vec<(Place, Json)>, KeystoreError> {
     let (mut parsed, mut strangers) = (Vec::new(), Vec::new());
     for file in files {
@@ -123,7 +125,7 @@ fn parse(files: &[PathBuf], reading: &mut Reading) -> Result<Vec<(Place, Json)>,
             }
             read => read.map_err(|source| KeystoreError::Unreadable { path: file.clone(), source })?,
         };
-        // The parser's text holds a position and a rule, never a value.
+        // The parser's message is safe to show, because it gives a position and a syntax rule but never a value.
         let json = Json::parse(&text).map_err(|error| place.fault("is not JSON", "a keystore file", error.to_string()));
         let Some(json) = reading.keep(json) else { continue };
         if let Some(stranger) = Stranger::of(&json) {
@@ -143,7 +145,7 @@ fn parse(files: &[PathBuf], reading: &mut Reading) -> Result<Vec<(Place, Json)>,
     Ok(parsed)
 }
 
-/// The `*.json` files of a directory, by name: every replica reads them in the same order.
+/// Lists the `*.json` files of a directory. They are sorted by name so that every replica reads them in the same order.
 fn json_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {
@@ -157,14 +159,14 @@ fn json_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// A file's text, wiped when dropped.
+/// Returns a file's text and metadata. The text is zeroed when dropped.
 fn read(path: &Path) -> io::Result<(Zeroizing<String>, Metadata)> {
     let file = File::open(path)?;
     let metadata = file.metadata()?;
     if metadata.len() > FILE_BYTES_MAX {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("more than {FILE_BYTES_MAX} bytes")));
     }
-    // Room for all of it at once: a growing string would leave copies behind.
+    // Allocate the full capacity now, because growing the buffer would leave copies of the keys in freed memory.
     let room = usize::try_from(metadata.len()).unwrap_or_default().saturating_add(1);
     let mut bytes = Zeroizing::new(Vec::with_capacity(room));
     file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;

@@ -1,4 +1,4 @@
-//! What comes to light while files are read.
+//! Collection of faults and warnings while keystore files are loaded.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
@@ -9,7 +9,7 @@ use nix::unistd::{Group, Uid, User};
 use super::Warning;
 use crate::fault::{Fault, Place};
 
-/// Faults and warnings so far.
+/// The faults and warnings found so far while loading keystore files.
 #[derive(Debug, Default)]
 pub(super) struct Reading {
     pub(super) faults: Vec<Fault>,
@@ -21,7 +21,7 @@ impl Reading {
         self.faults.push(fault);
     }
 
-    /// Keeps a value, or the fault in its place.
+    /// Returns the value of an `Ok`. For an `Err`, records the fault and returns `None`.
     pub(super) fn keep<T>(&mut self, outcome: Result<T, Fault>) -> Option<T> {
         outcome.map_err(|fault| self.fault(fault)).ok()
     }
@@ -47,7 +47,8 @@ impl Reading {
     }
 }
 
-/// Whether anybody but root and this replica may read or change a file. Root lends one to a service through the service's own group.
+/// Checks whether a file's permissions give access to anyone but root and this replica. Group read access is accepted if root
+/// owns the file and the group has no other members, because root shares a secret with a service in that way.
 pub(super) fn is_open_to_others(mode: u32, owner: u32, is_group_shared: impl Fn() -> bool) -> bool {
     mode & 0o037 != 0 || (mode & 0o040 != 0 && (owner != 0 || is_group_shared()))
 }

@@ -1,9 +1,11 @@
-//! Files that lie beside keystores and are none. The advice for a broken keystore would destroy them.
+//! Detection of JSON files that are often stored next to keystores but are not keystores. An operator who followed the fixes for
+//! a broken keystore would destroy such a file.
 
 use super::v3;
 use crate::json::Json;
 
-/// What such a file is, and what to do if there is nothing else.
+/// A recognised file that is not a keystore, such as an encrypted key file. `what` describes it, and `remedy` is the fix to
+/// suggest if no real keystore is found.
 pub(super) struct Stranger {
     pub(super) what: &'static str,
     pub(super) remedy: &'static str,

@@ -10,7 +10,7 @@ use super::*;
 use crate::fault::Fault;
 use crate::remote::RemoteSigner;
 
-/// Keys of the publicly known development phrase.
+/// Private keys from the publicly known development mnemonic.
 const KEY_0: &str = "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80";
 const KEY_1: &str = "0x59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d";
 const KEY_2: &str = "0x5de4111afa1a4b94908f83103eb1f1706367c2e68ca870fc3fb9a804cdab365a";
@@ -20,7 +20,7 @@ const ATTESTER_1: Address = address!("70997970C51812dc3A010C7d01b50e0d17dc79C8")
 const ATTESTER_2: Address = address!("3C44CdDdB6a900fa2b585dd299e03d12FA4293BC");
 const RECIPIENT: &str = "0x0000000000000000000000000000000000000000000000000000000000000007";
 
-/// A directory of keystore files.
+/// A temporary directory of keystore files.
 struct Folder(TempDir);
 
 impl Folder {
@@ -63,7 +63,7 @@ fn load_one(document: &Value) -> UnboundKeystore {
     Folder::new(&[("keystore.json", document)]).load().unwrap()
 }
 
-/// The one fault of a document, after checking that it names the file and shows no key.
+/// Loads `document` and returns its only fault. Asserts that the fault's message names the file and reveals no key.
 fn only_fault(document: &Value) -> Fault {
     let faults = Folder::new(&[("keystore.json", document)]).faults();
     assert_eq!(faults.len(), 1, "{faults:#?}");
@@ -157,7 +157,7 @@ fn a_wrong_key_is_shown_by_its_length_only() {
 fn a_key_in_a_public_field_is_not_shown() {
     for field in ["coinbase", "feeRecipient"] {
         let mut document = keystore(json!([validator(json!([KEY_0]))]));
-        // One digit more than a fee recipient has, so that both fields refuse it.
+        // Append a digit to the key so that it is too long for a fee recipient. Both fields then reject it.
         document["validators"][0][field] = json!(format!("{KEY_1}0"));
         let fault = only_fault(&document);
         assert_eq!((fault.field, fault.found), (format!("validators[0].{field}"), "is 0x59…d0 (67 characters)".to_owned()));

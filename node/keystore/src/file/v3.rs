@@ -1,4 +1,5 @@
-//! JSON V3 key files (Web3 secret storage). Checked before they are decrypted: the library trusts its parameters.
+//! Decryption of JSON V3 key files (Web3 Secret Storage). A file's parameters are validated first, because the decryption library
+//! does not check them.
 
 use std::fs::File;
 use std::os::fd::AsRawFd;
@@ -14,14 +15,15 @@ use crate::fault::{Fault, Place};
 use crate::json::Json;
 use crate::key::Key;
 
-/// Above this the key derivation takes minutes or exhausts memory (128 bytes times n times r).
+/// The maximum memory in bytes that scrypt may need, computed as `128 * n * r`. Above it, key derivation takes minutes or
+/// exhausts memory.
 const SCRYPT_MEMORY_MAX: u64 = 1 << 30;
-/// As high as any known writer goes, times ten.
+/// The maximum number of PBKDF2 rounds, ten times the most that any known tool writes.
 const PBKDF2_ROUNDS_MAX: u64 = 10_000_000;
-/// Bytes of the derived key: half deciphers, half authenticates.
+/// The length of the derived key in bytes. One half is the decryption key, and the other half is the MAC key.
 const DERIVED_BYTES: u64 = 32;
 
-/// Decrypts one file. `place` is the account that names it.
+/// Decrypts one key file. `place` is the location of the keystore entry that refers to the file, and is used in faults.
 pub(super) fn decrypt(place: &Place, file: &Path, password: &str, reading: &mut Reading) -> Result<Key, Fault> {
     let name = file.display();
     let fault = |found: String, expected: &str, remedy: &str| place.key("path").fault(found, expected, remedy);
@@ -41,19 +43,20 @@ pub(super) fn decrypt(place: &Place, file: &Path, password: &str, reading: &mut 
     match stated {
         Some(stated) if stated != key.address() => Err(fault(
             format!("is {name}, which names {stated} but holds the key of {}", key.address()),
-            "a file whose key is its own",
+            "a file whose address matches its key",
             "",
         )),
         Some(_) | None => Ok(key),
     }
 }
 
-/// The encrypted part. ethers and MyEtherWallet write its name with a capital.
+/// Returns the `crypto` object of a key file. It is also accepted as `Crypto`, which ethers and MyEtherWallet write.
 pub(super) fn crypto(json: &Json) -> Option<&Json> {
     json.member("Crypto").or_else(|| json.member("crypto"))
 }
 
-/// The very text that was checked, as a file in memory: the library reads paths only, and knows one spelling.
+/// Copies the validated text into an in-memory file, renaming `Crypto` to `crypto`. The decryption library reads only from a path
+/// and accepts only the lower-case name.
 fn for_library(text: &str) -> std::io::Result<File> {
     let mut members: Map<String, Value> = serde_json::from_str(text)?;
     if let Some(crypto) = members.remove("Crypto").filter(|crypto| !crypto.is_null()) {
@@ -64,7 +67,8 @@ fn for_library(text: &str) -> std::io::Result<File> {
     Ok(file)
 }
 
-/// The address that the file names, if its parameters are within reason.
+/// Validates a key file's format and key derivation parameters, and returns the address that the file states, if any. The error
+/// describes what was expected.
 pub(super) fn check(json: &Json) -> Result<Option<Address>, &'static str> {
     let rule = "a JSON V3 key file: version 3, aes-128-ctr, scrypt or pbkdf2";
     let number = |json: Option<&Json>| match json {

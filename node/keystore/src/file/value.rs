@@ -1,4 +1,4 @@
-//! Single values of a keystore file, and how they are shown when they are wrong.
+//! Parsing of single values in a keystore file, and redaction of invalid values in error messages.
 
 use alloy_primitives::{Address, hex};
 use ollin_protocol::field::Fr;
@@ -9,10 +9,10 @@ use crate::fault::{Fault, Place};
 use crate::json::Json;
 use crate::key::Key;
 
-/// Longer texts are not shown, whatever they are: half a key is too much.
+/// The maximum length of an invalid value that is quoted in a message. A longer value might reveal a large part of a private key.
 const SHOWN_CHARACTERS_MAX: usize = 24;
 
-/// A private key written out.
+/// Parses a private key given as `0x` and 64 hex digits.
 pub(super) fn private_key(place: &Place, text: &str) -> Result<Key, Fault> {
     let rule = "a private key: 0x and 64 hex digits";
     let mut bytes = Zeroizing::new([0_u8; 32]);
@@ -35,9 +35,9 @@ pub(super) fn private_key(place: &Place, text: &str) -> Result<Key, Fault> {
     Err(place.fault(secret(text), rule, remedy))
 }
 
-/// An L1 address.
+/// Parses an L1 address. The `0x` prefix is optional, and mixed case must match the EIP-55 checksum.
 ///
-/// Source: npm @aztec/foundation 4.1.2, `src/eth-address/index.ts`: with or without 0x, one case or a right checksum.
+/// Source: npm @aztec/foundation 4.1.2, `src/eth-address/index.ts`.
 pub(super) fn address(place: &Place, json: &Json) -> Result<Address, Fault> {
     let rule = "an Ethereum address: 0x and 40 hex digits";
     let text = text(place, json, rule)?;
@@ -61,7 +61,7 @@ pub(super) fn address(place: &Place, json: &Json) -> Result<Address, Fault> {
     prefixed.parse().map_err(|_| place.fault(public(text), rule, ""))
 }
 
-/// An Aztec address: a field element.
+/// Parses an Aztec address, which is a BN254 field element in hex.
 pub(super) fn aztec_address(place: &Place, json: &Json) -> Result<Fr, Fault> {
     let rule = "an Aztec address: 0x and 64 hex digits, below the order of BN254";
     let text = text(place, json, rule)?;
@@ -80,7 +80,7 @@ pub(super) fn aztec_address(place: &Place, json: &Json) -> Result<Fr, Fault> {
     })
 }
 
-/// The URL of a remote signer. It may carry credentials and is not shown.
+/// Parses the URL of a remote signer. A fault does not quote the URL, because it may contain credentials.
 pub(super) fn signer_url(place: &Place, json: &Json) -> Result<Url, Fault> {
     let rule = "the URL of a remote signer, with http:// or https://";
     let text = text(place, json, rule)?;
@@ -88,12 +88,12 @@ pub(super) fn signer_url(place: &Place, json: &Json) -> Result<Url, Fault> {
     url.ok_or_else(|| place.fault(secret(text), rule, ""))
 }
 
-/// A text that must be there.
+/// Returns the JSON value as a string. For any other type, returns a fault with `rule` as the expected value.
 pub(super) fn text<'a>(place: &Place, json: &'a Json, rule: &str) -> Result<&'a str, Fault> {
     json.text().ok_or_else(|| place.fault(format!("is {}", json.kind()), rule, ""))
 }
 
-/// A whole number in a range.
+/// Parses an integer in the range `min..=max`.
 pub(super) fn number(place: &Place, json: &Json, min: u32, max: u32) -> Result<u32, Fault> {
     let rule = || format!("a whole number from {min} to {max}");
     match json {
@@ -107,7 +107,8 @@ pub(super) fn number(place: &Place, json: &Json, min: u32, max: u32) -> Result<u
     }
 }
 
-/// A value from a field that may hold a secret: shown by its length, placeholders as they are.
+/// Describes, for an error message, the value of a field that may hold a secret. Only its length is given, unless it is a
+/// placeholder such as `ETH_PRIVATE_KEY_0`.
 pub(super) fn secret(text: &str) -> String {
     match is_placeholder(text) {
         true => format!("is \"{text}\""),
@@ -115,7 +116,8 @@ pub(super) fn secret(text: &str) -> String {
     }
 }
 
-/// A value from a public field. What is long enough to be a key is shown by its ends, in case it is one.
+/// Describes, for an error message, the value of a field that is not secret. A long value might be a misplaced key, so at most
+/// its length and its first and last characters are given.
 fn public(text: &str) -> String {
     let characters = text.chars().count();
     if is_address(text) || (characters <= SHOWN_CHARACTERS_MAX && !text.chars().any(char::is_control)) {
@@ -127,7 +129,8 @@ fn public(text: &str) -> String {
     }
 }
 
-/// Words such as `ETH_PRIVATE_KEY_0`, `ETH_ADDRESS_2`, `AZTEC_ADDRESS_0`.
+/// Checks whether the text is a placeholder from Aztec's setup guide, such as `ETH_PRIVATE_KEY_0`, `ETH_ADDRESS_2` or
+/// `AZTEC_ADDRESS_0`.
 fn is_placeholder(text: &str) -> bool {
     let is_word = text.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit() || byte == b'_');
     is_word

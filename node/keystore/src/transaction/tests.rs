@@ -93,7 +93,7 @@ fn sign(unsigned: Unsigned, attempt: &RecordedAttempt) -> SignedTransaction {
     unsigned.signed(&signature, attempt)
 }
 
-/// The bytes as another reader of transactions sees them.
+/// Encodes a signed transaction and decodes it with alloy, asserting that the hash and the signer are preserved.
 fn decode(signed: &SignedTransaction, blobs: Option<BlobTransactionSidecarVariant>) -> TxEnvelope {
     let envelope = TxEnvelope::decode_2718_exact(&signed.raw(blobs).unwrap()).unwrap();
     assert_eq!(*envelope.tx_hash(), signed.hash);
@@ -162,7 +162,8 @@ fn parts_that_differ_from_the_log_are_refused() {
     assert!(matches!(refused(late, parts()), TransactionError::Slot { .. }));
 }
 
-/// Mainnet and Sepolia take nothing else since Fusaka.
+/// Checks that a transaction can also be encoded with EIP-7594 cell proofs. Mainnet and Sepolia accept only that form since
+/// Fusaka.
 #[test]
 fn the_form_of_the_proofs_changes_the_bytes_and_not_the_hash() {
     let attempt = attempt();
@@ -209,7 +210,7 @@ fn a_cancellation_of_blobs_holds_a_blob_of_zeros_with_its_true_commitment() {
     let zero = BlobTransactionSidecar { blobs: vec![Blob::ZERO], commitments: vec![point], proofs: vec![point] };
     let tx = decode_blob(&sign(of_cancellation(BOUND, &attempt).unwrap(), &attempt), zero);
     assert_eq!((tx.to, tx.value, tx.gas_limit), (publisher().address(), U256::ZERO, 21_000));
-    // KZG itself says that the commitment to zeros is the point at infinity.
+    // Compute the real KZG commitment to a blob of zeros, to confirm that it equals the constant (the point at infinity).
     let zeros = ollin_protocol::blob::Blob::from_bytes(&[0; BLOB_BYTES]).unwrap();
     assert_eq!(zeros.commitment().unwrap(), BlobCommitment::OF_ZEROS);
     assert_eq!(tx.blob_versioned_hashes, [zeros.versioned_hash().unwrap()]);

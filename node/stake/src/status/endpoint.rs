@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-/// The start of slot 0, in the year 2100. A head in the past would be refused as that of an endpoint that is still syncing.
+/// The start of slot 0, in the year 2100. With a head block in the past, the client would reject the endpoint as still syncing.
 const GENESIS_TIME: u64 = 4_102_444_800;
 const SLOT_DURATION_S: u64 = 12;
 /// The address that every getter of a contract address returns.
@@ -23,7 +23,8 @@ pub(super) struct Proposal {
     pub(super) attestations_hash: B256,
 }
 
-/// The state of the rollup. Slot N has proposal N, and the slot after the last proposal has begun.
+/// A mock L1 endpoint and the rollup state that it serves. Slot N contains proposal N, and the slot after the last proposal has
+/// begun.
 pub(super) struct Endpoint {
     pub(super) committee: Vec<Address>,
     pub(super) proposals: Vec<Proposal>,
@@ -84,13 +85,14 @@ impl Endpoint {
             | IStaking::getEntryQueueLengthCall::SELECTOR => U256::ZERO.abi_encode(),
             IStaking::getAttesterViewCall::SELECTOR => [U256::from(self.status).abi_encode(), vec![0; 10 * 32]].concat(),
             IErc20::symbolCall::SELECTOR => "STK".abi_encode(),
-            // The word 1 is valid as a number, an address and a boolean, and no other answer has more than nine words.
+            // Return nine ABI words with the value 1, which decodes as a number, an address or a boolean. None of the remaining
+            // calls returns more than nine words.
             _ => CONTRACT.abi_encode().repeat(9),
         }
     }
 }
 
-/// Returns the hash that the block and the transaction of this slot have.
+/// Returns the hash that the mock uses for both the block and the transaction of this slot.
 fn hash(slot: usize) -> B256 {
     U256::from(slot).into()
 }

@@ -31,12 +31,13 @@ fn key(member: u8) -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&B256::with_last_byte(member + 1)).unwrap()
 }
 
-/// Returns a rollup whose committee is the members 0 to 3.
+/// Returns a mock endpoint whose rollup has the given proposals and a committee of the members 0 to 3.
 fn rollup(proposals: Vec<Proposal>) -> Endpoint {
     Endpoint { committee: (0..4).map(|member| key(member).address()).collect(), proposals, status: VALIDATING }
 }
 
-/// Returns a proposal in which member N has signed `roots[N]`. Its selector and its header are those of no release.
+/// Returns a proposal in which member N has signed `roots[N]`. Its function selector and header layout match no real Aztec
+/// release.
 fn proposal(roots: [Option<B256>; 4]) -> Proposal {
     let entry = |(member, root): (u8, Option<B256>)| match root {
         Some(root) => {
@@ -56,7 +57,7 @@ fn without_last_member(root: B256) -> Proposal {
     proposal([Some(root), Some(root), Some(root), None])
 }
 
-/// Returns a proposal that a contract made without having it in the transaction's calldata.
+/// Returns a proposal whose attestations are not in the transaction's calldata, as when a contract makes the `propose` call.
 fn hidden() -> Proposal {
     Proposal { input: vec![7; 100].into(), ..without_last_member(DIGEST) }
 }
