@@ -1,4 +1,4 @@
-//! The arguments of the commands.
+//! The command-line arguments of the operator's commands.
 
 pub(crate) mod duties;
 mod leadership;
@@ -18,15 +18,15 @@ pub(crate) use leadership::{AdminAccess, DrainArgs, ProceedArgs, TransferArgs, U
 pub(crate) use members::{AddArgs, DiscardArgs, MembersCommand, Newcomer, OneArgs, ReplaceArgs, Target};
 pub(crate) use recover::RecoverArgs;
 
-/// What an operator asks.
+/// An operator's command, as parsed from the command line.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Show the state of the cluster as one replica sees it
     Status(StatusArgs),
-    /// Create, change and recover the cluster; move its leadership
+    /// Create or recover the cluster, change its members, or transfer leadership
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// What was signed, what was missed, and moving keys between clusters
+    /// Show signed and missed duties, and move signing history between clusters
     #[command(subcommand)]
     Duties(duties::DutiesCommand),
     /// Add, release or unfreeze an attester
@@ -34,10 +34,10 @@ pub enum Command {
     Attester(duties::AttesterCommand),
 }
 
-/// `ollin status`.
+/// The arguments of `ollin status`.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
-    /// A replica's public port, or its admin port together with --api-key-file
+    /// URL of a replica's public port, or of its admin port if --api-key-file is given
     #[arg(long, default_value = "http://127.0.0.1:8080")]
     pub(crate) url: Url,
     /// File that holds the admin key
@@ -46,79 +46,85 @@ pub struct StatusArgs {
     /// Print the JSON document as the replica sent it
     #[arg(long)]
     pub(crate) json: bool,
-    /// Look again every second until interrupted.
+    /// Refresh the status every second until interrupted
     #[arg(long)]
     pub(crate) watch: bool,
 }
 
-/// `ollin cluster`.
+/// The subcommands of `ollin cluster`.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Write the certificates and the cluster file of new replicas
+    /// Generate the certificates and the cluster.json for new replicas
     Certificates(CertificatesArgs),
-    /// Create the cluster, once, through the admin port of one of its running replicas
+    /// Create the cluster. Run this once, against the admin port of one running replica
     Create(CreateArgs),
-    /// Hand leadership over, at a moment in the slot at which nothing is half done
+    /// Transfer leadership to another replica. The hand-over waits for a point in the slot at which no step is half done
     Transfer(TransferArgs),
-    /// Keep leadership away from a replica, until it is undone or the replica restarts
+    /// Keep leadership away from a replica, until you run this command with --undo or the replica restarts
     Drain(DrainArgs),
-    /// Let a replica that recovers go on without one that is down; the slots that have begun are closed
+    /// Let a recovering replica stop waiting for a replica that is down. Nothing more is signed in the slots that have already
+    /// begun
     ProceedWithout(ProceedArgs),
-    /// Make a new cluster of the last replica of one whose quorum is lost for good; the slots that have begun are closed
+    /// Turn the last surviving replica into a new cluster after the quorum is permanently lost. Nothing more is signed in the
+    /// slots that have already begun
     Recover(RecoverArgs),
-    /// Raise the version of the rules by one, when the programs of all members support the next one
+    /// Raise the cluster's rules version to the next one. Every member must run a release that supports that version
     Upgrade(UpgradeArgs),
     #[command(flatten)]
     Members(MembersCommand),
 }
 
-/// `ollin cluster certificates`.
+/// The arguments of `ollin cluster certificates`.
 #[derive(Debug, Args)]
 pub struct CertificatesArgs {
-    /// Folder to write to; ca-key.pem in it stays with you, one folder goes to each replica
+    /// Output directory. It gets one subdirectory to copy to each replica, and ca-key.pem, which you keep off the replicas
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) out: PathBuf,
-    /// A replica's id and where the others reach it, such as 1=replica-one:7000; once for each
+    /// A replica's id and the address at which the other replicas reach it, such as 1=replica-one:7000. Repeat for each replica
     #[arg(long = "replica", value_name = "ID=HOST:PORT", required_unless_present_any = ["witnesses", "ports"], value_parser = parse_replica)]
     pub(crate) replicas: Vec<(ReplicaId, String)>,
-    /// The same for a witness, which votes and holds no keys
+    /// The id and address of a witness, which is a replica that votes but holds no keys. Repeat for each witness
     #[arg(long = "witness", value_name = "ID=HOST:PORT", value_parser = parse_replica)]
     pub(crate) witnesses: Vec<(ReplicaId, String)>,
-    /// The folder holds a cluster already: make certificates for more replicas of it
+    /// Add certificates for more replicas to the existing cluster in the output directory
     #[arg(long)]
     pub(crate) extend: bool,
-    /// A name or IP address by which official nodes reach the replicas, for ports-cert.pem beside each one's host; repeatable
+    /// An extra host name or IP address by which official nodes reach the replicas. Each ports-cert.pem lists it in addition to
+    /// the replica's own host. Repeatable
     #[arg(long = "port-name", value_name = "NAME", value_parser = parse_name)]
     pub(crate) port_names: Vec<String>,
-    /// The folder holds a cluster already: make only ports-cert.pem and ports-key.pem, for all its full replicas
+    /// Generate only ports-cert.pem and ports-key.pem, for every full replica of the existing cluster in the output directory
     #[arg(long, conflicts_with_all = ["replicas", "witnesses", "extend"])]
     pub(crate) ports: bool,
-    /// Print one JSON object, also for a refusal
+    /// Print the result, or the error, as one JSON object
     #[arg(long)]
     pub(crate) json: bool,
 }
 
-/// `ollin cluster create`.
+/// The arguments of `ollin cluster create`.
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Read so many slots of L1 for signatures of the attesters first, and refuse if there are any. At least 128 on every
-    /// network but the development chain
+    /// Number of recent slots to search on L1 for signatures of the attesters. If another signer uses one of the keys, the
+    /// cluster is not created. At least 128 slots are searched, except on the development chain
     #[arg(long, value_name = "SLOTS")]
     pub(crate) listen: Option<u64>,
-    /// Create the cluster although a refusal names this: at_work, unheard; repeatable
+    /// Override a refusal by its code: `at_work` (a key has recently signed elsewhere) or `unheard` (an attester's signing
+    /// history is unknown). Repeatable
     #[arg(long, value_name = "WORD")]
     pub(crate) accept: Vec<String>,
-    /// Bind these attesters for official nodes, with or without their keys here. With --sequencer the keystore's others become native
+    /// Register these attesters as drop-in, so that official nodes perform their duties. Their keys need not be on the replicas.
+    /// With --sequencer, the other attesters in the keystore become native
     #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
     pub(crate) drop_in: Vec<Address>,
-    /// The releases of those nodes, 4.x or 5/6, where the rollup does not tell; for good
+    /// Release family of the official nodes, 4.x or 5/6. Needed if it cannot be detected from the rollup. It cannot be changed
+    /// later
     #[arg(long)]
     pub(crate) family: Option<Family>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
 
-/// Why an `ID=HOST:PORT` is none.
+/// An error from parsing an `ID=HOST:PORT` argument.
 #[derive(Debug, thiserror::Error)]
 enum ReplicaFault {
     #[error("expected ID=HOST:PORT, such as 1=replica-one:7000")]

@@ -1,4 +1,4 @@
-//! `ollin cluster certificates`: keys and certificates of replicas.
+//! Implements `ollin cluster certificates`, which generates the replicas' TLS keys and certificates.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::cli::CertificatesArgs;
 use crate::refusal::{Refusal, exit};
 
-/// A replica whose certificate was made.
+/// A replica for which a certificate was generated, as shown in the command's output.
 #[derive(Debug, Serialize)]
 struct Made {
     replica: ReplicaId,
@@ -21,8 +21,10 @@ struct Made {
     directory: PathBuf,
 }
 
-/// Makes a certificate authority and one certificate per replica, and says what goes where. Refused if the directory holds a cluster
-/// already, or, to extend one, if it does not.
+/// Generates a certificate authority and one certificate per replica, and prints which files to copy to which host.
+///
+/// The command is refused if the output directory already holds a cluster. With `--extend` or `--ports`, it is refused if the
+/// directory holds none.
 pub(crate) fn certificates(arguments: &CertificatesArgs) -> ExitCode {
     exit(arguments.json, made(arguments).map(|()| ExitCode::SUCCESS))
 }
@@ -66,7 +68,7 @@ fn made(arguments: &CertificatesArgs) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Returns the cluster, and the replicas for which files were written.
+/// Writes the certificate files. Returns the cluster file and the replicas for which files were written.
 fn write(arguments: &CertificatesArgs, new: &[NewReplica]) -> Result<(ClusterFile, Vec<ReplicaAddress>), CertificatesError> {
     let cluster = match arguments {
         CertificatesArgs { ports: true, out, .. } => ClusterFile::load(&out.join("cluster.json"))?,

@@ -1,4 +1,5 @@
-//! `ollin cluster discard`: lays aside the store of a replica that is healed or removed, on its host, while it does not run.
+//! Implements `ollin cluster discard`, which moves aside the store of a replica that is being healed or was removed. The command
+//! runs on the replica's host while the replica is stopped.
 
 use std::process::ExitCode;
 
@@ -7,7 +8,7 @@ use serde_json::json;
 use crate::cli::DiscardArgs;
 use crate::refusal::{Refusal, require_access};
 
-/// Lays the store aside and says where. Exit codes: 0 done, 3 refused.
+/// Moves the store aside and prints its new path. Returns exit code 0 on success, or 3 if refused.
 pub(crate) fn run(arguments: &DiscardArgs) -> ExitCode {
     let DiscardArgs { data_directory, confirm, json } = arguments;
     let store = data_directory.join("consensus");
@@ -20,7 +21,7 @@ pub(crate) fn run(arguments: &DiscardArgs) -> ExitCode {
             if *json {
                 println!("{}", json!({ "done": "discarded", "replica": confirm, "aside": path }));
             } else {
-                println!("the store of replica {confirm} lies in {path}; it is of no further use and may be deleted");
+                println!("the store of replica {confirm} was moved to {path}; it is no longer needed and may be deleted");
             }
             ExitCode::SUCCESS
         }

@@ -1,7 +1,12 @@
-//! `ollin duties` and `ollin attester`: asks a replica, or reads files, and shows the answer.
+//! Implements `ollin duties` and `ollin attester`. Each command sends a request to a replica or reads local files, and prints the
+//! result.
 //!
-//! Exit codes: 0 done, or nothing is wrong; 1 it could not be done (no replica answers, a file cannot be read), or its outcome is not
-//! known; 2 the command line is wrong; 3 refused and nothing was changed, or a file is not valid.
+//! Exit codes:
+//!
+//! - 0: the command succeeded, or found nothing wrong.
+//! - 1: the command failed (no replica answers, a file cannot be read), or its outcome is unknown.
+//! - 2: the command line is invalid.
+//! - 3: the command was refused and changed nothing, or a file is invalid.
 
 mod advice;
 mod connection;
@@ -35,7 +40,7 @@ use postgres::TakenOver;
 use text::text;
 use verify::verify;
 
-/// `ollin duties`.
+/// Runs a subcommand of `ollin duties` and returns its exit code.
 pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {
     match command {
         DutiesCommand::List(arguments) => exit(arguments.source.admin.json, list(arguments).await),
@@ -46,7 +51,7 @@ pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {
     }
 }
 
-/// `ollin attester`.
+/// Runs a subcommand of `ollin attester` and returns its exit code.
 pub(crate) async fn attester(command: &AttesterCommand) -> ExitCode {
     match command {
         AttesterCommand::Add(arguments) => exit(arguments.admin.json, add(arguments).await),
@@ -87,18 +92,18 @@ async fn export(arguments: &ExportArgs) -> Result<ExitCode, Refusal> {
         None => {
             let answer = ask(admin, &DutiesRequest::Export { attesters: attesters.clone() }).await?;
             let DutiesAnswer::Exported(file) = answer else {
-                return Err(anyhow!("the replica answered something else: {answer:?}").into());
+                return Err(anyhow!("unexpected response from the replica: {answer:?}").into());
             };
             file
         }
     };
-    // Read it back: what is handed on must be what the other side can read.
+    // Parse the exported file, to be sure that the importing cluster will be able to read it.
     let interchange = Interchange::parse(file.as_bytes()).context("the exported file")?;
     let unreleased: Vec<&Address> =
         interchange.attesters().iter().filter(|(_, standing)| !standing.released).map(|(attester, _)| attester).collect();
     if !unreleased.is_empty() {
         eprintln!(
-            "ollin: {} of these attesters are not released: this cluster signs on, and its file protects nobody",
+            "ollin: {} of these attesters are not released: this cluster still signs for them, so the file does not prevent double signing",
             unreleased.len()
         );
         eprintln!("ollin: to move a key, release it first: ollin attester release {}", unreleased[0]);
@@ -110,7 +115,7 @@ async fn export(arguments: &ExportArgs) -> Result<ExitCode, Refusal> {
     written(out, &file, admin)
 }
 
-/// Writes an interchange file where none is, and says what is in it.
+/// Writes an interchange file to `out`, which must not exist yet, and prints a summary of its contents.
 fn written(out: &Path, file: &str, admin: &AdminAccess) -> Result<ExitCode, Refusal> {
     let interchange = Interchange::parse(file.as_bytes()).context("the file to write")?;
     let mut open = fs::OpenOptions::new();
@@ -159,8 +164,10 @@ fn import_order(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<Str
     (arguments.accept.clone(), arguments.drop_in.then_some(drop_in))
 }
 
-/// The official signers' table as an interchange file, after their rights were taken away. That stays so whatever comes next: the command
-/// can be given again.
+/// Revokes the official signers' write privileges on their PostgreSQL table, and returns the table as the text of an interchange
+/// file.
+///
+/// The privileges stay revoked even if a later step fails. In that case the operator can run the command again.
 async fn taken_over(arguments: &ImportArgs) -> Result<String, Refusal> {
     let (Some(url), Some(chain_id)) = (&arguments.from_postgres, arguments.l1_chain_id) else {
         return Err(anyhow!("expected an interchange file, or --from-postgres with --l1-chain-id").into());
@@ -170,12 +177,12 @@ async fn taken_over(arguments: &ImportArgs) -> Result<String, Refusal> {
     rehearsed.map_err(|refusal| refusal.and("Nothing was changed in the database"))?;
     let TakenOver { table, writers } = postgres::take_over(url, table.rollup).await?;
     if writers.is_empty() {
-        eprintln!("ollin: this table was locked before. If the nodes still sign, they use another database: do not go on");
+        eprintln!("ollin: this table was locked before. If the nodes still sign, they use another database: do not continue");
     }
     let writers = if writers.is_empty() { "nobody had any".to_owned() } else { writers.join(", ") };
-    eprintln!("ollin: the right to write validator_duties is taken away ({writers}): the official signers sign nothing any more");
+    eprintln!("ollin: write privileges on validator_duties are revoked ({writers}): the official signers can no longer sign");
     let (file, unproven) =
-        table.interchange(chain_id).map_err(|fault| not_official(fault).and("Their rights stay taken away"))?;
+        table.interchange(chain_id).map_err(|fault| not_official(fault).and("Their write privileges stay revoked"))?;
     if arguments.drop_in {
         let listed: Vec<_> = file.attesters().keys().map(ToString::to_string).collect();
         eprintln!(
@@ -186,14 +193,14 @@ async fn taken_over(arguments: &ImportArgs) -> Result<String, Refusal> {
     }
     if unproven > 0 {
         eprintln!(
-            "ollin: {unproven} rows prove no root by their signature: up to the stop line {} nothing new is signed",
+            "ollin: {unproven} rows have no signature that confirms their signing root: nothing new is signed up to the stop line {}",
             file.stop_line()
         );
     }
     Ok(file.to_json())
 }
 
-/// Meets every refusal that the import would, while the old signers still have their rights.
+/// Performs a dry run of the import, so that any refusal occurs before the official signers lose their write privileges.
 async fn rehearse(arguments: &ImportArgs, table: &Table, chain_id: u64, schema_version: i32) -> Result<(), Refusal> {
     let (file, _) = table.interchange(chain_id).map_err(not_official)?;
     if let Some(out) = &arguments.out {
@@ -202,7 +209,8 @@ async fn rehearse(arguments: &ImportArgs, table: &Table, chain_id: u64, schema_v
     }
     let (accept, drop_in) = import_order(arguments, Some(schema_version));
     match ask(&arguments.admin, &DutiesRequest::Import { file: file.to_json(), accept, drop_in, dry_run: true }).await {
-        // The rows of the cluster's rollup may have expired, while those of an earlier rollup remain.
+        // The table may hold only rows of an earlier rollup, because the rows of the cluster's rollup have expired. Suggest
+        // `--rollup` for that case.
         Err(refusal) if refusal.code == "import" && arguments.rollup.is_none() => {
             Err(refusal.and(&advice::only_rollup(table.rollup)))
         }
@@ -221,7 +229,8 @@ async fn add(arguments: &AddArgs) -> Result<ExitCode, Refusal> {
     shown(admin, DutiesRequest::AddAttester { attester: *attester, after, drop_in, accept: accept.clone() }).await
 }
 
-/// The stop line of one attester in a file, with the file's chain and rollup. It counts only if the attester was released.
+/// Returns an attester's stop line from an interchange file, with the file's chain id and rollup address. Refuses a file in which
+/// the attester is missing or not released.
 fn stop_line(file: &Path, attester: &Address) -> Result<(Slot, (u64, Address)), Refusal> {
     let text = read_interchange(file)?;
     let refused = |message: String| Refusal::of("file", message);
@@ -247,7 +256,7 @@ fn verified(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
     Ok(if verified.valid { ExitCode::SUCCESS } else { ExitCode::from(REFUSED) })
 }
 
-/// Asks and shows the answer.
+/// Sends a request to the replica and prints the response.
 async fn shown(admin: &AdminAccess, request: DutiesRequest) -> Result<ExitCode, Refusal> {
     show(admin, &ask(admin, &request).await?)
 }
@@ -265,7 +274,7 @@ async fn ask(admin: &AdminAccess, request: &DutiesRequest) -> Result<DutiesAnswe
     give(admin, "/duties", request, "refused").await
 }
 
-/// The answer's document without the name of its kind.
+/// Returns the body of a response as JSON, without the tag that names the enum variant.
 fn inner(answer: &DutiesAnswer) -> anyhow::Result<String> {
     fn pretty(value: &impl Serialize) -> anyhow::Result<String> {
         Ok(serde_json::to_string_pretty(value)?)

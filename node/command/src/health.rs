@@ -1,29 +1,31 @@
-//! Whether a cluster is well, judged from one replica's status.
+//! Derives the health of a cluster from one replica's status.
 
 use ollin_rpc::view::{ClusterStatus, DutyState, FitnessWord, Member, RoleWord};
 
-/// A member that was silent for this long counts as unreachable.
+/// The age, in milliseconds, of a member's last report at which the member counts as unreachable.
 pub(crate) const SILENT_MS: u64 = 3_000;
 
-/// How a cluster is, with the reasons if it is not well.
+/// The health of a cluster, with the reasons if it is not healthy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Health {
-    /// A leader acts and nothing asks for attention.
+    /// The cluster has an active leader, and nothing needs attention.
     Healthy,
-    /// It works, and something should be looked at.
+    /// Something needs the operator's attention, although the quorum is not known to be lost.
     Degraded(Vec<String>),
-    /// Nothing can be signed as far as this replica knows.
+    /// The cluster cannot sign anything, as far as this replica knows.
     NoQuorum(Vec<String>),
 }
 
 impl Health {
-    /// Judges a status. Who leads hears from all members; any other replica goes by the age of their reports.
+    /// Derives the health from a replica's status. The leader knows directly which members are reachable. On any other replica,
+    /// reachability is inferred from the age of each member's last report.
     pub(crate) fn of(status: &ClusterStatus) -> Self {
-        // What is said first is not said again.
+        // Skip these two warnings, because the checks below report the same conditions as the first reason.
         let warnings = status.warnings.iter().filter(|warning| !["not_created", "no_leader"].contains(&warning.code.as_str()));
         let warnings = warnings.map(|warning| format!("{}: {}", warning.code, warning.message));
         let and_warnings = |first: &str| [first.to_owned()].into_iter().chain(warnings.clone()).collect();
-        // A halted replica may hold no log, and then does not know whether there is a cluster.
+        // A halted replica may have no log. It then reports the phase `sealed` even if the cluster exists, so the phase is
+        // ignored.
         if status.phase == "sealed" && status.halted.is_none() {
             return Self::Degraded(and_warnings("the cluster is not created yet: `ollin cluster create`, once, on one replica"));
         }
@@ -32,7 +34,7 @@ impl Health {
         }
         if status.replica.role == RoleWord::Leader && status.replica.duty_state == DutyState::Standby {
             return Self::NoQuorum(and_warnings(
-                "this replica leads and does not act: no quorum answers, or slots are to be closed first",
+                "this replica is the leader but is not active: no quorum answers, or slots must be closed first",
             ));
         }
         let halted = status.halted.iter().map(|reason| format!("this replica is halted: {reason}"));
@@ -41,19 +43,21 @@ impl Health {
             report.is_some_and(|report| report.age_ms.is_none_or(|age| age >= SILENT_MS))
         };
         let silent = status.members.iter().filter(|member| !member.reachable.unwrap_or_else(|| !is_old(member)));
-        // A follower that leaves elections to others goes on naming a leader that is long gone.
+        // A follower that does not start elections keeps reporting a leader that is long gone, so check whether that leader is
+        // reachable.
         let (voters, lost) =
             (status.members.iter().filter(|member| member.voter).count(), silent.clone().filter(|member| member.voter));
         if status.halted.is_none() && lost.clone().any(|member| Some(member.id) == status.leader) && lost.count() * 2 >= voters {
             return Self::NoQuorum(and_warnings("neither the leader nor enough other voters answer"));
         }
         let silent = silent.map(|member| {
-            // While a replica is healed its old id is a member too, and will never answer again.
+            // While a replica is being healed, it is a member under two Raft ids, and the old id never answers again. Show which
+            // id is meant.
             let is_double = status.members.iter().filter(|other| other.id == member.id).count() > 1;
             let id = if is_double { format!(" under Raft id {}", member.raft_id) } else { String::new() };
             format!("replica {} does not answer{id}", member.id)
         });
-        // Leadership goes to the fittest: no other one could do better.
+        // Leadership moves to the fittest replica. If even the leader is unable to work a slot, no other replica would do better.
         let leader = status.leadership.replicas.iter().find(|replica| Some(replica.id) == status.leader);
         let unable = leader.filter(|leader| leader.class == Some(FitnessWord::Unable) && !leader.reasons.is_empty());
         let unable = unable.map(|leader| format!("the leader cannot work a slot: {}", leader.reasons.join("; ")));
@@ -61,7 +65,7 @@ impl Health {
         if reasons.is_empty() { Self::Healthy } else { Self::Degraded(reasons) }
     }
 
-    /// Exit code of `ollin status`: 0 healthy, 1 degraded, 2 no quorum.
+    /// Returns the exit code of `ollin status`: 0 for healthy, 1 for degraded, 2 for no quorum.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Healthy => 0,
@@ -70,7 +74,7 @@ impl Health {
         }
     }
 
-    /// The word for a person and, in ANSI's numbers, its colour.
+    /// Returns the label to display and its ANSI colour code.
     pub(crate) fn word(&self) -> (&'static str, u8) {
         match self {
             Self::Healthy => ("healthy", 32),
@@ -79,7 +83,7 @@ impl Health {
         }
     }
 
-    /// Why it is not healthy.
+    /// Returns the reasons why the cluster is not healthy.
     pub(crate) fn reasons(&self) -> &[String] {
         match self {
             Self::Healthy => &[],

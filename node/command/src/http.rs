@@ -1,4 +1,4 @@
-//! Commands that ask a running replica over HTTP.
+//! The HTTP client for a running replica's ports, and the commands `ollin status` and `ollin cluster create`.
 
 use std::io::{IsTerminal, Write, stdout};
 use std::path::Path;
@@ -17,18 +17,19 @@ use crate::health::Health;
 use crate::refusal::{Refusal, exit};
 use crate::status_text::{self, Ink};
 
-/// How long a replica may take to show its status.
+/// The timeout for fetching a replica's status.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longer than the replica itself waits for the outcome of an order.
+/// The timeout for an admin request. It is longer than the time for which the replica itself waits for the request's outcome.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(200);
 
-/// Pause between two looks of `ollin status --watch`.
+/// The refresh interval of `ollin status --watch`.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
 
-/// `ollin status`: once, or with `--watch` until it is interrupted. The exit code says how the cluster is.
+/// Runs `ollin status` once, or with `--watch` until interrupted. The exit code of a single run reflects the cluster's health.
 ///
 /// # Errors
-/// If the replica cannot be reached or answers with something else than its status; a watch shows that and goes on.
+/// If the replica cannot be reached, or its response is not a status. With `--watch`, such errors are printed and polling
+/// continues.
 pub(crate) async fn status(arguments: &StatusArgs) -> anyhow::Result<ExitCode> {
     if !arguments.watch {
         let status = fetch(arguments).await?;
@@ -56,11 +57,11 @@ async fn fetch(arguments: &StatusArgs) -> anyhow::Result<ClusterStatus> {
     fetch_status(&url, arguments.api_key_file.as_deref()).await
 }
 
-/// The status that a replica shows.
+/// Fetches a replica's cluster status from `url`.
 pub(crate) async fn fetch_status(url: &Url, api_key_file: Option<&Path>) -> anyhow::Result<ClusterStatus> {
     let request = with_key(client()?.get(url.clone()), api_key_file)?.timeout(STATUS_TIMEOUT);
     let response = send(request, url).await?;
-    response.json().await.with_context(|| format!("the answer of {url} is no cluster status"))
+    response.json().await.with_context(|| format!("the answer of {url} is not a cluster status"))
 }
 
 fn shown(status: &ClusterStatus, arguments: &StatusArgs) -> anyhow::Result<String> {
@@ -72,7 +73,7 @@ fn shown(status: &ClusterStatus, arguments: &StatusArgs) -> anyhow::Result<Strin
     Ok(status_text::render(status, &Health::of(status), ink))
 }
 
-/// `ollin cluster create`.
+/// Runs `ollin cluster create` and returns its exit code.
 pub(crate) async fn create_cluster(arguments: &CreateArgs) -> ExitCode {
     exit(arguments.admin.json, created(arguments).await.map(|()| ExitCode::SUCCESS))
 }
@@ -121,7 +122,8 @@ fn print_companion(companion: &CompanionSetup) {
     }
 }
 
-/// Gives an order to a replica's admin port. `undone` is said before the reason of a refusal.
+/// Posts a request to a replica's admin port and returns the parsed response. If the replica refuses, the error message is
+/// prefixed with `undone`.
 pub(crate) async fn give<T: DeserializeOwned>(
     admin: &AdminAccess,
     path: &str,
@@ -143,7 +145,7 @@ pub(crate) async fn give<T: DeserializeOwned>(
     }
 }
 
-/// Past any proxy of the environment: the admin key is for the replica alone.
+/// Builds an HTTP client that ignores the environment's proxy settings, so that only the replica sees the admin key.
 fn client() -> anyhow::Result<Client> {
     Client::builder().no_proxy().build().context("an HTTP client")
 }

@@ -1,6 +1,13 @@
-//! What runs in the operator's shell: commands that ask a running replica at its ports, or work on the files of a stopped one.
+//! The operator's commands: `ollin status`, `ollin cluster`, `ollin duties` and `ollin attester`.
 //!
-//! Each prints its own outcome, in words or with `--json`, and says by its exit code whether anything was changed ([`refusal`]).
+//! They run in the operator's shell. A command either sends HTTP requests to a running replica, or works on local files such as
+//! the data directory of a stopped replica. For example, `ollin cluster transfer` takes these steps:
+//!
+//! 1. clap parses the command line into a [`Command`], and `Command::run` calls the function for that subcommand.
+//! 2. That function builds a request, and the `http` module posts it to the replica's admin port with the admin key.
+//! 3. On success, the command prints the response as text, or as JSON with `--json`.
+//! 4. Otherwise the [`refusal`] module prints the error and chooses the exit code. The code distinguishes a refusal, which
+//!    changed nothing, from a failure whose outcome may be unknown.
 
 mod cli;
 mod cluster;
@@ -20,10 +27,11 @@ use cli::ClusterCommand;
 pub use cli::Command;
 
 impl Command {
-    /// Carries it out.
+    /// Runs the command, prints its result and returns its exit code.
     ///
     /// # Errors
-    /// Only of `ollin status`, where no replica answers.
+    /// Only `ollin status` returns an error, if it cannot get a status from the replica. The other commands print their own
+    /// errors.
     pub async fn run(&self) -> anyhow::Result<ExitCode> {
         Ok(match self {
             Self::Status(arguments) => http::status(arguments).await?,

@@ -1,6 +1,8 @@
-//! `ollin cluster add | promote | demote | remove | replace | move | heal`: one or a few orders to the admin port of any replica.
+//! Implements `ollin cluster add`, `promote`, `demote`, `remove`, `replace`, `move` and `heal`. Each command sends one or a few
+//! requests to the admin port of any replica.
 //!
-//! The replica keeps nothing between two orders, and each of them is safe by itself: a command that was interrupted is given again.
+//! The replica keeps no state between these requests, and each request is safe on its own. An interrupted command can therefore
+//! be run again.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -16,12 +18,13 @@ use crate::cli::{AddArgs, MembersCommand, Newcomer, OneArgs, ReplaceArgs, Target
 use crate::refusal::{Refusal, exit};
 use crate::{discard, http};
 
-/// Pause between two tries of what needs time.
+/// The delay before a temporarily refused membership change is retried.
 const EVERY: Duration = Duration::from_secs(1);
-/// How long a change of the leader, or a member that was just stopped, may be in the way.
+/// The maximum time for which a request is retried after a temporary refusal, such as during a leader change or just after a
+/// member was stopped.
 const SETTLING: Duration = Duration::from_secs(15);
 
-/// What was done, for `--json`.
+/// The result of a membership command, in the form that `--json` prints.
 #[derive(Debug, Serialize)]
 struct Done {
     done: &'static str,
@@ -29,7 +32,8 @@ struct Done {
     changed: MembersChanged,
 }
 
-/// Runs a command and prints its outcome. Exit codes: 0 done, 1 failed or unknown, 3 refused, 4 not done in time.
+/// Runs a membership command and prints its result. The exit code is 0 for success, 1 for a failure or unknown outcome, 3 for a
+/// refusal and 4 for a timeout.
 pub(crate) async fn run(command: &MembersCommand) -> ExitCode {
     let (json, outcome) = match command {
         MembersCommand::Add(arguments) => (arguments.target.admin.json, add(arguments).await),
@@ -107,7 +111,7 @@ async fn heal(arguments: &OneArgs) -> Result<Done, Refusal> {
     let OneArgs { replica, target } = arguments;
     let before = status(target).await?;
     let renewed = match settle(target, &MemberChange::Renew { replica: *replica }).await {
-        // An earlier `heal` was interrupted, and its id waits for its store.
+        // An earlier, interrupted `heal` has already reserved the new Raft id, which the replica's store has not taken yet.
         Err(refused) if refused.code == "renewed" => None,
         outcome => Some(outcome?),
     };
@@ -124,8 +128,10 @@ async fn heal(arguments: &OneArgs) -> Result<Done, Refusal> {
     }
 }
 
-/// Gives an order until it is carried out or refused for a reason that time does not cure. One whose outcome is not known is given
-/// again, too: if it was carried out, it is answered so and changes nothing.
+/// Sends a membership change, and retries until it succeeds, is refused permanently, or times out.
+///
+/// A request with an unknown outcome is retried too. That is safe, because repeating a change that was already applied changes
+/// nothing and reports success.
 async fn settle(target: &Target, change: &MemberChange) -> Result<MembersChanged, Refusal> {
     let mut said = String::new();
     let mut in_the_way = (String::new(), Instant::now());
@@ -134,7 +140,8 @@ async fn settle(target: &Target, change: &MemberChange) -> Result<MembersChanged
             Err(refused) => refused,
             outcome => return outcome,
         };
-        // Each thing that is in the way has its own time: a leader may change while a learner catches up.
+        // Restart the timer whenever the refusal code changes. For example, the leader may change late in a long wait for a
+        // learner to catch up.
         if in_the_way.0 != refused.code {
             in_the_way = (refused.code.clone(), Instant::now());
         }
@@ -147,7 +154,8 @@ async fn settle(target: &Target, change: &MemberChange) -> Result<MembersChanged
             _ => return Err(refused),
         };
         if waited >= patience {
-            // What should have passed by itself is a refusal; a catching up that takes long is none.
+            // A temporary condition that did not clear is reported as a refusal. A learner that is still catching up is reported
+            // as a timeout instead.
             if refused.code != "lags" {
                 return Err(refused);
             }
@@ -182,7 +190,7 @@ impl Newcomer {
         let refused = |message: String| Refusal::of("cluster_file", message);
         let path = self.cluster_file.as_deref().ok_or_else(|| {
             refused(format!(
-                "replica {replica} is no member: name its cluster.json (--cluster-file), which has its address and certificate"
+                "replica {replica} is not a member: pass its cluster.json (--cluster-file), which has its address and certificate"
             ))
         })?;
         let file = ClusterFile::load(path).map_err(anyhow::Error::new)?;

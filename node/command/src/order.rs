@@ -1,7 +1,10 @@
-//! Orders about leadership and the version of the rules, sent to a replica's admin port.
+//! Implements the commands that change leadership or the rules version through a replica's admin port.
 //!
-//! Exit codes: 0 it is done; 1 nothing is known of it, or nobody could be asked; 3 it was refused, or done without the effect that
-//! was wanted (a replica that is drained and still leads).
+//! Exit codes:
+//!
+//! - 0: the request succeeded.
+//! - 1: the outcome is unknown, or the replica could not be reached.
+//! - 3: the request was refused, or did not have the intended effect (for example, a drained replica still leads).
 
 use std::process::ExitCode;
 
@@ -12,25 +15,26 @@ use crate::cli::{AdminAccess, DrainArgs, ProceedArgs, TransferArgs, UpgradeArgs}
 use crate::http::give;
 use crate::refusal::{REFUSED, Refusal, exit};
 
-/// `ollin cluster transfer`.
+/// Runs `ollin cluster transfer` and returns its exit code.
 pub(crate) async fn transfer(arguments: &TransferArgs) -> ExitCode {
     let missed = |done: &OrderDone| arguments.to.is_some() && done.leader != arguments.to;
     carry_out(&arguments.admin, LeadershipOrder::Transfer { to: arguments.to }, missed).await
 }
 
-/// `ollin cluster drain`.
+/// Runs `ollin cluster drain` and returns its exit code.
 pub(crate) async fn drain(arguments: &DrainArgs) -> ExitCode {
     let order = LeadershipOrder::Drain { replica: arguments.replica, undo: arguments.undo };
     carry_out(&arguments.admin, order, |done| done.still_leads).await
 }
 
-/// `ollin cluster proceed-without`.
+/// Runs `ollin cluster proceed-without` and returns its exit code.
 pub(crate) async fn proceed_without(arguments: &ProceedArgs) -> ExitCode {
     let order = LeadershipOrder::ProceedWithout { replica: arguments.replica };
     carry_out(&arguments.admin, order, |_| false).await
 }
 
-/// Sends an order and shows what came of it; done without the effect that was wanted counts as refused.
+/// Sends a leadership request and prints the result. If `missed` returns true, the request did not have the intended effect, and
+/// the exit code is that of a refusal.
 async fn carry_out(admin: &AdminAccess, order: LeadershipOrder, missed: impl Fn(&OrderDone) -> bool) -> ExitCode {
     let shown = give(admin, "/cluster/leadership", &order, "refused").await.and_then(|done| {
         show(admin, &done)?;
@@ -39,7 +43,7 @@ async fn carry_out(admin: &AdminAccess, order: LeadershipOrder, missed: impl Fn(
     exit(admin.json, shown)
 }
 
-/// `ollin cluster upgrade`.
+/// Runs `ollin cluster upgrade` and returns its exit code.
 pub(crate) async fn upgrade(arguments: &UpgradeArgs) -> ExitCode {
     let admin = &arguments.admin;
     let shown =

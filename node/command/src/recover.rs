@@ -1,5 +1,7 @@
-//! `ollin cluster recover --from-survivor`: on the host of the last replica of a cluster whose quorum is lost for good, while it does not
-//! run. Exit codes: 0 done, 1 a file cannot be read, 3 refused.
+//! Implements `ollin cluster recover --from-survivor`, which turns the last replica of a cluster that has permanently lost its
+//! quorum into a new cluster. The command runs on that replica's host while the replica is stopped.
+//!
+//! The exit code is 0 on success, 1 if a file cannot be read, and 3 if the command is refused.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -15,7 +17,7 @@ use crate::cli::RecoverArgs;
 use crate::duties::verify::audit_of;
 use crate::refusal::{Refusal, exit, require_access};
 
-/// Makes the survivor a cluster of its own, and says what is to be done next.
+/// Turns the surviving replica into a new single-member cluster, and prints the operator's next steps.
 pub(crate) async fn run(arguments: &RecoverArgs) -> ExitCode {
     let recovered = recover(arguments).await.map(|recovered| {
         if arguments.json {
@@ -31,7 +33,7 @@ pub(crate) async fn run(arguments: &RecoverArgs) -> ExitCode {
 async fn recover(arguments: &RecoverArgs) -> Result<Recovered, Refusal> {
     let RecoverArgs { from_survivor, replica, data_directory, cluster_directory, confirm_lost, .. } = arguments;
     debug_assert!(*from_survivor, "there is no other way, and the command line requires it");
-    // It listens nowhere.
+    // The configuration needs a listen address, but recovery opens no port, so this is a placeholder.
     let nowhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let store = data_directory.join("consensus");
     require_owner(&store)?;
@@ -43,10 +45,11 @@ async fn recover(arguments: &RecoverArgs) -> Result<Recovered, Refusal> {
     recovered.map_err(|error| Refusal::of(error.code(), format!("{:#}", anyhow::Error::new(error))))
 }
 
-/// The replica's own proof that its disk is the one that it left is kept for its user, and the store must stay that user's.
+/// Refuses to continue unless the current user owns the store. The replica's anchor, which proves that its disk was not rolled
+/// back, is kept per user. The store's files must also keep their owner.
 fn require_owner(store: &Path) -> Result<(), Refusal> {
     require_access(store, "cluster recover")?;
-    // One that is not there is refused for that.
+    // A missing store is reported later, by the recovery itself.
     let Ok(metadata) = fs::metadata(store) else { return Ok(()) };
     let (owner, own) = (metadata.uid(), nix::unistd::geteuid().as_raw());
     if owner == own {
@@ -54,13 +57,13 @@ fn require_owner(store: &Path) -> Result<(), Refusal> {
     }
     let name = nix::unistd::User::from_uid(owner.into()).ok().flatten().map_or_else(|| format!("#{owner}"), |user| user.name);
     let what = format!(
-        "{} belongs to {name}: give the command as that user, `sudo -u {name} ollin cluster recover ...`",
+        "{} belongs to {name}: run the command as that user, `sudo -u {name} ollin cluster recover ...`",
         store.display()
     );
     Err(Refusal::of("other_user", what))
 }
 
-/// The audit files beside the store, if there are any.
+/// Reads and verifies the audit files in the data directory. Returns `None` if there are none.
 fn audit(arguments: &RecoverArgs) -> Result<Option<AuditCheck>, Refusal> {
     let directory = arguments.data_directory.join("audit");
     audit_of(&directory)?.map_err(|fault| {
@@ -89,7 +92,7 @@ fn in_words(recovered: &Recovered, arguments: &RecoverArgs) -> String {
     let mut text =
         format!("cluster {retired} is retired; replica {replica} ({raft_id}) is the only member of cluster {cluster_id}\n");
     if *already {
-        text += "an earlier call had done it; cluster.json was still the old one\n";
+        text += "an earlier run had already recovered the store, but had not updated cluster.json\n";
     }
     text += &format!("its log ends at entry {}, its audit at {audit}\n", recovered.last_log.get());
     if *uncommitted > 0 {
@@ -101,12 +104,11 @@ fn in_words(recovered: &Recovered, arguments: &RecoverArgs) -> String {
         let standing = released.or(frozen).unwrap_or_else(|| "signs".to_owned());
         text += &format!("attester {attester}: {standing}\n");
     }
-    text +=
-        "check the attesters first: what the lost replicas alone knew of releases and of keys that sign elsewhere is forgotten\n";
+    text += "check the attesters first: any release or freeze that only the lost replicas had recorded is forgotten\n";
     text += &format!(
         "start it: it closes the slots that have begun, and signs the next ones, alone. {file} has the new cluster's id:\n"
     );
-    text += "copy it to where ca-key.pem is and to every other host, and take two replicas in (`ollin cluster add`, `promote`)\n";
-    text += "keep the lost replicas down: without meeting a member of the new cluster they do not know that theirs was retired\n";
+    text += "copy it to where ca-key.pem is and to every other host, and add two replicas (`ollin cluster add`, `promote`)\n";
+    text += "keep the lost replicas down: until they contact a member of the new cluster, they cannot detect that their cluster was retired\n";
     text
 }

@@ -1,5 +1,7 @@
-//! How a command says that it did not do what it was asked: in words on standard error, and with `--json` as one object on standard
-//! output, `{"error": {"code", "message"}}`, the same for every command.
+//! Reports that a command failed or was refused, in the same format for every command.
+//!
+//! The message goes to standard error. With `--json`, the object `{"error": {"code", "message"}}` is also printed to standard
+//! output.
 
 use std::fs;
 use std::io::{ErrorKind, Write};
@@ -9,22 +11,22 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 
-/// Exit code of what could not be done, or whose outcome is not known.
+/// The exit code of a command that failed, or whose outcome is unknown.
 pub const FAILED: u8 = 1;
-/// Exit code of what a rule forbids: nothing was changed.
+/// The exit code of a command that was refused and changed nothing.
 pub const REFUSED: u8 = 3;
-/// Exit code of a wait that took too long: what was done stays done, and the command may be given again.
+/// The exit code of a command that timed out while waiting. Completed steps stay in effect, and the command can be run again.
 pub const TOO_LONG: u8 = 4;
 
-/// Codes of answers that say nothing about what was done.
+/// The error codes from a replica that leave it unknown whether the request took effect.
 const UNKNOWN: [&str; 5] = ["unknown", "halted", "stopping", "not_elected", "raft"];
 
-/// What was not done, and why.
+/// The error of a command that failed, was refused or timed out. It determines the exit code.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Refusal {
-    /// For programs.
+    /// The machine-readable error code.
     pub code: String,
-    /// For a person: what is wrong, and what to do.
+    /// The human-readable description of what is wrong and what to do about it.
     pub message: String,
     #[serde(skip)]
     exit: u8,
@@ -36,24 +38,25 @@ struct Envelope<'a> {
 }
 
 impl Refusal {
-    /// A replica's refusal, by its code.
+    /// Creates an error from a code and a message. The exit code is `REFUSED`, or `FAILED` if the code means that the outcome is
+    /// unknown.
     pub fn of(code: impl Into<String>, message: impl Into<String>) -> Self {
         let code = code.into();
         let exit = if UNKNOWN.contains(&code.as_str()) { FAILED } else { REFUSED };
         Self { code, message: message.into(), exit }
     }
 
-    /// Something that took too long.
+    /// Creates the error for a wait that timed out.
     pub fn too_long(message: impl Into<String>) -> Self {
         Self { code: "too_long".to_owned(), message: message.into(), exit: TOO_LONG }
     }
 
-    /// The same with one more sentence.
+    /// Appends a sentence to the message.
     pub(crate) fn and(self, sentence: &str) -> Self {
         Self { message: format!("{}. {sentence}", self.message), ..self }
     }
 
-    /// Prints it, and returns its exit code.
+    /// Prints the error and returns its exit code.
     pub fn report(&self, json: bool) -> ExitCode {
         let error = &Self { message: ollin_text::secret::hide_arguments(&self.message), ..self.clone() };
         match self.code.as_str() {
@@ -61,7 +64,7 @@ impl Refusal {
             code => eprintln!("ollin: {} ({code})", error.message),
         }
         if json && let Ok(text) = serde_json::to_string(&Envelope { error }) {
-            // Standard error has it, should nobody read this.
+            // A failed write to standard output is ignored, because the message is already on standard error.
             let _ = writeln!(std::io::stdout(), "{text}");
         }
         ExitCode::from(self.exit)
@@ -69,13 +72,14 @@ impl Refusal {
 }
 
 impl From<anyhow::Error> for Refusal {
-    /// No replica answers, a file cannot be read.
+    /// Converts a general failure, such as an unreachable replica or an unreadable file, into an error with the code `failed`.
     fn from(error: anyhow::Error) -> Self {
         Self { code: "failed".to_owned(), message: format!("{error:#}"), exit: FAILED }
     }
 }
 
-/// Refuses to go on where this user may not even see whether `directory` is there: it would count as missing. `command`: for the remedy.
+/// Refuses to continue if the current user lacks permission to check whether `directory` exists. The directory would otherwise be
+/// mistaken for missing. `command` is the subcommand that the error message suggests running with `sudo`.
 pub fn require_access(directory: &Path, command: &str) -> Result<(), Refusal> {
     if !matches!(fs::metadata(directory), Err(error) if error.kind() == ErrorKind::PermissionDenied) {
         return Ok(());
@@ -84,13 +88,13 @@ pub fn require_access(directory: &Path, command: &str) -> Result<(), Refusal> {
     let owner = nearest.and_then(|nearest| nix::unistd::User::from_uid(nearest.uid().into()).ok().flatten());
     let name = owner.map_or_else(|| "USER".to_owned(), |owner| owner.name);
     let what = format!(
-        "this user may not look into {}: give the command as the one that the replica runs as, `sudo -u {name} ollin {command} ...`",
+        "this user may not access {}: run the command as the user that the replica runs as, `sudo -u {name} ollin {command} ...`",
         directory.display()
     );
     Err(Refusal::of("other_user", what))
 }
 
-/// The exit code of a command's outcome, printed if it is a refusal.
+/// Returns the exit code for a command's result, and prints the error if there is one.
 pub fn exit(json: bool, outcome: Result<ExitCode, Refusal>) -> ExitCode {
     outcome.unwrap_or_else(|refusal| refusal.report(json))
 }

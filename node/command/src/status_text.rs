@@ -1,4 +1,4 @@
-//! `ollin status` for a person: the status document as aligned text.
+//! Formats a replica's status as the aligned text that `ollin status` prints.
 
 use std::fmt::Write;
 
@@ -10,23 +10,23 @@ use ollin_stake::words::date;
 
 use crate::health::Health;
 
-/// Wei in one ether.
+/// The number of wei in one ether.
 const WEI_PER_ETHER: u128 = 1_000_000_000_000_000_000;
-/// Wei in a millionth of an ether, the smallest amount shown.
+/// The number of wei in a millionth of an ether, which is the smallest amount shown.
 const WEI_PER_MICROETHER: u128 = 1_000_000_000_000;
-/// Slots shown, the newest last.
+/// The number of most recent slots that the `released` table shows.
 const SLOTS_SHOWN: usize = 8;
 
-/// What the text is written for.
+/// The choice between plain and coloured output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ink {
-    /// A file or a pipe.
+    /// The output has no colour codes, as suits a file or a pipe.
     Plain,
-    /// A terminal.
+    /// The output uses ANSI colours, for a terminal.
     Colour,
 }
 
-/// Renders the document, how the cluster is first.
+/// Renders the status as text, starting with the cluster's health.
 pub(crate) fn render(status: &ClusterStatus, health: &Health, ink: Ink) -> String {
     let mut text = Text::default();
     let (word, colour) = health.word();
@@ -201,7 +201,7 @@ fn leadership(text: &mut Text, leadership: &LeadershipSection) {
     );
 }
 
-/// Milliseconds with one decimal, cut.
+/// Formats microseconds as milliseconds, truncated to one decimal.
 fn milliseconds(micros: u64) -> String {
     format!("{}.{} ms", micros / 1000, micros % 1000 / 100)
 }
@@ -220,9 +220,9 @@ fn member_row(member: &Member, status: &ClusterStatus) -> Vec<String> {
     };
     let own = if member.id == status.replica.id { " (this)" } else { "" };
     let address = member.address.clone().unwrap_or_default();
-    // A first member's Raft id is its name.
+    // A founding member's Raft id equals its replica id, so the column is left empty.
     let raft_id = if member.raft_id == member.id.get() { String::new() } else { member.raft_id.to_string() };
-    // A leader that has never reached a member counts it as lacking the whole log.
+    // Hide the lag of an unreachable member. A leader that has never reached a member counts it as lacking the whole log.
     let lag = member.lag.filter(|_| member.reachable != Some(false));
     vec![format!("{}{own}", member.id), raft_id, role, reachable.into(), number(lag), address]
 }
@@ -255,7 +255,7 @@ fn duty_state(state: DutyState) -> &'static str {
     }
 }
 
-/// A kind of duty for a person.
+/// Returns the human-readable name of a kind of duty.
 pub(crate) fn duty_word(kind: DutyWord) -> &'static str {
     match kind {
         DutyWord::BlockProposal => "block",
@@ -275,20 +275,21 @@ fn or_dash(text: &str) -> &str {
     if text.is_empty() { "-" } else { text }
 }
 
-/// Ether with six decimals, cut.
+/// Formats wei as ether, truncated to six decimals.
 fn ether(wei: u128) -> String {
     format!("{}.{:06}", wei / WEI_PER_ETHER, wei % WEI_PER_ETHER / WEI_PER_MICROETHER)
 }
 
-/// Text under construction. Values come from the network: control characters are replaced, so that a hostile server cannot
-/// write to the terminal.
+/// A builder for the status text. It replaces control characters in values, because they come from the network and a hostile
+/// server could otherwise send escape sequences to the terminal.
 #[derive(Default)]
 struct Text(String);
 
 impl Text {
     const LABEL_WIDTH: usize = 16;
 
-    /// A line whose value may be coloured; the value is ours, not the network's.
+    /// Appends a line whose value may be coloured. The value is not sanitized, because it is a constant and does not come from
+    /// the network.
     fn heading(&mut self, label: &str, value: &'static str, colour: Option<u8>) {
         let width = Self::LABEL_WIDTH;
         let written = match colour {
@@ -414,7 +415,7 @@ mod tests {
         assert!(!text.contains('\u{1b}') && text.contains("a\u{fffd}b"));
     }
 
-    /// Returns the lines that the section adds between the released slots and the version.
+    /// Renders a status with this p2p section, and returns only the lines of that section.
     fn p2p_lines(p2p: P2pSection) -> Vec<String> {
         let text = render(&ClusterStatus { p2p, ..status() }, &Health::Healthy, Ink::Plain);
         let lines = text.lines().skip_while(|line| !line.starts_with("p2p"));

@@ -1,4 +1,4 @@
-//! The settings of `ollin companion`. They are read like a replica's: a flag, then the environment, then the file, then the default.
+//! Reads the settings of `ollin companion`. The precedence is the same as for a replica: flag, environment, file, default.
 
 use std::path::PathBuf;
 
@@ -13,13 +13,14 @@ use crate::section::LogConfig;
 use crate::setting::{Setting, SettingFlags, Table, text};
 use crate::{parse, print};
 
-/// The number of replicas that a companion may be given.
+/// The maximum number of replica hosts that a companion accepts.
 const HOSTS_MAX: usize = 16;
 const REPLICA_SIGNER_PORT: &str = "companion.replica_signer_port";
-/// Variables that are no settings of a companion and draw no note: the file's own name, the build's, and one that Ollin's image sets.
+/// The `OLLIN_` variables that are not companion settings but cause no warning. They name the configuration file, the build
+/// cache, and a directory that Ollin's container image sets.
 const OTHER_OWN: [&str; 3] = ["OLLIN_CONFIG", "OLLIN_CACHE", "OLLIN_CLUSTER_DIRECTORY"];
 
-/// All settings of a companion, in the order in which they are printed and their faults reported.
+/// All settings of a companion, in the order in which they are printed and their errors are reported.
 static SETTINGS: Table = &[
     setting("log.level", "LOG_LEVEL", "Default level, then filters").default("info"),
     setting("log.json", "LOG_JSON", "Log one JSON object a line").switch().default("false"),
@@ -50,24 +51,25 @@ static SETTINGS: Table = &[
     setting("rpc.port", "AZTEC_PORT", "Port of /status and /metrics").number().flag("port").default("18080"),
 ];
 
-/// Declares a setting. The node's secret is in the same `.env` file or beside it, and may be pasted into any of them by mistake.
+/// Declares a companion setting whose invalid values are shown with port secrets hidden. The official node's secret is kept in or
+/// next to the same `.env` file, so it could be pasted into any setting by mistake.
 const fn setting(key: &'static str, env: &'static str, help: &'static str) -> Setting {
     text(key, env, help).hiding_port_secrets()
 }
 
-/// Everything that a companion is started with.
+/// The complete, validated configuration of a companion.
 #[derive(Debug)]
 pub struct CompanionSettings {
-    /// The replicas and the ports.
+    /// The replicas to forward requests to, and the ports to listen on.
     pub companion: CompanionConfig,
-    /// The settings of the log.
+    /// The logging settings.
     pub log: LogConfig,
     /// Warnings about these settings, which are logged once at start.
     pub notes: Vec<String>,
     printed: String,
 }
 
-/// The command line of `ollin companion`, unchecked.
+/// The command line of `ollin companion`, before validation.
 #[derive(Clone, Debug, Default, Args)]
 pub struct CompanionRequest {
     /// TOML file with settings [env: OLLIN_CONFIG]
@@ -82,10 +84,10 @@ pub struct CompanionRequest {
 struct CompanionFlags(SettingFlags);
 
 impl CompanionSettings {
-    /// Reads and checks all settings. The files that they name are read when the companion opens.
+    /// Reads and validates all settings. The files that they name are read later, when the companion starts.
     ///
     /// # Errors
-    /// [`ConfigError`] with every fault found.
+    /// [`ConfigError`], which lists every problem found.
     pub fn load(request: &CompanionRequest, environment: &Environment) -> Result<Self, ConfigError> {
         let environment = &environment.iter().map(|(name, value)| (name.clone(), ollin_text::unquoted(value))).collect();
         let (mut faults, mut notes) = (Vec::new(), unknown_variables(environment));
@@ -102,7 +104,7 @@ impl CompanionSettings {
         Ok(Self { companion, log, notes, printed: print::render(&layers) })
     }
 
-    /// Returns the settings in force as TOML, each with its origin.
+    /// Returns the effective settings as TOML, each with its origin.
     pub fn print(&self) -> &str {
         &self.printed
     }
@@ -170,7 +172,8 @@ fn database_name(text: &str) -> Result<String, Expected> {
     Err(Expected::rule("`ollin-` and 8 hex digits").remedy("`ollin status` at a replica shows the name of its database"))
 }
 
-/// Refuses a path without a file, because it may be the secret itself, which the error of opening it would repeat.
+/// Parses a path and rejects it if no such file exists. The value could be a secret pasted by mistake, and a later error from
+/// opening the file would print it.
 fn existing_file(text: &str, remedy: &str) -> Result<PathBuf, Expected> {
     let path = if ollin_text::secret::is_key(text) { PathBuf::from(text) } else { parse::path(text)? };
     match path.try_exists() {
@@ -179,7 +182,8 @@ fn existing_file(text: &str, remedy: &str) -> Result<PathBuf, Expected> {
     }
 }
 
-/// Returns a note for each of Ollin's variables that a companion does not read. A node's variables may be in the same file.
+/// Returns a warning for each `OLLIN_` variable that a companion does not read. Other variables are ignored, because the official
+/// node may share the same environment file.
 fn unknown_variables(environment: &Environment) -> Vec<String> {
     let is_read = |name: &str| OTHER_OWN.contains(&name) || SETTINGS.iter().any(|setting| setting.env == name);
     let unknown =

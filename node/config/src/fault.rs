@@ -1,13 +1,13 @@
-//! What is wrong with a setting: key, value, rule, remedy.
+//! Configuration errors. Each names the setting, its value, the rule that it breaks and, where possible, a fix.
 
 use std::fmt;
 
 use crate::origin::Origin;
 
-/// Every fault of one configuration.
+/// An error that lists all problems found in a configuration.
 #[derive(Debug, thiserror::Error)]
 pub struct ConfigError {
-    /// In the order of the settings; never empty.
+    /// The problems, in the order of the settings. The list is never empty.
     pub faults: Vec<Fault>,
 }
 
@@ -19,17 +19,17 @@ impl fmt::Display for ConfigError {
     }
 }
 
-/// One fault, in words for the operator. Holds no secret.
+/// One problem in the configuration, as a message for the operator. The message contains no secrets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault(String);
 
 impl Fault {
-    /// A fault that is not about one value.
+    /// Creates a problem from a free-form message, hiding anything in it that looks like a key.
     pub(crate) fn plain(message: impl Into<String>) -> Self {
         Self(ollin_text::secret::hide(&message.into()))
     }
 
-    /// `key (origin) is value, expected rule`.
+    /// Creates a problem for an invalid value, in the form `key (origin) is value, expected rule`.
     pub(crate) fn of_value(key: &str, origin: &Origin, shown: &str, expected: &Expected) -> Self {
         Self::plain(format!("{key} ({origin}) is {shown}, expected {expected}"))
     }
@@ -41,7 +41,7 @@ impl fmt::Display for Fault {
     }
 }
 
-/// The rule that a value broke, with a remedy where one can be named.
+/// The error from parsing a setting's value. It describes what was expected and, optionally, how to fix the value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Expected {
     rule: String,

@@ -1,4 +1,4 @@
-//! Hostile settings: a file, or values of the environment.
+//! Fuzzes the parsing of the configuration file and of environment variables.
 
 use ollin_fuzz::Fuzz;
 
@@ -7,11 +7,11 @@ use crate::setting::SETTINGS;
 use crate::tests::{guide, request};
 use crate::{Environment, NodeConfig};
 
-/// In the guide's URL of an endpoint.
+/// The API key inside the endpoint URL of the test environment, `guide()`.
 const SECRET: &str = "SECRETKEY";
 const URL: &str = "//user:hunter2@rpc.example/v3/SECRETKEY";
 
-/// Lines `key = "value"` of every setting: numbers where they are numbers.
+/// Returns a TOML file with a line `key = "value"` for every setting. The value is the setting's default, or `x` if it has none.
 fn file() -> String {
     let mut settings: Vec<(&str, &str)> = SETTINGS.iter().map(|setting| (setting.key, setting.default.unwrap_or("x"))).collect();
     settings.sort_unstable();
@@ -29,7 +29,7 @@ fn a_configuration_file_sets_what_is_a_setting_and_nothing_else() {
     );
 }
 
-/// Inputs are lines `NAME=value`.
+/// Parses each line of the fuzz input as an environment variable, `NAME=value`.
 #[test]
 fn an_environment_is_a_configuration_or_its_faults_are_named_without_its_secrets() {
     let text =
@@ -41,7 +41,7 @@ fn an_environment_is_a_configuration_or_its_faults_are_named_without_its_secrets
         let text = String::from_utf8_lossy(bytes);
         let pairs = text.lines().filter_map(|line| line.split_once('='));
         let environment: Environment = pairs
-            // Names of files that would be read.
+            // Drop `OLLIN_CONFIG`, because it would make the test read an arbitrary file.
             .filter(|(name, _)| *name != "OLLIN_CONFIG")
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect();
@@ -52,7 +52,8 @@ fn an_environment_is_a_configuration_or_its_faults_are_named_without_its_secrets
                 error.faults.iter().map(ToString::to_string).collect()
             }
         };
-        // A secret in a URL of a setting of URLs, where it belongs; in a port's place it is shown as any other text.
+        // The secret must be hidden only if it appears solely inside a URL in `ETHEREUM_HOSTS`. In another setting, such as a
+        // port, it is shown like any other text.
         let hosts = environment.get("ETHEREUM_HOSTS").is_some_and(|hosts| hosts.contains(URL));
         let in_its_place = hosts && text.matches(SECRET).count() == 1;
         assert!(!in_its_place || !shown.contains(SECRET), "a secret in {shown}");

@@ -1,4 +1,4 @@
-//! The layers of settings, merged: for each key the strongest value and where it came from.
+//! Merges flags, environment, configuration file and defaults into one value per setting, and records where each value came from.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,29 +9,29 @@ use crate::origin::Origin;
 use crate::request::Environment;
 use crate::setting::{Setting, SettingFlags, Table};
 
-/// A configuration file larger than this is not one.
+/// The maximum size of a configuration file. A larger file is assumed to be the wrong file.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
-/// A value as text, with its origin.
+/// The unparsed value of a setting, with its origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sourced {
     pub(crate) text: String,
     pub(crate) origin: Origin,
 }
 
-/// The strongest value of every setting that has one.
+/// The effective value of each setting that has a value, after merging all sources by precedence.
 #[derive(Debug)]
 pub(crate) struct Layers {
     pub(crate) table: Table,
     values: Values,
 }
 
-/// Values by the keys of their settings.
+/// A map from a setting's key to its value.
 type Values = BTreeMap<&'static str, Sourced>;
 
 impl Layers {
-    /// Merges flags over environment over file over defaults. An empty environment value counts as not set: compose files write
-    /// `NAME=${NAME}` for what is absent.
+    /// Merges the sources in order of precedence: flags, environment, file, defaults. An empty environment variable counts as
+    /// unset, because `NAME=${NAME}` in a Compose file yields an empty value for a missing variable.
     pub(crate) fn gather(
         table: Table,
         (flags, file): (&SettingFlags, Option<&Path>),
@@ -56,7 +56,7 @@ impl Layers {
         Self { table, values: table.iter().filter_map(strongest).collect() }
     }
 
-    /// The value of a key.
+    /// Returns the effective value of the setting with this key.
     pub(crate) fn get(&self, key: &str) -> Option<&Sourced> {
         self.values.get(key)
     }
@@ -86,13 +86,13 @@ fn load(path: &Path) -> Result<toml::Table, Fault> {
 
 fn parse(path: &Path, text: &str) -> Result<toml::Table, Fault> {
     toml::from_str(text).map_err(|error| {
-        // The parser's own text quotes the line, which may hold a secret.
+        // Report only the line number and the short message. The parser's full error quotes the line, which may contain a secret.
         let line = error.span().map_or(0, |span| 1 + text[..span.start.min(text.len())].matches('\n').count());
         Fault::plain(format!("the configuration file {} is not TOML at line {line}: {}", path.display(), error.message()))
     })
 }
 
-/// Tables become dotted keys; a key that no setting bears is a fault.
+/// Flattens nested TOML tables into dotted keys and adds them to `values`. An unknown key is reported in `faults`.
 fn flatten((settings, path): (Table, &Path), prefix: &str, table: &toml::Table, values: &mut Values, faults: &mut Vec<Fault>) {
     for (name, value) in table {
         let key = if prefix.is_empty() { name.clone() } else { format!("{prefix}.{name}") };
@@ -134,7 +134,8 @@ fn as_text(value: &toml::Value) -> Option<String> {
     }
 }
 
-/// A hint for a key that has the right last word under the wrong section, or is an environment name.
+/// Returns a hint that names the setting that an unknown key probably meant. It matches a key in the wrong section, or the name
+/// of an environment variable used as a key.
 fn suggestion(settings: Table, key: &str) -> String {
     let last = key.rsplit('.').next().unwrap_or(key);
     let near = settings.iter().find(|setting| setting.key.rsplit('.').next() == Some(last) || setting.env == last);
@@ -145,7 +146,7 @@ fn suggestion(settings: Table, key: &str) -> String {
 pub(crate) mod fuzz {
     use super::*;
 
-    /// What a file of these contents sets, or its faults.
+    /// Parses `text` as a configuration file, and returns the values that it sets and its errors.
     pub(crate) fn read_text(text: &str) -> (BTreeMap<&'static str, Sourced>, Vec<Fault>) {
         let (path, mut values, mut faults) = (Path::new("ollin.toml"), BTreeMap::new(), Vec::new());
         match parse(path, text) {

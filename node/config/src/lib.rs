@@ -1,8 +1,19 @@
-//! What an operator sets, from flags, environment and file, as types that cannot be wrong.
+//! Reads and validates the settings of a replica or a companion, and turns them into typed configuration.
 //!
-//! Precedence: flag, then environment, then the TOML file (`--config`, `OLLIN_CONFIG`), then the default. Names and defaults are
-//! those of the official node where it has the option (npm @aztec/aztec 4.1.2, `src/cli/aztec_start_options.ts`, and the config
-//! mappings it refers to). All faults are reported at once; nothing that an operator sets is silently ignored.
+//! A flag overrides the environment, which overrides the TOML file (`--config`, `OLLIN_CONFIG`), which overrides the default.
+//! Names and defaults are those of the official node wherever it has the same option (npm @aztec/aztec 4.1.2,
+//! `src/cli/aztec_start_options.ts`, and the config mappings it refers to).
+//!
+//! For `ollin start`, [`NodeConfig::load`] takes these steps:
+//!
+//! 1. It receives the parsed command line as a [`StartRequest`], and the environment variables as an [`Environment`].
+//! 2. `Layers` picks the value with the highest precedence for each entry of the `SETTINGS` table, and remembers its origin.
+//! 3. The `unused` module reports variables that are set but would have no effect.
+//! 4. Each section, such as [`L1Config`] or [`ClusterConfig`], parses its values through a `Reader` and checks the rules between
+//!    them.
+//! 5. The result is a [`NodeConfig`], or a [`ConfigError`] that lists every invalid setting.
+//!
+//! All errors are reported at once, and nothing that an operator sets is silently ignored.
 
 mod companion;
 mod fault;
@@ -37,55 +48,59 @@ pub use slip::environment;
 use layer::Layers;
 use reader::Reader;
 
-/// Everything a replica is started with.
+/// The complete, validated configuration of a replica.
 #[derive(Debug)]
 pub struct NodeConfig {
-    /// Where this replica keeps its stores. Never shared with another process.
+    /// The directory that holds this replica's stores. It must never be shared with another process.
     pub data_directory: PathBuf,
-    /// A keystore file, or a directory of them; `None` on a witness, and where the keys stay on official nodes.
+    /// The path of a keystore file, or of a directory of keystore files. `None` on a witness, or if the keys stay on the official
+    /// nodes.
     pub keystore_path: Option<PathBuf>,
-    /// Started without `--sequencer`: official nodes build, and this replica runs the log, the keys and their ports.
+    /// True if the replica was started without `--sequencer`. Official nodes then build the blocks, and this replica only runs
+    /// the signing log, the keystore and the ports for those nodes.
     pub signs_only: bool,
-    /// The ports for official nodes, if one is set.
+    /// The settings of the database port and the signer port for official nodes. `None` if neither port is set.
     pub ports: Option<ollin_drop_in::PortsConfig>,
-    /// What is logged.
+    /// The logging settings.
     pub log: LogConfig,
-    /// HTTP ports.
+    /// The settings of the public and admin HTTP ports.
     pub rpc: RpcConfig,
-    /// L1 endpoints and contracts; `None` on a witness that is given none: it votes and stores, and reads nothing of L1.
+    /// The L1 endpoints and contracts. `None` on a witness without L1 settings, which votes and stores the log but never reads
+    /// L1.
     pub l1: Option<L1Config>,
-    /// Proposer's settings.
+    /// The settings for building blocks and checkpoints.
     pub sequencer: SequencerConfig,
-    /// Memory for what is read from the archive.
+    /// The size, in bytes, of the read cache for the archiver's database.
     pub archive_cache_bytes: usize,
-    /// Which transactions are kept.
+    /// The transaction pool's limits and admission rules.
     pub pool: ollin_mempool::PoolConfig,
-    /// What L1 transactions may cost.
+    /// The fee limits and fee increases for L1 transactions.
     pub publishing: PublishingConfig,
-    /// This replica's place in its cluster.
+    /// This replica's identity in the cluster and its Raft settings.
     pub cluster: ClusterConfig,
-    /// The address at which others reach this host, whether or not p2p is on.
+    /// The IP address at which other hosts reach this host (`P2P_IP`). It is read even if p2p is off.
     pub external_ip: Option<std::net::IpAddr>,
-    /// The p2p network; `None` if this replica takes no part in it.
+    /// The p2p network settings. `None` if this replica does not use p2p.
     pub p2p: Option<P2pConfig>,
-    /// Where outlet records go, if anywhere.
+    /// The path of the outlet record, a file with one line for each signature or transaction that leaves the replica. `None`
+    /// disables it.
     pub outlet_record: Option<PathBuf>,
-    /// The folder of armed failpoints; only in a build that has them.
+    /// The directory whose files activate failpoints. It can be set only in a test build.
     pub failpoints: Option<PathBuf>,
-    /// The rule that is broken on purpose; only in a build that can.
+    /// The planted fault to activate, which breaks a safety rule on purpose. It can be set only in a test build.
     pub planted: Option<ollin_planted::Fault>,
-    /// The versions of the rules that it supports; more than a release does only in a build that can.
+    /// The rules versions that this replica supports. Only a test build can support more versions than the release does.
     pub rules: ollin_consensus::Supported,
-    /// What the operator should know about these settings: logged once at start.
+    /// Warnings about these settings, which are logged once at startup.
     pub notes: Vec<String>,
     printed: String,
 }
 
 impl NodeConfig {
-    /// Reads and checks all settings.
+    /// Reads and validates all settings.
     ///
     /// # Errors
-    /// [`ConfigError`] with every fault found.
+    /// [`ConfigError`], which lists every problem found.
     pub fn load(request: &StartRequest, environment: &Environment) -> Result<Self, ConfigError> {
         let environment = &environment.iter().map(|(name, value)| (name.clone(), ollin_text::unquoted(value))).collect();
         let mut faults = Vec::new();
@@ -184,7 +199,7 @@ impl NodeConfig {
         })
     }
 
-    /// The settings in force as TOML, each with its origin; secrets are hidden.
+    /// Returns the effective settings as TOML, each with its origin. Secrets are hidden.
     pub fn print(&self) -> &str {
         &self.printed
     }

@@ -1,4 +1,4 @@
-//! Networks that the official node knows, and who may run on them.
+//! The networks that the official node knows, and the check of whether this replica may run on them.
 
 use crate::fault::Expected;
 use crate::reader::Reader;
@@ -6,20 +6,24 @@ use crate::request::Modules;
 
 const MAINNET_CHAIN_ID: u64 = 1;
 const SEPOLIA_CHAIN_ID: u64 = 11_155_111;
-/// With Holesky and Hoodi.
+/// The chain ids of Ethereum mainnet, Sepolia, Holesky and Hoodi.
 const PUBLIC_CHAIN_IDS: [u64; 4] = [MAINNET_CHAIN_ID, SEPOLIA_CHAIN_ID, 17_000, 560_048];
 
+/// The network names that the official node accepts.
+///
 /// Source: npm @aztec/foundation 4.1.2, `src/config/network_name.ts`.
 const OFFICIAL: [&str; 8] =
     ["local", "testnet", "alpha-testnet", "mainnet", "devnet", "staging-ignition", "staging-public", "next-net"];
 
-/// Whether real stake may lie on that L1.
+/// Checks whether the chain id belongs to a public L1, where real stake may be at risk.
 pub fn is_public_chain(chain_id: u64) -> bool {
     PUBLIC_CHAIN_IDS.contains(&chain_id)
 }
 
-/// Holds the network against the chain id. Nobody may stake on a sequencer that checks no proofs; a replica that only signs leaves
-/// that to official nodes, and runs on every network.
+/// Checks that the `NETWORK` setting matches the L1 chain id, and refuses `--sequencer` on a public chain.
+///
+/// Ollin's sequencer does not verify proofs, so nobody should stake on it. A replica that only signs leaves verification to the
+/// official nodes, and may run on any network.
 pub(crate) fn check(reader: &mut Reader<'_>, modules: Modules, chain_id: Option<u64>) {
     let expected = reader.required("network", |name| chain_of(name, modules)).flatten();
     let Some(chain_id) = chain_id else { return };
@@ -31,7 +35,8 @@ pub(crate) fn check(reader: &mut Reader<'_>, modules: Modules, chain_id: Option<
     }
 }
 
-/// The L1 of a network; `local` may be on any.
+/// Returns the L1 chain id of the named network, or `None` for `local`, which may use any L1. With `--sequencer`, only `local` is
+/// accepted.
 fn chain_of(name: &str, modules: Modules) -> Result<Option<u64>, Expected> {
     let rule = Expected::rule(if modules.sequencer {
         "local with --sequencer".to_owned()

@@ -1,8 +1,8 @@
-//! Where the value of a setting came from.
+//! The origin of a setting's value, shown in error messages and in the printed configuration.
 
 use std::fmt;
 
-/// Where a value came from.
+/// The source of a setting's value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     Flag(&'static str),

@@ -1,4 +1,4 @@
-//! The settings of the p2p network, under their official names.
+//! Reads the settings of the p2p network, which have the same names as on the official node.
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/config.ts`.
 
@@ -13,22 +13,23 @@ use crate::reader::Reader;
 
 /// The name of the peer key's file in the data directory.
 const KEY_FILE: &str = "p2p-private-key";
-/// Most peers of a replica, and most records in one list.
+/// The upper limit for a replica's peer count, and for the number of node records in one setting.
 const MAX_PEERS: u64 = 1_000;
 
-/// The settings of a replica that takes part in the p2p network.
+/// The settings of a replica that has p2p enabled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct P2pConfig {
-    /// Addresses and peers.
+    /// The addresses, peers, discovery settings and gossip mesh settings.
     pub network: NetworkConfig,
-    /// The peer key, if it is given.
+    /// The private key of this replica's p2p identity, if `PEER_ID_PRIVATE_KEY` sets it.
     pub key: Option<PeerKey>,
-    /// The file in which the peer key is kept unless it is given.
+    /// The file that stores the peer key. It is used if `key` is `None`.
     pub key_path: PathBuf,
 }
 
 impl P2pConfig {
-    /// Reads the settings. `None` if p2p is off or a fault was reported. Only a replica that `builds` can take part.
+    /// Reads the p2p settings. Returns `None` if p2p is off or a required value is invalid. P2p is also off unless `builds` is
+    /// true, which means that the replica runs the sequencer and is not a witness.
     pub(crate) fn read(
         reader: &mut Reader<'_>,
         notes: &mut Vec<String>,
@@ -36,7 +37,7 @@ impl P2pConfig {
         builds: bool,
     ) -> Option<Self> {
         let port = reader.required("p2p.port", parse::port);
-        // A replica without p2p starts whatever the further settings say.
+        // Check this first, so that a replica without p2p starts even if the remaining p2p settings are invalid.
         let is_enabled = reader.required("p2p.enabled", parse::switch)?;
         if !is_enabled || !builds {
             notes.extend(unused_note(reader, is_enabled));
@@ -74,16 +75,16 @@ impl P2pConfig {
     }
 }
 
-/// Says which p2p settings are given and have no effect.
+/// Returns a warning that names the p2p settings that are set but have no effect, for a replica that runs without p2p.
 fn unused_note(reader: &Reader<'_>, is_enabled: bool) -> Option<String> {
     if is_enabled {
-        return Some("P2P_ENABLED is set and ignored: only a replica with --sequencer that is no witness has peers".to_owned());
+        return Some("P2P_ENABLED is set and ignored: only a replica with --sequencer that is not a witness uses p2p".to_owned());
     }
     let settings =
         crate::setting::SETTINGS.iter().filter(|setting| setting.key.starts_with("p2p.") && setting.key != "p2p.enabled");
     let given: Vec<&str> = settings.filter(|setting| reader.is_changed(setting)).map(|setting| setting.env).collect();
     (!given.is_empty())
-        .then(|| format!("{}: not in use, because p2p is off. Set P2P_ENABLED=true to take part", given.join(", ")))
+        .then(|| format!("{}: not in use, because p2p is off. Set P2P_ENABLED=true to turn it on", given.join(", ")))
 }
 
 fn refuse_validators_only(reader: &mut Reader<'_>) {
@@ -99,7 +100,7 @@ fn discovery(reader: &mut Reader<'_>, external_ip: Option<Ipv4Addr>) -> Option<D
     let dials_bootnodes = reader.required("p2p.bootstrap_nodes_as_full_peers", parse::switch);
     let checks_bootnodes = reader.required("p2p.bootstrap_node_version_check", parse::switch);
     let interval = reader.required("p2p.peer_check_interval_ms", parse::milliseconds(100, 3_600_000));
-    // All nodes of a private network may share one subnet, or one address.
+    // Do not limit peers per subnet on a private network, where all nodes may share one subnet or even one address.
     let addresses = bootnodes.iter().filter_map(|bootnode| Some(*bootnode.udp_address()?.ip()));
     let is_private = addresses.chain(external_ip).any(|ip| ip.is_loopback() || ip.is_private());
     let config = DiscoveryConfig {
@@ -124,7 +125,7 @@ fn mesh(reader: &mut Reader<'_>) -> Option<MeshConfig> {
     Some(mesh)
 }
 
-/// Returns the notes on settings that work, but probably not as their operator means them.
+/// Returns warnings about p2p settings that are valid but probably not what the operator intended.
 fn advice(network: &NetworkConfig, reader: &Reader<'_>) -> Vec<String> {
     let has_bootnodes = network.discovery.as_ref().is_some_and(|discovery| !discovery.bootnodes.is_empty());
     let has_unused_bootnodes = network.discovery.is_none() && reader.is_set("p2p.bootstrap_nodes");
@@ -165,7 +166,7 @@ fn records(text: &str) -> Result<Vec<NodeRecord>, Expected> {
     let read = |(place, entry): (u64, &str)| match entry.parse() {
         Ok(_) if place > MAX_PEERS => Err(rule()),
         Ok(record) => Ok(record),
-        Err(error) => Err(rule().remedy(format!("entry {place}: {error}. A node tells its record at node_getEncodedEnr"))),
+        Err(error) => Err(rule().remedy(format!("entry {place}: {error}. A node returns its record from node_getEncodedEnr"))),
     };
     (1..).zip(text.split(',').map(str::trim).filter(|entry| !entry.is_empty())).map(read).collect()
 }

@@ -1,4 +1,4 @@
-//! From text to types, one function a form.
+//! Parsers that turn the text of a setting into a typed value, with one function per format.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -13,10 +13,10 @@ use reqwest::Url;
 use crate::fault::Expected;
 use crate::slip;
 
-/// Endpoints in one list.
+/// The maximum number of URLs in one setting.
 const URLS_MAX: usize = 16;
 
-/// A path; not empty.
+/// Parses a path. Rejects an empty value, a `[placeholder]`, and likely mistakes such as an unexpanded `~`.
 pub(crate) fn path(text: &str) -> Result<PathBuf, Expected> {
     if let Some(slip) = slip::of_path(text).filter(|_| !slip::is_in_use(text)) {
         return Err(Expected::rule("a path").remedy(slip));
@@ -25,7 +25,7 @@ pub(crate) fn path(text: &str) -> Result<PathBuf, Expected> {
     if text.is_empty() || is_placeholder { Err(Expected::rule("a path")) } else { Ok(PathBuf::from(text)) }
 }
 
-/// The folder of failpoints, in a build that has them.
+/// Parses the path of the failpoint directory. Fails in a build without failpoints.
 pub(crate) fn failpoints(text: &str) -> Result<PathBuf, Expected> {
     if cfg!(feature = "failpoints") {
         return path(text);
@@ -33,7 +33,7 @@ pub(crate) fn failpoints(text: &str) -> Result<PathBuf, Expected> {
     Err(Expected::rule("nothing").remedy("this build has no failpoints, unset it"))
 }
 
-/// The name of a planted fault, in a build that has them.
+/// Parses the name of a planted fault. Fails in a build without planted faults.
 pub(crate) fn planted(text: &str) -> Result<ollin_planted::Fault, Expected> {
     if !cfg!(feature = "failpoints") {
         return Err(Expected::rule("nothing").remedy("this build has no planted faults, unset it"));
@@ -42,7 +42,8 @@ pub(crate) fn planted(text: &str) -> Result<ollin_planted::Fault, Expected> {
     fault.copied().ok_or_else(|| Expected::rule("a fault of `chaos museum --list`"))
 }
 
-/// Whether the next version of the rules is supported, in a build that knows it.
+/// Parses the switch `OLLIN_NEXT_RULES` into the rules versions to support. `true` is an error unless this build implements an
+/// unreleased version.
 pub(crate) fn next_rules(text: &str) -> Result<Supported, Expected> {
     match switch(text)? {
         false => Ok(Supported::RELEASED),
@@ -51,7 +52,7 @@ pub(crate) fn next_rules(text: &str) -> Result<Supported, Expected> {
     }
 }
 
-/// `true`, `TRUE`, `1` or their opposites. The official node reads anything else as false; here it is a fault.
+/// Parses `true`, `TRUE`, `1`, `false`, `FALSE` or `0`. Any other text is an error, whereas the official node reads it as false.
 pub(crate) fn switch(text: &str) -> Result<bool, Expected> {
     match text {
         "1" | "true" | "TRUE" => Ok(true),
@@ -60,23 +61,24 @@ pub(crate) fn switch(text: &str) -> Result<bool, Expected> {
     }
 }
 
-/// A number of things.
+/// Parses a non-negative count.
 pub(crate) fn count(text: &str) -> Result<usize, Expected> {
     number(0, u64::MAX)(text).map(|count| usize::try_from(count).unwrap_or(usize::MAX))
 }
 
-/// Functions that may run in a transaction's setup.
+/// Parses the list of functions that may run in a transaction's setup phase.
 pub(crate) fn allow_list(text: &str) -> Result<ollin_mempool::AllowList, Expected> {
     ollin_mempool::AllowList::from_str(text).map_err(|error| Expected::rule(error.to_string()))
 }
 
-/// A comma list of addresses on L2.
+/// Parses a comma-separated list of L2 addresses.
 pub(crate) fn l2_addresses(text: &str) -> Result<Vec<ollin_protocol::field::Fr>, Expected> {
     let addresses = text.split(',').map(str::trim).filter(|address| !address.is_empty()).map(str::parse);
     addresses.collect::<Result<_, _>>().map_err(|_| Expected::rule("a comma list of Aztec addresses, each 0x and 64 hex digits"))
 }
 
-/// A whole number in a range. The official node cuts fractions and reads garbage as the default; here both are faults.
+/// Returns a parser for an integer from `min` to `max`. Fractions and non-numeric text are errors, whereas the official node
+/// truncates fractions and replaces other text with the default.
 pub(crate) fn number(min: u64, max: u64) -> impl Fn(&str) -> Result<u64, Expected> {
     move |text| {
         let in_range = text.parse().ok().filter(|number| (min..=max).contains(number));
@@ -87,7 +89,8 @@ pub(crate) fn number(min: u64, max: u64) -> impl Fn(&str) -> Result<u64, Expecte
     }
 }
 
-/// The most to pay, written in gwei with up to nine decimals, as wei. 0 sets no bound, as with the official node.
+/// Parses a price cap in gwei, with up to nine decimals, and returns it in wei. As on the official node, 0 means no cap, which is
+/// returned as `u128::MAX`.
 pub(crate) fn gwei(text: &str) -> Result<u128, Expected> {
     let rule = || Expected::rule("a price in gwei such as 2000 or 0.5, or 0 for no bound");
     let (whole, decimals) = text.split_once('.').unwrap_or((text, "0"));
@@ -101,13 +104,13 @@ pub(crate) fn gwei(text: &str) -> Result<u128, Expected> {
     }
 }
 
-/// Likewise, written in ether.
+/// Parses a cost cap in ether, with up to nine decimals, and returns it in wei. 0 means no cap.
 pub(crate) fn ether(text: &str) -> Result<u128, Expected> {
     let gwei = gwei(text).map_err(|_| Expected::rule("an amount of ether such as 1 or 0.5, or 0 for no bound"))?;
     Ok(gwei.saturating_mul(1_000_000_000))
 }
 
-/// A factor from 1 to 100 with up to two decimals, in percent.
+/// Parses a factor from 1 to 100 with up to two decimals, and returns it in percent.
 pub(crate) fn factor(text: &str) -> Result<u64, Expected> {
     const PERCENT: u128 = 10_000_000;
     let percent = gwei(text).ok().filter(|billionths| billionths % PERCENT == 0).map(|whole| whole / PERCENT);
@@ -115,32 +118,32 @@ pub(crate) fn factor(text: &str) -> Result<u64, Expected> {
     percent.ok_or_else(|| Expected::rule("a factor from 1 to 100 with up to two decimals, such as 1.2"))
 }
 
-/// The name of a set of Raft's timers.
+/// Parses the name of a Raft timer profile.
 pub(crate) fn timer_profile(text: &str) -> Result<TimerProfile, Expected> {
     TimerProfile::named(text).ok_or_else(|| Expected::rule("one-region or multi-region"))
 }
 
-/// Whole milliseconds in a range.
+/// Returns a parser for a duration in whole milliseconds, from `min` to `max`.
 pub(crate) fn milliseconds(min: u64, max: u64) -> impl Fn(&str) -> Result<Duration, Expected> {
     move |text| number(min, max)(text).map(Duration::from_millis)
 }
 
-/// Whole seconds in a range.
+/// Returns a parser for a duration in whole seconds, from `min` to `max`.
 pub(crate) fn seconds(min: u64, max: u64) -> impl Fn(&str) -> Result<Duration, Expected> {
     move |text| number(min, max)(text).map(Duration::from_secs)
 }
 
-/// A TCP or UDP port.
+/// Parses a non-zero TCP or UDP port.
 pub(crate) fn port(text: &str) -> Result<u16, Expected> {
     text.parse().ok().filter(|port| *port != 0).ok_or_else(|| Expected::rule("a port from 1 to 65535"))
 }
 
-/// An IP address.
+/// Parses an IPv4 or IPv6 address.
 pub(crate) fn ip(text: &str) -> Result<IpAddr, Expected> {
     text.parse().map_err(|_| Expected::rule("an IPv4 or IPv6 address"))
 }
 
-/// The address at which others reach this host: not one that means "any" or "this host".
+/// Parses the IP address at which other hosts reach this host. Rejects the unspecified address and multicast addresses.
 pub(crate) fn external_ip(text: &str) -> Result<IpAddr, Expected> {
     let address = ip(text)?;
     if address.is_unspecified() || address.is_multicast() {
@@ -149,13 +152,13 @@ pub(crate) fn external_ip(text: &str) -> Result<IpAddr, Expected> {
     Ok(address)
 }
 
-/// `ip:port`.
+/// Parses an `ip:port` address with a non-zero port.
 pub(crate) fn socket(text: &str) -> Result<SocketAddr, Expected> {
     let address: Result<SocketAddr, _> = text.parse();
     address.ok().filter(|address| address.port() != 0).ok_or_else(|| Expected::rule("an address and port such as 0.0.0.0:7000"))
 }
 
-/// An L1 address; a mixed-case one must carry its EIP-55 checksum.
+/// Parses an L1 address. A mixed-case address must have a valid EIP-55 checksum.
 pub(crate) fn address(text: &str) -> Result<Address, Expected> {
     let rule = || Expected::rule("0x and 40 hex digits");
     let digits = text.strip_prefix("0x").ok_or_else(rule)?;
@@ -168,7 +171,7 @@ pub(crate) fn address(text: &str) -> Result<Address, Expected> {
     Err(Expected::rule("an address with a right checksum (EIP-55)").remedy("check it, or write it in lower case"))
 }
 
-/// A comma list of `http` or `https` URLs.
+/// Parses a comma-separated list of distinct `http` or `https` URLs.
 pub(crate) fn urls(text: &str) -> Result<Vec<Url>, Expected> {
     let rule = || Expected::rule("http or https URLs, separated by commas");
     let urls: Option<Vec<Url>> = text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(http_url).collect();
@@ -176,25 +179,23 @@ pub(crate) fn urls(text: &str) -> Result<Vec<Url>, Expected> {
     let has_twin = urls.iter().enumerate().any(|(index, url)| urls[..index].contains(url));
     match urls.len() {
         0 => Err(rule()),
-        1..=URLS_MAX if has_twin => {
-            Err(Expected::rule("each URL once").remedy("a second copy of an endpoint is no second endpoint"))
-        }
+        1..=URLS_MAX if has_twin => Err(Expected::rule("each URL once").remedy("listing an endpoint twice adds no redundancy")),
         1..=URLS_MAX => Ok(urls),
         _ => Err(Expected::rule(format!("at most {URLS_MAX} URLs"))),
     }
 }
 
-/// A comma list with one place for each endpoint; a place may be empty.
+/// Parses a comma-separated list with one entry per endpoint. An empty entry becomes `None`.
 pub(crate) fn places<T: FromStr>(text: &str) -> Result<Vec<Option<T>>, Expected> {
     let places = text.split(',').map(str::trim).map(|part| (!part.is_empty()).then(|| part.parse()).transpose());
-    places.collect::<Result<_, _>>().map_err(|_| Expected::rule("a comma list of what an HTTP header may hold"))
+    places.collect::<Result<_, _>>().map_err(|_| Expected::rule("a comma-separated list of valid HTTP header names or values"))
 }
 
 fn http_url(text: &str) -> Option<Url> {
     Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https") && url.has_host())
 }
 
-/// A rollup version; `canonical` follows the registry.
+/// Parses a rollup version. `canonical` becomes `None`, which selects the registry's canonical rollup.
 pub(crate) fn rollup_version(text: &str) -> Result<Option<u64>, Expected> {
     match text {
         "canonical" => Ok(None),
@@ -202,7 +203,8 @@ pub(crate) fn rollup_version(text: &str) -> Result<Option<u64>, Expected> {
     }
 }
 
-/// Bytes, written as `1mb`, `512kb` or a number (units of 1024, as the official server's body parser has them).
+/// Parses a size such as `1mb`, `512kb` or a plain number of bytes. Units are powers of 1024, as in the official server's body
+/// parser.
 pub(crate) fn byte_size(text: &str) -> Result<usize, Expected> {
     let rule = || Expected::rule("a size from 1kb to 64mb, such as 1mb");
     let lower = text.to_ascii_lowercase();

@@ -1,4 +1,5 @@
-//! The settings of the ports for official nodes. Their files, and what listening beyond loopback needs, are judged when the ports are opened.
+//! Reads the settings of the database port and the signer port, which serve official nodes. The files that they name, and the
+//! requirements for a non-loopback address, are checked later, when the ports are opened.
 
 use ollin_drop_in::PortsConfig;
 
@@ -11,7 +12,7 @@ const DATABASE: &str = "ports.database_port";
 const SIGNER: &str = "ports.signer_port";
 const FILES: [&str; 3] = ["ports.secret_file", "ports.certificate", "ports.key"];
 
-/// `None` if both ports are off.
+/// Reads the settings of the database port and the signer port. Returns `None` if both ports are off.
 pub(crate) fn read(reader: &mut Reader<'_>, rpc: Option<&RpcConfig>, cluster: Option<&ClusterConfig>) -> Option<PortsConfig> {
     let listen = reader.required("ports.listen_address", parse::ip);
     let [database_port, signer_port] = [DATABASE, SIGNER].map(|key| reader.optional(key, parse::port));

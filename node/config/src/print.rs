@@ -1,4 +1,4 @@
-//! The settings in force, as a TOML file with secrets hidden.
+//! Renders the effective settings as a TOML file, with secrets hidden.
 
 use std::fmt::Write;
 
@@ -6,7 +6,7 @@ use crate::layer::{Layers, Sourced};
 use crate::redaction;
 use crate::setting::{Form, Setting};
 
-/// One line a setting, by section, each with its origin.
+/// Renders one line per setting, grouped by section, with the value's origin in a trailing comment.
 pub(crate) fn render(layers: &Layers) -> String {
     let mut text = String::from("# Settings in force. Hidden parts are marked <hidden>; the file cannot be used with them.\n");
     let mut section = "";

@@ -1,11 +1,11 @@
-//! Takes typed values out of the layers and collects what is wrong with them.
+//! Parses the merged settings into typed values and collects all errors.
 
 use crate::fault::{Expected, Fault};
 use crate::layer::Layers;
 use crate::setting::{Secrecy, Setting};
 use crate::{redaction, slip};
 
-/// Reads settings one by one; a fault does not stop the reading.
+/// A reader that parses settings one at a time. It records each error and continues, so that all errors are reported together.
 pub(crate) struct Reader<'a> {
     layers: &'a Layers,
     faults: &'a mut Vec<Fault>,
@@ -16,7 +16,8 @@ impl<'a> Reader<'a> {
         Self { layers, faults }
     }
 
-    /// A setting that must be there: set, or with a default.
+    /// Parses a setting that must be set or have a default. Records an error and returns `None` if the value is missing or
+    /// invalid.
     pub(crate) fn required<T>(&mut self, key: &str, parse: impl Fn(&str) -> Result<T, Expected>) -> Option<T> {
         if self.layers.get(key).is_none() {
             let names = Setting::of(self.layers.table, key).map(|setting| match setting.flag {
@@ -30,7 +31,7 @@ impl<'a> Reader<'a> {
         self.optional(key, parse)
     }
 
-    /// A setting whose absence has a meaning. A wrong value is a fault and reads as absent.
+    /// Parses a setting that may be absent. An invalid value is recorded as an error and returned as `None`.
     pub(crate) fn optional<T>(&mut self, key: &str, parse: impl Fn(&str) -> Result<T, Expected>) -> Option<T> {
         let value = self.layers.get(key)?;
         match slip::check(&value.text).and_then(|()| parse(&value.text)) {
@@ -42,17 +43,18 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Whether a setting has a value at all, right or wrong.
+    /// Checks whether a setting has a value, valid or not. A default counts as a value.
     pub(crate) fn is_set(&self, key: &str) -> bool {
         self.layers.get(key).is_some()
     }
 
-    /// Tells whether the operator has given a setting another value than its default.
+    /// Checks whether the operator has set a value that differs from the setting's default.
     pub(crate) fn is_changed(&self, setting: &Setting) -> bool {
         self.layers.get(setting.key).is_some_and(|value| Some(value.text.as_str()) != setting.default)
     }
 
-    /// Reports a value that is well formed but breaks a rule between settings.
+    /// Records an error for a setting, showing its origin and its redacted value. Callers use this for a value that parses but
+    /// conflicts with another setting.
     pub(crate) fn refuse(&mut self, key: &str, expected: Expected) {
         let Some(value) = self.layers.get(key) else {
             self.faults.push(Fault::plain(format!("{key} is not set, expected {expected}")));

@@ -1,14 +1,14 @@
-//! Values as they may be shown.
+//! Hides secrets in the values of settings before they are displayed.
 
 use reqwest::Url;
 
 use crate::setting::Secrecy;
 
-/// Longer texts are cut.
+/// The maximum number of characters shown of a value. Longer values are truncated.
 const SHOWN_CHARACTERS_MAX: usize = 80;
 const PORT_SECRET_CHARACTERS_MIN: usize = 32;
 
-/// A setting's value, without what may be secret in it.
+/// Returns a setting's value for display, with any secret parts hidden.
 pub(crate) fn show(secrecy: Secrecy, text: &str) -> String {
     match secrecy {
         Secrecy::Open | Secrecy::NoPortSecret => cut(text),
@@ -17,7 +17,8 @@ pub(crate) fn show(secrecy: Secrecy, text: &str) -> String {
     }
 }
 
-/// Likewise for a value that is wrong, and so may be a key in the wrong place.
+/// Returns an invalid value for display. It hides more than `show` does, because the value may be a key pasted into the wrong
+/// setting.
 pub(crate) fn show_refused(secrecy: Secrecy, text: &str) -> String {
     match secrecy {
         Secrecy::Open => cut(&ollin_text::secret::hide(text)),
@@ -34,9 +35,9 @@ fn without_port_secrets(text: &str) -> String {
         .fold(text.to_owned(), |text, word| text.replace(word, "<hidden>"))
 }
 
-/// Scheme, host and port; `<hidden>` stands for everything else.
+/// Returns the scheme, host and port of a URL for display. Any other part is replaced with `<hidden>`.
 pub(crate) fn url(text: &str) -> String {
-    // The guide's placeholders are no secret, and showing them helps.
+    // A `[placeholder]` copied from Aztec's operator guide is not secret, and showing it helps the operator find the mistake.
     if (text.starts_with('[') || text.ends_with(']')) && !text.contains("//") && !text.contains('@') {
         return cut(text);
     }

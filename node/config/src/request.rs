@@ -1,4 +1,4 @@
-//! What the command line and the environment say, unchecked.
+//! The raw input to the configuration, from the command line and the environment, before validation.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -6,33 +6,34 @@ use std::path::PathBuf;
 use crate::fault::Fault;
 use crate::setting::SettingFlags;
 
-/// The environment, given as a value so that reading it is a pure function.
+/// The environment variables. They are passed in as a value, so that loading the configuration does not depend on the process's
+/// own environment.
 pub type Environment = BTreeMap<String, String>;
 
-/// Which parts `ollin start` was asked for.
+/// The components that the flags of `ollin start` select.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Modules {
-    /// `--node`.
+    /// True if `--node` was given.
     pub node: bool,
-    /// `--archiver`: without effect beside `--node`, which contains one.
+    /// True if `--archiver` was given. It has no effect together with `--node`, which already includes an archiver.
     pub archiver: bool,
-    /// `--sequencer`: without it the replica only signs, for official nodes.
+    /// True if `--sequencer` was given. Without that flag, the replica only signs for official nodes.
     pub sequencer: bool,
 }
 
-/// What was said on the command line.
+/// The command line of `ollin start`, before validation.
 #[derive(Clone, Debug, Default)]
 pub struct StartRequest {
-    /// Parts.
+    /// The components to start.
     pub modules: Modules,
-    /// `--config`.
+    /// The configuration file given with `--config`.
     pub file: Option<PathBuf>,
-    /// Settings given as flags.
+    /// The settings that were given as flags.
     pub flags: SettingFlags,
 }
 
 impl Modules {
-    /// The official node's messages for combinations that make no replica.
+    /// Returns an error if `--node` is missing, without which no replica can start. The messages follow the official node's.
     ///
     /// Source: npm @aztec/aztec 4.1.2, `src/cli/aztec_start_action.ts`.
     pub(crate) fn check(self) -> Option<Fault> {

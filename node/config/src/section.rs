@@ -1,4 +1,4 @@
-//! The sections of [`crate::NodeConfig`], each with the rules between its own settings.
+//! The sections of [`crate::NodeConfig`]. Each section reads its own settings and checks the rules between them.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -24,22 +24,23 @@ use crate::reader::Reader;
 use crate::request::Modules;
 use crate::{log_filter, network, parse};
 
-/// The development chain's id, on which L1 inclusion takes no more than a second.
+/// The chain id of the development L1, which includes a transaction within a second.
 const DEVELOPMENT_CHAIN_ID: u64 = 31337;
-/// An election timeout shorter than this many heartbeats makes elections out of jitter.
+/// The minimum election timeout, in heartbeat intervals. With a shorter timeout, ordinary jitter would trigger elections.
 const HEARTBEATS_PER_ELECTION_MIN: u32 = 3;
-/// Slots, epochs and time-outs above a day are typing errors.
+/// One day in seconds, used as the upper limit for durations. A longer value is assumed to be a typing error.
 const DAY_S: u64 = 86_400;
 
-/// On an L1 with blocks of a second one or two may pass an attempt by that is on its way.
+/// The minimum default time before a pending L1 transaction counts as stalled. On an L1 with one-second blocks, one or two blocks
+/// may be produced while the transaction is still propagating.
 const SHORTEST_STALL: Duration = Duration::from_secs(3);
 
-/// What is logged.
+/// The logging settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
-    /// Directives for `EnvFilter`.
+    /// The filter directives for `tracing_subscriber`'s `EnvFilter`.
     pub directives: String,
-    /// One JSON object a line.
+    /// True if each log line is a JSON object.
     pub json: bool,
 }
 
@@ -49,21 +50,21 @@ impl LogConfig {
         let json = reader.required("log.json", parse::switch);
         let filter = filter?;
         let unknown = filter.unknown_modules.iter();
-        notes.extend(unknown.map(|module| format!("LOG_LEVEL names {module}, which no part of this version bears")));
+        notes.extend(unknown.map(|module| format!("LOG_LEVEL names {module}, which is not a module of this version")));
         Some(Self { directives: filter.directives, json: json? })
     }
 }
 
-/// HTTP ports.
+/// The settings of the public and admin HTTP ports.
 #[derive(Clone, Debug)]
 pub struct RpcConfig {
-    /// Public port.
+    /// The listen address of the public port.
     pub public: SocketAddr,
-    /// Admin port.
+    /// The listen address of the admin port.
     pub admin: SocketAddr,
-    /// Where the admin key comes from.
+    /// The source of the API key that protects the admin port.
     pub admin_key: AdminKeySource,
-    /// Bounds on requests.
+    /// The limits on requests, such as batch size and body size.
     pub limits: Limits,
 }
 
@@ -96,35 +97,35 @@ impl RpcConfig {
     }
 }
 
-/// L1 endpoints and contracts.
+/// The L1 endpoints and contract addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct L1Config {
-    /// Execution endpoints, in order of use.
+    /// The URLs of the L1 execution clients, in order of preference.
     pub rpc_urls: Vec<Url>,
-    /// Execution endpoints that are asked only for traces.
+    /// The URLs of execution clients that are used only for transaction traces.
     pub trace_urls: Vec<Url>,
-    /// Consensus endpoints, in order of use.
+    /// The L1 consensus (beacon) endpoints, in order of preference.
     pub consensus_urls: Vec<BeaconEndpoint>,
-    /// Blob stores, in order of use.
+    /// The URLs of the blob file stores, in order of preference.
     pub blob_file_store_urls: Vec<Url>,
-    /// Time one endpoint has to answer.
+    /// The timeout for one request to one endpoint.
     pub request_timeout: Duration,
-    /// Chain id that every endpoint must have.
+    /// The chain id that every endpoint must report.
     pub chain_id: u64,
-    /// The registry, from which all contracts are found.
+    /// The address of the registry contract, through which all other contracts are found.
     pub registry: Address,
-    /// The rollup's version; `None` follows the registry.
+    /// The version of the rollup to use. `None` selects the registry's canonical rollup.
     pub rollup_version: Option<u64>,
-    /// On a replica that only signs: the rollup itself, in place of a version.
+    /// The address of the rollup contract, as an alternative to `rollup_version`. Only a replica without `--sequencer` uses it.
     pub rollup_address: Option<Address>,
-    /// Seconds between L1 blocks.
+    /// The time between L1 blocks, in seconds.
     pub slot_duration_s: u64,
-    /// Who was funded when the rollup was deployed.
+    /// The accounts that were funded in the rollup's genesis state.
     pub genesis: GenesisSettings,
 }
 
 impl L1Config {
-    /// The same, as the client of L1 takes it.
+    /// Converts these settings into the configuration type of the L1 client.
     pub fn client(&self) -> ollin_l1::L1Config {
         ollin_l1::L1Config {
             rpc_urls: self.rpc_urls.clone(),
@@ -139,7 +140,8 @@ impl L1Config {
         }
     }
 
-    /// Whether any of the settings is there that have no default.
+    /// Checks whether the operator has set any execution endpoint, blob source or registry address. These L1 settings have no
+    /// default.
     pub(crate) fn is_set(reader: &Reader<'_>) -> bool {
         ["l1.rpc_urls", "l1.consensus_urls", "l1.blob_file_store_urls", "l1.registry_address"]
             .iter()
@@ -185,6 +187,9 @@ impl L1Config {
     }
 }
 
+/// Reads the consensus endpoints and pairs each with its API key. The key is sent in the configured header, or else as the query
+/// parameter `key`.
+///
 /// Source: npm @aztec/blob-client 4.1.2, `src/client/http.ts`.
 fn beacon_endpoints(reader: &mut Reader<'_>) -> Vec<BeaconEndpoint> {
     let urls = reader.optional("l1.consensus_urls", parse::urls).unwrap_or_default();
@@ -207,24 +212,24 @@ fn beacon_endpoints(reader: &mut Reader<'_>) -> Vec<BeaconEndpoint> {
     urls.into_iter().map(endpoint).collect()
 }
 
-/// Proposer's settings.
+/// The settings for building blocks and checkpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SequencerConfig {
-    /// Make a checkpoint without transactions.
+    /// True if a checkpoint is built even when there are no transactions.
     pub build_checkpoint_if_empty: bool,
-    /// Transactions that a block needs.
+    /// The minimum number of transactions needed to build a block.
     pub min_txs_per_block: u64,
-    /// The most of a block.
+    /// The maximum number of transactions in a block.
     pub max_txs_per_block: Option<usize>,
-    /// The most of a checkpoint.
+    /// The maximum number of transactions in a checkpoint.
     pub max_txs_per_checkpoint: Option<usize>,
-    /// Length of a sub-slot; none means one block a checkpoint.
+    /// The length of a sub-slot, in which one block is built. `None` means one block per checkpoint.
     pub block_duration: Option<Duration>,
-    /// What a block may take, in percent of an even share of its checkpoint.
+    /// The limit for one block, as a percentage of an even share of its checkpoint's limits.
     pub block_allocation_percent: u64,
-    /// Part of a slot kept for inclusion on L1.
+    /// The time at the end of a slot that is reserved for getting the checkpoint included on L1.
     pub l1_publishing_time: Duration,
-    /// Time one message takes to peers.
+    /// The time allowed for one message to reach the p2p peers.
     pub attestation_propagation_time: Duration,
 }
 
@@ -246,7 +251,7 @@ impl SequencerConfig {
             min_txs_per_block: min_txs_per_block?,
             max_txs_per_block,
             max_txs_per_checkpoint,
-            // To an official node 0 is none.
+            // The official node treats 0 as unset.
             block_duration: block_duration.filter(|duration| !duration.is_zero()),
             block_allocation_percent: block_allocation?,
             l1_publishing_time: publishing.unwrap_or(publishing_default),
@@ -254,10 +259,10 @@ impl SequencerConfig {
         })
     }
 
-    /// The deadlines of a slot.
+    /// Computes the deadlines within a slot from these settings.
     ///
     /// # Errors
-    /// If they do not fit into a slot.
+    /// If the deadlines do not fit into a slot, or there would be more sub-slots than a checkpoint can have blocks.
     pub fn timetable(&self, schedule: &Schedule) -> anyhow::Result<Timetable> {
         let timetable = |block| Timetable::new(schedule, self.l1_publishing_time, self.attestation_propagation_time, block);
         timetable(None).context("the slot's timetable")?;
@@ -271,7 +276,7 @@ impl SequencerConfig {
     }
 }
 
-/// The pool's settings.
+/// Reads the transaction pool's settings.
 pub(crate) fn pool(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<PoolConfig> {
     let disabled = reader.required("pool.disabled", parse::switch);
     let asked = reader.required("pool.max_pending", parse::count);
@@ -284,7 +289,7 @@ pub(crate) fn pool(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<P
         txs_per_block: reader.optional("validator.max_txs_per_block", parse::count),
         txs_per_checkpoint: reader.optional("validator.max_txs_per_checkpoint", parse::count),
     };
-    // To an official node 0 is no limit.
+    // The official node treats 0 as unlimited, so 0 gets the largest size that this pool supports.
     let max_pending = Some(asked?).filter(|asked| (1..=MAX_PENDING).contains(asked)).unwrap_or_else(|| {
         notes.push(format!("P2P_MAX_PENDING_TX_COUNT asks for more than the {MAX_PENDING} transactions that a pool holds"));
         MAX_PENDING
@@ -292,19 +297,22 @@ pub(crate) fn pool(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<P
     Some(PoolConfig { is_open: !disabled?, max_pending, min_age: min_age?, price_bump_percent: price_bump?, allow_list, limits })
 }
 
-/// What L1 transactions may cost, and when they are raised.
+/// The fee limits for L1 transactions, and the rules for raising the fees of a transaction that is not included.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishingConfig {
-    /// Caps.
+    /// The upper limits on the fees of an L1 transaction.
     pub caps: FeeCaps,
-    /// Time of L1 without inclusion after which an attempt is raised, in whole seconds.
+    /// The time, by L1's clock, that an attempt may stay unincluded before its fees are raised. It is rounded up to whole
+    /// seconds.
     pub stall: Duration,
-    /// Raises in one slot.
+    /// The maximum number of fee increases in one slot.
     pub max_raises: usize,
 }
 
 impl PublishingConfig {
-    /// Defaults: npm @aztec/ethereum 4.1.2, `src/l1_tx_utils/config.ts`. An L1 that is faster than Ethereum gets three seconds.
+    /// Reads the publishing settings. The stall time defaults to one L1 slot, but at least three seconds.
+    ///
+    /// Source of the defaults: npm @aztec/ethereum 4.1.2, `src/l1_tx_utils/config.ts`.
     pub(crate) fn read(reader: &mut Reader<'_>, l1: Option<&L1Config>) -> Option<Self> {
         let max_fee = reader.required("publisher.gas_price_max_gwei", parse::gwei);
         let max_blob_fee = reader.required("publisher.blob_fee_max_gwei", parse::gwei);
@@ -320,26 +328,28 @@ impl PublishingConfig {
     }
 }
 
-/// This replica's place in its cluster.
+/// This replica's identity in the cluster and its Raft settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// Its id in `cluster.json`.
+    /// This replica's id in `cluster.json`.
     pub replica: ReplicaId,
-    /// Whether it is a witness: it holds no keys.
+    /// True if this replica is a witness, which votes but holds no keys.
     pub witness: bool,
-    /// Holds `cluster.json`, `ca.pem`, `cert.pem`, `key.pem`.
+    /// The directory that holds `cluster.json`, `ca.pem`, `cert.pem` and `key.pem`.
     pub directory: PathBuf,
-    /// Where other replicas connect; `None`: all addresses, at the port of the own entry in `cluster.json`.
+    /// The listen address for connections from other replicas. `None` means all interfaces, on the port in this replica's entry
+    /// in `cluster.json`.
     pub listen: Option<SocketAddr>,
-    /// Where the timers come from.
+    /// The timer profile that supplies the defaults for `timers`.
     pub profile: TimerProfile,
-    /// Raft's timers: the profile's, or those that are set in their place.
+    /// The Raft timers, taken from the profile unless a setting overrides them.
     pub timers: Timers,
-    /// How long a hand-over waits for a moment at which no slot is half done.
+    /// The maximum time that a leadership hand-over waits for a point in the slot at which no step is half done.
     pub hand_over_patience: Duration,
-    /// Where the local anchor is kept; `None`: where this machine keeps such things.
+    /// The memory-backed directory for the anchor, which proves after a restart that the store was not rolled back. `None`
+    /// selects the default under `/dev/shm`.
     pub anchor_directory: Option<PathBuf>,
-    /// Log entries between snapshots.
+    /// The number of log entries between two snapshots.
     pub snapshot_every: u64,
 }
 
@@ -368,7 +378,7 @@ impl ClusterConfig {
     }
 }
 
-/// The profile's timers, save those that are set in their place.
+/// Applies the operator's overrides to the profile's timers, and checks that the election timeout spans enough heartbeats.
 fn timers(reader: &mut Reader<'_>, mut timers: Timers) -> Timers {
     if let Some(heartbeat) = reader.optional("cluster.heartbeat_interval_ms", parse::milliseconds(20, 1000)) {
         timers.heartbeat = heartbeat;

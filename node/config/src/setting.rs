@@ -1,51 +1,51 @@
-//! The table of settings: one row each, from which flags, environment names, file keys and defaults follow.
+//! The table of all settings. Each row defines one setting's flag, environment variable, file key and default.
 
 use std::collections::BTreeMap;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
-/// The settings of one command.
+/// The list of settings that one command accepts.
 pub(crate) type Table = &'static [Setting];
 
-/// One setting.
+/// The definition of one setting.
 #[derive(Debug)]
 pub(crate) struct Setting {
-    /// Its key in the TOML file, `section.name`.
+    /// The key in the TOML file, in the form `section.name`.
     pub(crate) key: &'static str,
-    /// Its environment variable.
+    /// The name of the environment variable.
     pub(crate) env: &'static str,
-    /// Its flag, without dashes.
+    /// The command-line flag, without the leading dashes.
     pub(crate) flag: Option<&'static str>,
-    /// Its form.
+    /// The kind of value, which determines how it is written in the TOML file.
     pub(crate) form: Form,
-    /// How much of it may be shown.
+    /// The rule for hiding secrets when the value is displayed.
     pub(crate) secrecy: Secrecy,
-    /// Its value when nothing is set; absent where a default would hide a missing setting or depends on another one.
+    /// The default value. `None` if a default would mask a missing setting, or if it depends on another setting.
     pub(crate) default: Option<&'static str>,
-    /// For `--help`.
+    /// The description shown by `--help`.
     help: &'static str,
 }
 
-/// How a value is written in a file.
+/// The kind of a setting's value, which determines how it is written in the TOML file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
     Text,
     Number,
     Switch,
-    /// A comma list in flag and environment, an array in the file.
+    /// The value is a list: comma-separated in a flag or an environment variable, and an array in the file.
     List,
 }
 
-/// How much of a value may be shown.
+/// The rule for how much of a setting's value may be displayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Secrecy {
-    /// All of it.
+    /// The whole value is shown.
     Open,
-    /// All of it, but of a refused value nothing that may be the secret of an official node.
+    /// A valid value is shown in full. In an invalid value, anything that looks like an official node's port secret is hidden.
     NoPortSecret,
-    /// Of each URL scheme, host and port: keys often sit in path, query or user part.
+    /// Each URL is reduced to its scheme, host and port, because API keys are often in the path, query or user info.
     Urls,
-    /// Its length.
+    /// The value is hidden, and only its length is shown.
     Hidden,
 }
 
@@ -86,17 +86,21 @@ impl Setting {
         Self { secrecy: Secrecy::NoPortSecret, ..self }
     }
 
-    /// Returns the row of that key in a table.
+    /// Returns the setting with this key in `table`.
     pub(crate) fn of(table: Table, key: &str) -> Option<&'static Self> {
         table.iter().find(|setting| setting.key == key)
     }
 }
 
-/// All settings of a replica, in the order in which they are printed and their faults reported.
+/// All settings of a replica, in the order in which they are printed and their errors are reported.
 pub(crate) static SETTINGS: Table = &[
     text("network", "NETWORK", "Network to join; with --sequencer only `local`").flag("network").default("local"),
     text("data_directory", "DATA_DIRECTORY", "Where this replica keeps its stores").flag("data-directory"),
-    text("outlet_record", "OLLIN_OUTLET_RECORD", "Append a line for everything that leaves under the cluster's name"),
+    text(
+        "outlet_record",
+        "OLLIN_OUTLET_RECORD",
+        "File that gets a line for each signature or transaction that leaves this replica",
+    ),
     text("failpoints", "OLLIN_FAILPOINTS", "Folder of armed failpoints; only in a test build"),
     text("planted", "OLLIN_PLANTED", "Name of a rule that is broken on purpose; only in a test build"),
     text("next_rules", "OLLIN_NEXT_RULES", "Support the next version of the rules; only in a test build").switch(),
@@ -129,14 +133,21 @@ pub(crate) static SETTINGS: Table = &[
     text(
         "l1.consensus_api_keys",
         "L1_CONSENSUS_HOST_API_KEYS",
-        "Their keys, in the same order; sent as ?key= unless a header is named",
+        "API keys of the consensus endpoints, in the same order; sent as ?key= unless a header is named",
     )
     .list()
     .hidden(),
-    text("l1.consensus_api_key_headers", "L1_CONSENSUS_HOST_API_KEY_HEADERS", "The headers that carry those keys").list(),
+    text(
+        "l1.consensus_api_key_headers",
+        "L1_CONSENSUS_HOST_API_KEY_HEADERS",
+        "Headers that carry the consensus endpoints' API keys",
+    )
+    .list(),
     text("l1.trace_urls", "ETHEREUM_DEBUG_HOSTS", "Execution endpoints that are asked only for traces").urls(),
     text("l1.blob_file_store_urls", "BLOB_FILE_STORE_URLS", "HTTP stores of blobs, in order of use").urls(),
-    text("l1.request_timeout_ms", "OLLIN_L1_REQUEST_TIMEOUT_MS", "Time one L1 endpoint has to answer").number().default("4000"),
+    text("l1.request_timeout_ms", "OLLIN_L1_REQUEST_TIMEOUT_MS", "Timeout for one request to an L1 endpoint")
+        .number()
+        .default("4000"),
     text("l1.chain_id", "L1_CHAIN_ID", "Chain id of L1").number().flag("l1-chain-id").default("31337"),
     text("l1.registry_address", "REGISTRY_CONTRACT_ADDRESS", "Registry contract on L1").flag("registry-address"),
     text("l1.rollup_version", "ROLLUP_VERSION", "Rollup version, until the cluster is bound; `canonical` follows the registry")
@@ -147,26 +158,32 @@ pub(crate) static SETTINGS: Table = &[
     text("genesis.test_accounts", "TEST_ACCOUNTS", "The genesis funds the three test accounts").switch().default("false"),
     text("genesis.sponsored_fpc", "SPONSORED_FPC", "The genesis funds the sponsored fee payer").switch().default("false"),
     text("genesis.prefund_addresses", "PREFUND_ADDRESSES", "Further addresses that the genesis funds").list(),
-    text("archive.cache_mib", "OLLIN_ARCHIVE_CACHE_MIB", "Memory for what is read from the archive").number().default("64"),
+    text("archive.cache_mib", "OLLIN_ARCHIVE_CACHE_MIB", "Size of the archiver's read cache, in MiB").number().default("64"),
     text("pool.disabled", "TRANSACTIONS_DISABLED", "Refuse all transactions").switch().default("false"),
-    text("pool.max_pending", "P2P_MAX_PENDING_TX_COUNT", "Transactions that may wait").number().default("1000"),
-    text("pool.min_age_ms", "P2P_MIN_TX_POOL_AGE_MS", "Time that one waits before a block takes it").number().default("2000"),
-    text("pool.price_bump_percent", "P2P_RPC_PRICE_BUMP_PERCENTAGE", "How much more priority fee replaces one")
+    text("pool.max_pending", "P2P_MAX_PENDING_TX_COUNT", "Maximum number of pending transactions").number().default("1000"),
+    text("pool.min_age_ms", "P2P_MIN_TX_POOL_AGE_MS", "Minimum time in the pool before a transaction is included in a block")
         .number()
-        .default("10"),
+        .default("2000"),
+    text(
+        "pool.price_bump_percent",
+        "P2P_RPC_PRICE_BUMP_PERCENTAGE",
+        "Priority fee increase, in percent, needed to replace a pending transaction",
+    )
+    .number()
+    .default("10"),
     text("pool.setup_allow_list", "TX_PUBLIC_SETUP_ALLOWLIST", "Further functions that may run in a transaction's setup"),
     text("sequencer.build_checkpoint_if_empty", "SEQ_BUILD_CHECKPOINT_IF_EMPTY", "Make a checkpoint without transactions")
         .switch()
         .flag("sequencer.buildCheckpointIfEmpty")
         .default("true"),
-    text("sequencer.min_txs_per_block", "SEQ_MIN_TX_PER_BLOCK", "Transactions that a block needs")
+    text("sequencer.min_txs_per_block", "SEQ_MIN_TX_PER_BLOCK", "Minimum number of transactions in a block")
         .number()
         .flag("sequencer.minTxsPerBlock")
         .default("1"),
-    text("sequencer.max_txs_per_block", "SEQ_MAX_TX_PER_BLOCK", "Most transactions of a block")
+    text("sequencer.max_txs_per_block", "SEQ_MAX_TX_PER_BLOCK", "Maximum number of transactions in a block")
         .number()
         .flag("sequencer.maxTxsPerBlock"),
-    text("sequencer.max_txs_per_checkpoint", "SEQ_MAX_TX_PER_CHECKPOINT", "Most transactions of a checkpoint")
+    text("sequencer.max_txs_per_checkpoint", "SEQ_MAX_TX_PER_CHECKPOINT", "Maximum number of transactions in a checkpoint")
         .number()
         .flag("sequencer.maxTxsPerCheckpoint"),
     text("sequencer.block_duration_ms", "SEQ_BLOCK_DURATION_MS", "Length of a sub-slot; without it a checkpoint has one block")
@@ -175,7 +192,7 @@ pub(crate) static SETTINGS: Table = &[
     text(
         "sequencer.block_allocation",
         "SEQ_PER_BLOCK_ALLOCATION_MULTIPLIER",
-        "A block's limits over an even share of its checkpoint's",
+        "A block's limits, as a multiple of an even share of its checkpoint's limits",
     )
     .number()
     .flag("sequencer.perBlockAllocationMultiplier")
@@ -183,29 +200,49 @@ pub(crate) static SETTINGS: Table = &[
     text("sequencer.l1_publishing_time_s", "SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "Seconds of a slot kept for L1 inclusion")
         .number()
         .flag("sequencer.l1PublishingTime"),
-    text("sequencer.attestation_propagation_time_s", "SEQ_ATTESTATION_PROPAGATION_TIME", "Seconds one message takes to peers")
-        .number()
-        .flag("sequencer.attestationPropagationTime")
-        .default("2"),
-    text("validator.max_l2_block_gas", "VALIDATOR_MAX_L2_BLOCK_GAS", "Most L2 gas of a block that is built or attested").number(),
-    text("validator.max_da_block_gas", "VALIDATOR_MAX_DA_BLOCK_GAS", "Most data gas of such a block").number(),
-    text("validator.max_txs_per_block", "VALIDATOR_MAX_TX_PER_BLOCK", "Most transactions of such a block").number(),
-    text("validator.max_txs_per_checkpoint", "VALIDATOR_MAX_TX_PER_CHECKPOINT", "Most transactions of its checkpoint").number(),
-    text("publisher.gas_price_max_gwei", "L1_GAS_PRICE_MAX", "Most that L1 transactions pay for a unit of gas, tip and all")
+    text(
+        "sequencer.attestation_propagation_time_s",
+        "SEQ_ATTESTATION_PROPAGATION_TIME",
+        "Seconds allowed for one message to reach peers",
+    )
+    .number()
+    .flag("sequencer.attestationPropagationTime")
+    .default("2"),
+    text("validator.max_l2_block_gas", "VALIDATOR_MAX_L2_BLOCK_GAS", "Maximum L2 gas in a block that is built or attested")
+        .number(),
+    text("validator.max_da_block_gas", "VALIDATOR_MAX_DA_BLOCK_GAS", "Maximum data gas in a block that is built or attested")
+        .number(),
+    text(
+        "validator.max_txs_per_block",
+        "VALIDATOR_MAX_TX_PER_BLOCK",
+        "Maximum number of transactions in a block that is built or attested",
+    )
+    .number(),
+    text(
+        "validator.max_txs_per_checkpoint",
+        "VALIDATOR_MAX_TX_PER_CHECKPOINT",
+        "Maximum number of transactions in a checkpoint that is built or attested",
+    )
+    .number(),
+    text("publisher.gas_price_max_gwei", "L1_GAS_PRICE_MAX", "Maximum L1 gas price in gwei, including the priority fee")
         .number()
         .default("2000"),
-    text("publisher.blob_fee_max_gwei", "L1_BLOB_FEE_PER_GAS_MAX", "Most that they pay for a unit of blob gas")
-        .number()
-        .default("3000"),
+    text("publisher.blob_fee_max_gwei", "L1_BLOB_FEE_PER_GAS_MAX", "Maximum L1 blob gas price in gwei").number().default("3000"),
     text("publisher.transaction_fee_cap_ether", "OLLIN_L1_TX_FEE_CAP", "The --rpc.txfeecap of your L1 clients; 0: none")
         .default("1"),
     text(
         "publisher.stall_ms",
         "L1_TX_MONITOR_STALL_TIME_MS",
-        "Time of L1 after which one that no block takes is raised; default one L1 slot, 3 s at least",
+        "L1 time after which a pending transaction's fees are raised; default one L1 slot, at least 3 s",
     )
     .number(),
-    text("publisher.max_raises", "L1_TX_MONITOR_MAX_ATTEMPTS", "How often one is raised in a slot").number().default("3"),
+    text(
+        "publisher.max_raises",
+        "L1_TX_MONITOR_MAX_ATTEMPTS",
+        "Maximum number of fee increases for an L1 transaction in one slot",
+    )
+    .number()
+    .default("3"),
     text("cluster.replica_id", "OLLIN_REPLICA_ID", "This replica's id in cluster.json").number().flag("replica-id"),
     text("cluster.witness", "OLLIN_WITNESS", "Vote and hold no keys; its cluster.json must say so too").switch().default("false"),
     text("cluster.directory", "OLLIN_CLUSTER_DIRECTORY", "Holds cluster.json, ca.pem, cert.pem and key.pem")
@@ -220,13 +257,13 @@ pub(crate) static SETTINGS: Table = &[
     text(
         "cluster.heartbeat_interval_ms",
         "OLLIN_HEARTBEAT_INTERVAL_MS",
-        "Time between a leader's heartbeats, in place of the profile's",
+        "Time between a leader's heartbeats; overrides the profile",
     )
     .number(),
     text(
         "cluster.election_timeout_ms",
         "OLLIN_ELECTION_TIMEOUT_MS",
-        "Silence after which a follower campaigns, up to twice that, in place of the profile's",
+        "Minimum election timeout (the maximum is twice that); overrides the profile",
     )
     .number(),
     text(
@@ -245,21 +282,26 @@ pub(crate) static SETTINGS: Table = &[
     text("ports.database_port", "OLLIN_DATABASE_PORT", "Port at which official nodes find their HA database; unset: off")
         .number(),
     text("ports.signer_port", "OLLIN_SIGNER_PORT", "Port at which official nodes find their remote signer; unset: off").number(),
-    text("ports.listen_address", "OLLIN_PORTS_LISTEN_ADDRESS", "Address on which those two ports listen").default("127.0.0.1"),
+    text("ports.listen_address", "OLLIN_PORTS_LISTEN_ADDRESS", "Address on which the database port and the signer port listen")
+        .default("127.0.0.1"),
     text("ports.secret_file", "OLLIN_PORTS_SECRET_FILE", "File with a line NAME SECRET for each official node"),
-    text("ports.certificate", "OLLIN_PORTS_CERTIFICATE", "PEM file with the certificate of those two ports"),
-    text("ports.key", "OLLIN_PORTS_KEY", "PEM file with its key"),
-    text("p2p.enabled", "P2P_ENABLED", "Take part in the p2p network").switch().flag("p2p-enabled").default("false"),
+    text(
+        "ports.certificate",
+        "OLLIN_PORTS_CERTIFICATE",
+        "PEM file with the certificate of the database port and the signer port",
+    ),
+    text("ports.key", "OLLIN_PORTS_KEY", "PEM file with the private key for OLLIN_PORTS_CERTIFICATE"),
+    text("p2p.enabled", "P2P_ENABLED", "Join the p2p network").switch().flag("p2p-enabled").default("false"),
     text("p2p.ip", "P2P_IP", "IPv4 address at which peers reach this replica").flag("p2p.p2pIp"),
     text("p2p.query_for_ip", "P2P_QUERY_FOR_IP", "Without P2P_IP, learn that address from other nodes")
         .switch()
         .flag("p2p.queryForIp")
         .default("false"),
     text("p2p.port", "P2P_PORT", "TCP and UDP port for peers").number().flag("p2p.p2pPort").default("40400"),
-    text("p2p.broadcast_port", "P2P_BROADCAST_PORT", "Port at which peers reach it, if that is another")
+    text("p2p.broadcast_port", "P2P_BROADCAST_PORT", "Port at which peers reach this replica, if it differs from P2P_PORT")
         .number()
         .flag("p2p.p2pBroadcastPort"),
-    text("p2p.listen_address", "P2P_LISTEN_ADDR", "Address on which that port listens")
+    text("p2p.listen_address", "P2P_LISTEN_ADDR", "Address on which the p2p port listens")
         .flag("p2p.listenAddress")
         .default("0.0.0.0"),
     text("p2p.private_key", "PEER_ID_PRIVATE_KEY", "Peer key; each replica needs its own").hidden(),
@@ -272,45 +314,53 @@ pub(crate) static SETTINGS: Table = &[
     text("p2p.bootstrap_nodes", "BOOTSTRAP_NODES", "Records of the nodes that discovery asks first")
         .list()
         .flag("p2p.bootstrapNodes"),
-    text("p2p.bootstrap_nodes_as_full_peers", "P2P_BOOTSTRAP_NODES_AS_FULL_PEERS", "Dial those nodes as peers too")
+    text("p2p.bootstrap_nodes_as_full_peers", "P2P_BOOTSTRAP_NODES_AS_FULL_PEERS", "Also dial the bootstrap nodes as peers")
         .switch()
         .default("false"),
-    text("p2p.bootstrap_node_version_check", "P2P_BOOTSTRAP_NODE_ENR_VERSION_CHECK", "Leave out those of another network")
+    text("p2p.bootstrap_node_version_check", "P2P_BOOTSTRAP_NODE_ENR_VERSION_CHECK", "Ignore bootstrap nodes of another network")
         .switch()
         .default("false"),
     text("p2p.discovery_disabled", "P2P_DISCOVERY_DISABLED", "Do not search for peers").switch().default("false"),
-    text("p2p.peer_check_interval_ms", "P2P_PEER_CHECK_INTERVAL_MS", "Pause between two searches").number().default("30000"),
-    text("p2p.max_peers", "P2P_MAX_PEERS", "Most peers").number().flag("p2p.maxPeerCount").default("100"),
+    text("p2p.peer_check_interval_ms", "P2P_PEER_CHECK_INTERVAL_MS", "Interval between searches for peers")
+        .number()
+        .default("30000"),
+    text("p2p.max_peers", "P2P_MAX_PEERS", "Maximum number of peers").number().flag("p2p.maxPeerCount").default("100"),
     text("p2p.trusted_peers", "P2P_TRUSTED_PEERS", "Records of peers that are always dialled and kept")
         .list()
         .flag("p2p.trustedPeers"),
     text("p2p.private_peers", "P2P_PRIVATE_PEERS", "Records of peers that are treated like trusted ones")
         .list()
         .flag("p2p.privatePeers"),
-    text("p2p.preferred_peers", "P2P_PREFERRED_PEERS", "Such peers that get every message directly, and list this replica too")
-        .list()
-        .flag("p2p.preferredPeers"),
+    text(
+        "p2p.preferred_peers",
+        "P2P_PREFERRED_PEERS",
+        "Records of trusted peers that get every message directly, and that list this replica too",
+    )
+    .list()
+    .flag("p2p.preferredPeers"),
     text("p2p.allow_only_validators", "P2P_ALLOW_ONLY_VALIDATORS", "Not supported: true is refused").switch(),
     text("p2p.gossipsub_d", "P2P_GOSSIPSUB_D", "Peers in a topic's mesh").number().default("8"),
-    text("p2p.gossipsub_dlo", "P2P_GOSSIPSUB_DLO", "Fewest peers in that mesh").number().default("4"),
-    text("p2p.gossipsub_dhi", "P2P_GOSSIPSUB_DHI", "Most peers in that mesh").number().default("12"),
-    text("p2p.gossipsub_dlazy", "P2P_GOSSIPSUB_DLAZY", "Further peers that are told of new messages").number().default("8"),
+    text("p2p.gossipsub_dlo", "P2P_GOSSIPSUB_DLO", "Minimum number of peers in a topic's mesh").number().default("4"),
+    text("p2p.gossipsub_dhi", "P2P_GOSSIPSUB_DHI", "Maximum number of peers in a topic's mesh").number().default("12"),
+    text("p2p.gossipsub_dlazy", "P2P_GOSSIPSUB_DLAZY", "Number of peers outside the mesh that are notified of new messages")
+        .number()
+        .default("8"),
     text("p2p.gossipsub_interval_ms", "P2P_GOSSIPSUB_INTERVAL_MS", "Pause between two rounds of mesh maintenance")
         .number()
         .default("700"),
 ];
 
-/// Settings given as flags, by key.
+/// The values of the settings that were given as flags, indexed by each setting's key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SettingFlags(BTreeMap<&'static str, String>);
 
 impl SettingFlags {
-    /// The value given for a key.
+    /// Returns the flag value of the setting with this key, if the flag was given.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }
 
-    /// Adds the flags of a table to a command, and its other settings to the command's help.
+    /// Adds a flag to `command` for each setting in `table` that has a flag, and lists the remaining settings in the help text.
     pub(crate) fn declare(table: Table, command: Command) -> Command {
         let flagged = table.iter().filter_map(|setting| setting.flag.map(|flag| (setting, flag)));
         flagged.fold(command.after_help(without_flag(table)), |command, (setting, flag)| {
@@ -323,7 +373,7 @@ impl SettingFlags {
         })
     }
 
-    /// Takes the values that the command line gives for the flags of a table.
+    /// Copies the values of the table's flags from the parsed command line.
     pub(crate) fn take_from(&mut self, table: Table, matches: &ArgMatches) {
         for setting in table.iter().filter(|setting| setting.flag.is_some()) {
             if let Some(value) = matches.get_one::<String>(setting.key) {
@@ -340,7 +390,7 @@ impl FromIterator<(&'static str, String)> for SettingFlags {
     }
 }
 
-/// Settings that only the environment and the file have, for `--help`.
+/// Returns the `--help` section that lists the settings without a flag, which can be set only in the environment or the file.
 fn without_flag(table: Table) -> String {
     let rest = table.iter().filter(|setting| setting.flag.is_none() && !setting.help.ends_with("test build"));
     let lines = rest.map(|setting| {

@@ -1,4 +1,5 @@
-//! What happens to a value on its way here: `docker run --env-file`, a compose list and a unit file are no shell.
+//! Detects common mistakes in the values of settings, such as a trailing comment, a stray quote or an unexpanded `~`. They occur
+//! because `docker run --env-file`, Compose lists and systemd unit files do not process values as a shell does.
 
 use std::path::Path;
 
@@ -7,12 +8,13 @@ use ollin_text::secret;
 use crate::fault::Expected;
 use crate::request::Environment;
 
-/// This process's variables. Bytes that are not UTF-8 become U+FFFD, which is refused in a setting.
+/// Returns this process's environment variables. Invalid UTF-8 is replaced with U+FFFD, which makes a setting's value invalid.
 pub fn environment() -> Environment {
     std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())).collect()
 }
 
-/// Refuses what no setting means.
+/// Rejects values that are a mistake in any setting: invalid UTF-8, a `tcp://` address injected by Kubernetes, or a trailing
+/// comment.
 pub(crate) fn check(text: &str) -> Result<(), Expected> {
     if text.contains(char::REPLACEMENT_CHARACTER) {
         return Err(Expected::rule("text in UTF-8"));
@@ -27,7 +29,7 @@ pub(crate) fn check(text: &str) -> Result<(), Expected> {
     Ok(())
 }
 
-/// Why a path is surely not the one that was meant.
+/// Returns a description of the mistake if `text` is almost certainly not the path that the operator intended.
 pub(crate) fn of_path(text: &str) -> Option<&'static str> {
     if text.starts_with('~') || text.split('/').any(|part| part.starts_with('$')) {
         Some("no shell has expanded it, write it in full")
@@ -40,7 +42,8 @@ pub(crate) fn of_path(text: &str) -> Option<&'static str> {
     }
 }
 
-/// A folder of that very name may hold a signing log, which must not be left behind for an empty one.
+/// Checks whether a path with exactly this name exists. Such a path is accepted even if it looks like a mistake, because it may
+/// hold a signing log that must not be abandoned for an empty directory.
 pub(crate) fn is_in_use(text: &str) -> bool {
     Path::new(text).exists()
 }

@@ -13,7 +13,7 @@ use crate::setting::SETTINGS;
 
 const REGISTRY: &str = "0x5fbdb2315678afecb367f032d93f642f64180aa3";
 
-/// The guide's `.env` with its blanks filled in, and what a cluster needs beside it.
+/// Returns the `.env` from Aztec's operator guide with its placeholders filled in, plus the settings that a cluster needs.
 pub(crate) fn guide() -> Environment {
     let pairs = [
         ("DATA_DIRECTORY", "./data"),
@@ -406,7 +406,7 @@ fn a_beacon_key_goes_into_its_header_or_else_into_the_query() {
     assert_eq!(sent, [(None, None), (Some("key=SECOND"), None), (None, Some("THIRD"))]);
 }
 
-/// `ollin start --node`, without keys and blobs.
+/// Loads the configuration of `ollin start --node` without a keystore or a blob source, after applying `changes`.
 fn signing_only(changes: &[(&str, &str)]) -> Result<NodeConfig, ConfigError> {
     let request = StartRequest { modules: Modules { node: true, ..Modules::default() }, ..request() };
     NodeConfig::load(&request, &with(&[&[("KEY_STORE_DIRECTORY", ""), ("L1_CONSENSUS_HOST_URLS", "")], changes].concat()))

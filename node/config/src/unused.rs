@@ -1,10 +1,10 @@
-//! Official variables that this version does not use: said, never silently ignored.
+//! Reports environment variables that are set but that this version does not use, so that none is silently ignored.
 
 use crate::fault::Fault;
 use crate::request::Environment;
 use crate::setting::SETTINGS;
 
-/// Variables of the official node begin so, or are one of [`NAMES`].
+/// The prefixes of the official node's variables. Official variables without such a prefix are listed in [`NAMES`].
 const PREFIXES: [&str; 15] = [
     "SEQ_",
     "VALIDATOR_",
@@ -23,7 +23,9 @@ const PREFIXES: [&str; 15] = [
     "PUBLIC_OTEL_",
 ];
 
-/// Further variables of the official node. Source: npm @aztec/foundation 4.1.2, `src/config/env_var.ts`.
+/// The official node's variables that are recognized by their full name.
+///
+/// Source: npm @aztec/foundation 4.1.2, `src/config/env_var.ts`.
 const NAMES: [&str; 13] = [
     "COINBASE",
     "ENABLE_VERSION_CHECK",
@@ -40,7 +42,8 @@ const NAMES: [&str; 13] = [
     "SKIP_ARCHIVER_INITIAL_SYNC",
 ];
 
-/// Variables that, when true, ask for something that this replica would do the opposite of.
+/// The official variables that must not be true, because a replica would do the opposite of what they request. Each is paired
+/// with the reason shown to the operator.
 const CONTRARY: [(&str, &str); 3] = [
     (
         "VALIDATOR_HA_SIGNING_ENABLED",
@@ -50,12 +53,13 @@ const CONTRARY: [(&str, &str); 3] = [
     ("FISHERMAN_MODE", "a replica of this version always takes duties"),
 ];
 
-/// Former names that the official node still reads where the present one is not set.
+/// Pairs of an old variable name and its current name. The official node still reads the old name if the current name is unset.
+///
 /// Source: npm @aztec/ethereum 4.1.2, `src/l1_tx_utils/config.ts`.
 const RENAMED: [(&str, &str); 2] =
     [("L1_FEE_PER_GAS_GWEI_MAX", "L1_GAS_PRICE_MAX"), ("L1_BLOB_FEE_PER_GAS_GWEI_MAX", "L1_BLOB_FEE_PER_GAS_MAX")];
 
-/// Variables that bring keys: with a keystore file the official node ignores them too.
+/// The official variables that supply keys. Ollin ignores them, as the official node does when it has a keystore file.
 const KEYS: [&str; 7] = [
     "VALIDATOR_PRIVATE_KEY",
     "VALIDATOR_PRIVATE_KEYS",
@@ -66,10 +70,11 @@ const KEYS: [&str; 7] = [
     "WEB3_SIGNER_URL",
 ];
 
-/// Variables of ours that are no settings: the build's, and the file's own name.
+/// The `OLLIN_` variables that are not settings and cause no warning. They name the build cache and the configuration file.
 const OTHER_OWN: [&str; 2] = ["OLLIN_CACHE", "OLLIN_CONFIG"];
 
-/// Notes about variables that are set without effect; faults for those that must not be.
+/// Returns a warning for each variable that is set but has no effect. Variables that must not be ignored are added to `faults`
+/// instead.
 pub(crate) fn check(environment: &Environment, faults: &mut Vec<Fault>) -> Vec<String> {
     let mut notes = Vec::new();
     for name in environment.iter().filter(|(_, value)| !value.trim().is_empty()).map(|(name, _)| name.as_str()) {

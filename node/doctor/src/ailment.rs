@@ -1,36 +1,38 @@
-//! All that the doctor can find: how grave it is, what it concerns, and its cure.
+//! The catalogue of everything that the doctor can diagnose, each with its severity, subject and fix.
 
 use serde::{Deserialize, Serialize};
 
-/// How a line reads, the gravest last.
+/// The severity of a line in the report. The variants are ordered from least to most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// Examined, and well.
+    /// The check passed.
     Ok,
-    /// Cannot be told, or no duty depends on it.
+    /// The check was inconclusive, or no duty depends on its result.
     Note,
-    /// The cluster can work, with less in reserve.
+    /// The cluster can work, but with less safety margin.
     Warn,
-    /// This replica cannot do a duty.
+    /// The problem keeps this replica from performing a duty.
     Fail,
 }
 
-/// One row for each ailment, so that none lacks a cure or is missing from [`Ailment::ALL`].
+/// Defines the `Ailment` enum from a table with one row per variant, so that no variant can lack a fix or be missing from
+/// [`Ailment::ALL`].
 macro_rules! ailments {
     ($($subject:literal { $($verdict:ident $name:ident: $cure:literal,)* })*) => {
-        /// A finding other than "well". Its name in snake case is its code.
+        /// A problem, or an inconclusive result, that a check can report. The variant's name in snake case is its code in the
+        /// JSON output.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[serde(rename_all = "snake_case")]
         pub enum Ailment {
-            $($(#[doc = concat!("Cure: ", $cure, ".")] $name,)*)*
+            $($(#[doc = concat!("Suggested fix: ", $cure, ".")] $name,)*)*
         }
 
         impl Ailment {
-            /// Every one of them.
+            /// All variants of this enum.
             pub const ALL: &[Self] = &[$($(Self::$name,)*)*];
 
-            /// Verdict, subject and cure.
+            /// Returns the severity, the subject and the suggested fix.
             pub(crate) const fn row(self) -> (Verdict, &'static str, &'static str) {
                 match self {
                     $($(Self::$name => (Verdict::$verdict, $subject, $cure),)*)*
@@ -63,11 +65,11 @@ ailments! {
         Fail ClockAhead: "keep this host's clock by NTP; if it is right, all endpoints lag: add one that does not",
     }
     "L1" {
-        Warn L1Unreachable: "start the client, open the way to it, or correct its URL and key in ETHEREUM_HOSTS",
+        Warn L1Unreachable: "start the client, make it reachable from this host, or correct its URL and key in ETHEREUM_HOSTS",
         Warn L1WrongChain: "make ETHEREUM_HOSTS and L1_CHAIN_ID name the same network",
         Warn L1Syncing: "wait for the client, and add a synced endpoint to ETHEREUM_HOSTS meanwhile",
         Warn L1Stalled: "see that its consensus client runs, and that both have peers",
-        Warn L1Behind: "see to the client's peers and disk, or take it out of ETHEREUM_HOSTS",
+        Warn L1Behind: "check the client's peers and disk, or take it out of ETHEREUM_HOSTS",
         Warn L1Throttled: "use a node of your own, or a plan that allows more requests a second",
         Warn L1ShortRanges: "raise the endpoint's limit for eth_getLogs: catching up is slow with it",
         Warn L1NoLogs: "allow eth_getLogs there, or use another endpoint",
@@ -75,7 +77,7 @@ ailments! {
         Warn L1NoBlobFees: "update the client, or allow eth_blobBaseFee, eth_feeHistory and eth_maxPriorityFeePerGas there",
         Note L1NoTraces: "enable the client's debug or trace API, unless another endpoint gives traces",
         Warn L1TracesMissing: "enable a client's debug or trace API, or name an endpoint that has one in ETHEREUM_DEBUG_HOSTS",
-        Fail L1Missing: "cure one of the endpoints above",
+        Fail L1Missing: "fix one of the endpoints above",
         Fail L1Unread: "run the doctor again; if it stays, use another endpoint",
     }
     "rollup" {
@@ -126,7 +128,7 @@ ailments! {
     "p2p" {
         Fail PeerKeyUnusable: "restore the file and let the replica's user read it, or remove it: the replica then makes a new key, and gets a new peer id",
         Fail P2pPortTaken: "stop what listens there, or set another P2P_PORT; if it is this replica, it is starting or hangs: see its log",
-        Warn P2pNotServed: "restart the replica with these settings; if it waits for L1, cure the lines on L1",
+        Warn P2pNotServed: "restart the replica with these settings; if it waits for L1, fix the L1 problems above",
         Note P2pPortUntold: "check P2P_IP and P2P_BROADCAST_PORT, open and forward the port for TCP and UDP, and try it from another host",
         Warn NobodyToDial: "set BOOTSTRAP_NODES and leave discovery on, or list a node's record in P2P_TRUSTED_PEERS",
         Warn ListedPeerUnreachable: "start that node and open its p2p port to this host, or list its current record: node_getEncodedEnr returns it",
@@ -139,10 +141,10 @@ ailments! {
         Fail Hindered: "do what the line says; docs/trouble.md explains each warning",
         Warn ReplicaWarns: "see `ollin status`; docs/trouble.md explains each warning",
         Warn MemberSilent: "run `ollin doctor` on that replica's host",
-        Fail NotSynced: "wait if its number rises; if not, cure the lines on L1 and blobs",
+        Fail NotSynced: "wait if its checkpoint number rises; if not, fix the L1 and blob problems above",
     }
     "versions" {
         Warn VersionsDiffer: "run one release everywhere: restart the replicas with it, one at a time",
-        Note VersionsUntold: "`ollin --version` on their hosts tells",
+        Note VersionsUntold: "run `ollin --version` on the other replicas' hosts",
     }
 }

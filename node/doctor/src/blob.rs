@@ -1,4 +1,4 @@
-//! Consensus endpoints and blob stores, tried with a real checkpoint.
+//! Checks the L1 consensus endpoints and the blob stores, using the blobs of a real checkpoint.
 
 use futures::future::join_all;
 use ollin_l1::checkup::Beacon;
@@ -9,7 +9,7 @@ use crate::ailment::Ailment;
 use crate::endpoint::Endpoint;
 use crate::report::Line;
 
-/// How far back a checkpoint is looked for.
+/// The number of recent L1 blocks that are searched for a checkpoint to test with.
 const RECENT_BLOCKS: u64 = 300;
 
 pub(crate) async fn beacons(config: &L1Config) -> Vec<Line> {
@@ -28,11 +28,12 @@ pub(crate) async fn beacons(config: &L1Config) -> Vec<Line> {
         .collect()
 }
 
-/// Asks each source for the blobs of a recent checkpoint, and each endpoint for its trace.
+/// Checks that each blob source has the blobs of a recent checkpoint, and that each execution endpoint can trace that
+/// checkpoint's transaction.
 pub(crate) async fn sources(l1: &L1, endpoints: &[Endpoint], lines: &mut Vec<Line>) -> Result<(), L1Error> {
     let head = l1.head().await?.number;
     let recent = l1.checkpoints_proposed(head.saturating_sub(RECENT_BLOCKS), head, Scrutiny::Believe).await?.events;
-    // The one before the newest, if there is one: stores are filled a little after L1.
+    // Prefer the second newest checkpoint, because blob stores lag a little behind L1.
     let Some(event) = recent.get(recent.len().saturating_sub(2)) else {
         lines.push(
             Ailment::BlobsUntried.found(format!("no checkpoint in {RECENT_BLOCKS} L1 blocks to try blobs and traces with")),
@@ -46,7 +47,7 @@ pub(crate) async fn sources(l1: &L1, endpoints: &[Endpoint], lines: &mut Vec<Lin
             None => Ailment::L1NoTraces.found(format!("{} gives no traces", client.name)),
         });
     }
-    // Asked as the archiver asks, which includes ETHEREUM_DEBUG_HOSTS.
+    // Request the trace in the same way as the archiver, which also tries the endpoints in `ETHEREUM_DEBUG_HOSTS`.
     if l1.find_traced_call(event.transaction, PROPOSE_SELECTOR, |_| Some(())).await.is_err() {
         let consequence = "a checkpoint that is proposed through another contract may stop this replica";
         lines.push(Ailment::L1TracesMissing.found(format!("no endpoint gives the trace of checkpoint {number}: {consequence}")));
@@ -57,12 +58,12 @@ pub(crate) async fn sources(l1: &L1, endpoints: &[Endpoint], lines: &mut Vec<Lin
     lines.extend(answers.iter().map(|answer| match answer {
         Ok(source) => Line::ok("blobs", format!("{source} has those of checkpoint {number}")),
         Err(SourceFailure { source, reason }) => {
-            Ailment::BlobSourceLacks.found(format!("{source} lacks those of checkpoint {number}: {reason}"))
+            Ailment::BlobSourceLacks.found(format!("{source} lacks the blobs of checkpoint {number}: {reason}"))
         }
     }));
-    // On the development chain a replica has one more source, L1 itself.
+    // Also try the replica's normal lookup, because on the development chain it can fetch blobs from the L1 execution endpoint.
     if answers.iter().all(Result::is_err) && l1.blobs(&block, hashes).await.is_err() {
-        lines.push(Ailment::BlobsMissing.found(format!("no source has those of checkpoint {number}")));
+        lines.push(Ailment::BlobsMissing.found(format!("no source has the blobs of checkpoint {number}")));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The cluster directory: whether the others would take this replica for who it says it is.
+//! Checks the files in the cluster directory, to see whether the other replicas would accept this replica's identity.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -17,14 +17,15 @@ use crate::ailment::Ailment;
 use crate::report::Line;
 use crate::settings::Settings;
 
-/// The public part of a cluster directory.
+/// The non-secret contents of a cluster directory: the replicas in `cluster.json` and the certificate authority.
 pub(crate) struct Cluster {
     pub(crate) own: ReplicaAddress,
     pub(crate) others: Vec<ReplicaAddress>,
     pub(crate) authority: Arc<RootCertStore>,
 }
 
-/// Returns the cluster, if this replica has a place in it.
+/// Checks the cluster directory and appends the results to `lines`. Returns its contents if they can be read and `cluster.json`
+/// lists this replica.
 pub(crate) fn examine(settings: &Settings, lines: &mut Vec<Line>) -> Option<Cluster> {
     let directory = &settings.cluster_directory;
     let cluster = cluster(settings).map_err(|line| lines.push(line)).ok()?;
@@ -39,7 +40,7 @@ pub(crate) fn examine(settings: &Settings, lines: &mut Vec<Line>) -> Option<Clus
     Some(cluster)
 }
 
-/// Whether `cluster.json` pins that certificate for the replica.
+/// Checks whether the certificate matches the fingerprint that `cluster.json` lists for the replica.
 pub(crate) fn is_pinned(certificate: &CertificateDer<'_>, replica: &ReplicaAddress) -> bool {
     hex::encode(Sha256::digest(certificate)).eq_ignore_ascii_case(&replica.fingerprint)
 }
@@ -74,7 +75,7 @@ fn identity(directory: &Path, Cluster { own, authority, .. }: &Cluster) -> Resul
 fn pem<T: PemObject>(directory: &Path, name: &str) -> Result<T, Line> {
     let path = directory.join(name);
     T::from_pem_file(&path).map_err(|error| {
-        // The parser's other errors quote the file, which may be a key.
+        // Show only I/O errors. The PEM parser's other errors quote the file, which may be a private key.
         let reason =
             if let rustls::pki_types::pem::Error::Io(error) = error { error.to_string() } else { "no usable PEM".to_owned() };
         Ailment::ClusterFiles.found(format!("cannot read {}: {reason}", path.display()))

@@ -1,4 +1,4 @@
-//! This host's clock against L1's, by which slots are counted.
+//! Compares this host's clock with the timestamps of L1 blocks, which define the slots.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -8,25 +8,27 @@ use ollin_l1::checkup::Execution;
 use crate::ailment::Ailment;
 use crate::report::Line;
 
-/// On Ethereum a block may take four seconds to spread, and times are whole seconds.
+/// The maximum normal age, in seconds, of a new L1 block on arrival. An Ethereum block may take four seconds to propagate, and
+/// timestamps are rounded to whole seconds.
 pub(crate) const LATE_S: i64 = 5;
-/// No block is seen before its time, but for rounding.
+/// The minimum normal age, in seconds, of a new L1 block on arrival. Only rounding can make a block appear before its timestamp.
 const EARLY_S: i64 = -1;
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// How an endpoint's blocks arrive.
+/// A measurement of how promptly new L1 blocks arrive at one endpoint.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pulse {
-    /// The newest block.
+    /// The number of the endpoint's newest block.
     pub(crate) head: u64,
-    /// The least by which the clock was past the newest block's time.
+    /// The smallest observed age of the newest block, in seconds, by this host's clock.
     pub(crate) delay_s: i64,
-    /// The newest block is old, and no other came.
+    /// True if the newest block is old and no new block arrived during the measurement.
     pub(crate) is_stalled: bool,
 }
 
 impl Pulse {
-    /// Watches until a fresh block is seen, or for three slots of L1: one old block may be a missed slot.
+    /// Polls the endpoint until it has a fresh block, for at most three L1 slots. A single old block is not conclusive, because
+    /// L1 may have missed a slot.
     pub(crate) async fn take(endpoint: &Execution, l1_slot_s: u64) -> Result<Self, L1Error> {
         let deadline = Instant::now() + Duration::from_secs(l1_slot_s.min(12) * 3);
         let (mut first, mut delay_s) = (None, i64::MAX);
@@ -43,11 +45,11 @@ impl Pulse {
     }
 }
 
-/// Judges the clock by the endpoint whose blocks come soonest.
+/// Returns the report line for this host's clock. `delay_s` is the age of new blocks at the endpoint that receives them soonest.
 pub(crate) fn judge(delay_s: i64) -> Line {
     match delay_s {
         ..EARLY_S => Ailment::ClockBehind.found(format!("it is at least {} s behind L1", delay_s.unsigned_abs())),
         EARLY_S..=LATE_S => Line::ok("clock", format!("agrees with L1's newest block to {} s", delay_s.unsigned_abs().max(1))),
-        _ => Ailment::ClockAhead.found(format!("new L1 blocks are {delay_s} s old by it")),
+        _ => Ailment::ClockAhead.found(format!("new L1 blocks are {delay_s} s old by this host's clock")),
     }
 }

@@ -1,4 +1,4 @@
-//! The disk of the data directory: room, and the time of a sync.
+//! Checks the free space and the fsync latency of the disk that holds the data directory.
 
 use std::io::{self, ErrorKind, Write};
 use std::path::Path;
@@ -12,13 +12,13 @@ use crate::report::Line;
 use crate::settings::DiskNeeds;
 
 const SYNCS: usize = 9;
-/// A disk that hangs never returns from a call.
+/// The timeout for the disk check. It is needed because a system call on a hung disk never returns.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) fn examine(directory: &Path, needs: &DiskNeeds) -> Vec<Line> {
     let (send, receive) = std::sync::mpsc::sync_channel(1);
     let (path, needs) = (directory.to_owned(), *needs);
-    // Not joined, for it may be the one that hangs.
+    // The thread is never joined, because it may block forever on a hung disk.
     std::thread::spawn(move || send.send(measure(&path, &needs)));
     match receive.recv_timeout(PATIENCE) {
         Ok(Ok(lines)) => lines,
@@ -28,7 +28,8 @@ pub(crate) fn examine(directory: &Path, needs: &DiskNeeds) -> Vec<Line> {
 }
 
 fn measure(directory: &Path, needs: &DiskNeeds) -> io::Result<Vec<Line>> {
-    // The first start makes what is missing of the path.
+    // The data directory may not exist yet, because the replica creates it at its first start. Check its nearest existing
+    // ancestor.
     let directory = std::path::absolute(directory)?;
     let is_missing = |path: &Path| path.metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound);
     let nearest = directory.ancestors().find(|path| !is_missing(path)).unwrap_or(&directory);
@@ -47,7 +48,8 @@ fn measure(directory: &Path, needs: &DiskNeeds) -> io::Result<Vec<Line>> {
     Ok(vec![space, if took > needs.sync { Ailment::DiskSlow.found(sync) } else { Line::ok("disk", sync) }])
 }
 
-/// Appends as the log does, to a file without a name: nothing stays, however this process ends.
+/// Measures the median time to sync a small append, which is how the signing log writes. The temporary file has no name, so
+/// nothing is left behind even if this process is killed.
 fn median_sync(directory: &Path) -> io::Result<Duration> {
     let (mut file, mut times) = (tempfile::tempfile_in(directory)?, [Duration::ZERO; SYNCS]);
     for time in &mut times {

@@ -1,4 +1,4 @@
-//! Each execution endpoint by itself: whether it answers, serves the chain, and keeps up.
+//! Checks that each L1 execution endpoint responds, serves the expected chain and is up to date.
 
 use futures::future::{join_all, try_join_all};
 use ollin_l1::checkup::Execution;
@@ -9,17 +9,18 @@ use crate::ailment::Ailment;
 use crate::clock::{self, LATE_S, Pulse};
 use crate::report::Line;
 
-/// About as many requests as a replica's start makes at once.
+/// The number of concurrent requests used to detect rate limiting. A starting replica sends about this many at once.
 const BURST: usize = 16;
 
-/// An endpoint that follows the chain.
+/// An execution endpoint that responds, serves the expected chain, and is neither syncing nor stalled.
 pub(crate) struct Endpoint {
     pub(crate) url: Url,
     pub(crate) client: Execution,
     pub(crate) pulse: Pulse,
 }
 
-/// Returns those that are in step; they also tell of the clock.
+/// Checks every execution endpoint, and returns the endpoints that are up to date. Also checks this host's clock against their
+/// block timestamps.
 pub(crate) async fn examine(config: &L1Config, lines: &mut Vec<Line>) -> Vec<Endpoint> {
     let reached = join_all(config.rpc_urls.iter().map(|url| reach(url, config))).await;
     let best = reached.iter().flatten().map(|endpoint| endpoint.pulse.delay_s).min();
@@ -54,12 +55,15 @@ async fn reach(url: &Url, config: &L1Config) -> Result<Endpoint, Line> {
     }
     let pulse = Pulse::take(&client, config.ethereum_slot_duration).await.map_err(silent)?;
     if pulse.is_stalled {
-        return Err(Ailment::L1Stalled.found(format!("{name} stands at block {}, which is {} s old", pulse.head, pulse.delay_s)));
+        return Err(
+            Ailment::L1Stalled.found(format!("{name} is stuck at block {}, which is {} s old", pulse.head, pulse.delay_s))
+        );
     }
     Ok(Endpoint { url: url.clone(), client, pulse })
 }
 
-/// What one endpoint failed with, without the words that are meant for several.
+/// Returns the message for an error from a single endpoint. It omits the wrapper text that describes a failure of several
+/// endpoints.
 pub(crate) fn reason(error: &L1Error) -> String {
     if let L1Error::Unreachable(all) = error
         && let [only] = all.failures.as_slice()

@@ -1,4 +1,4 @@
-//! The keystore, read as the replica reads it, and its remote signers.
+//! Checks the keystore, by loading it as the replica does, and the remote signers that it names.
 
 use alloy_primitives::Address;
 use ollin_consensus::in_full;
@@ -8,7 +8,8 @@ use crate::ailment::Ailment;
 use crate::report::Line;
 use crate::settings::Settings;
 
-/// Returns the attesters, if they can be read.
+/// Checks the keystore and appends the results to `lines`. Returns its attesters, or an empty list if there is no usable
+/// keystore.
 pub(crate) async fn examine(settings: &Settings, lines: &mut Vec<Line>) -> Vec<AttesterEntry> {
     match settings.keystore.as_deref().map(Keystore::load) {
         None if settings.witness => lines.push(Line::ok("keystore", "a witness needs none")),
@@ -25,7 +26,8 @@ pub(crate) async fn examine(settings: &Settings, lines: &mut Vec<Line>) -> Vec<A
                 "keystore_recipient" if !settings.signs_only => Some(Ailment::FeesLost.found(&warning.message)),
                 _ => None,
             }));
-            // Bound to no chain: there is no grant here, so nothing can be signed.
+            // The chain id and rollup address are placeholders. That is safe because the doctor has no grant, so it cannot sign
+            // anything.
             lines.extend(signers(&keystore.bind(settings.replica, 0, Address::ZERO, None), &attesters).await);
             return attesters;
         }
@@ -34,7 +36,7 @@ pub(crate) async fn examine(settings: &Settings, lines: &mut Vec<Line>) -> Vec<A
 }
 
 async fn signers(keystore: &Keystore, attesters: &[AttesterEntry]) -> Vec<Line> {
-    // A fault counts when two looks in a row show it.
+    // Poll twice, because a remote signer counts as faulty only after two consecutive failed polls.
     keystore.look_at_signers().await;
     keystore.look_at_signers().await;
     let silent = |address| Some(Ailment::SignerSilent.found(format!("attester {address}: {}", keystore.signer_fault(address)?)));

@@ -1,13 +1,22 @@
-//! `ollin doctor`: everything that keeps a replica from its duties, as one list, each red line with its cure.
+//! Implements `ollin doctor`, which lists everything that keeps a replica from performing its duties, with a fix for each
+//! problem.
 //!
-//! [`examine`] turns [`Settings`] into a [`Report`]; [`Ailment`] lists all that it can find.
+//! One run takes these steps:
+//!
+//! 1. [`run`] receives the replica's [`Settings`]. If they are invalid, it reports only those errors.
+//! 2. [`examine`] checks the disk, the keystore, the L1 endpoints, the clock, the rollup, the blob sources and the stake. It then
+//!    checks the certificates, the ports, p2p and the running replica's own status.
+//! 3. Each check adds a [`Line`] to the [`Report`]. A line that reports a problem carries an [`Ailment`], which determines its
+//!    severity and its fix.
+//! 4. [`run`] prints the report, and derives the exit code from the most severe line.
 //!
 //! Invariants:
-//! - it works whether or not the replica runs, and does not disturb it: it opens no store, takes no lock and no port, signs nothing, and
-//!   shows no certificate to another replica;
-//! - it connects only to what the settings and their files name, and waits a bounded time for each;
-//! - no line holds a key, or the path or query of an endpoint;
-//! - what could not be examined is never green.
+//!
+//! - The doctor works whether or not the replica is running, and does not disturb it. It opens no store, takes no lock, binds no
+//!   port, signs nothing, and presents no certificate to another replica.
+//! - It connects only to addresses named in the settings and their files, and every wait has a timeout.
+//! - No line contains a key, or the path or query of an endpoint's URL.
+//! - Something that could not be checked is never reported as ok.
 
 mod ailment;
 mod blob;
@@ -31,16 +40,19 @@ pub use ailment::{Ailment, Verdict};
 pub use report::{Line, Report};
 pub use settings::{DiskNeeds, ListedPeer, P2p, Rollup, Settings};
 
-/// How the report is printed.
+/// The arguments that select the report's output format.
 #[derive(Debug, clap::Args)]
 pub struct OutputArgs {
-    /// Print one JSON object
+    /// Print the report as one JSON object
     #[arg(long)]
     json: bool,
 }
 
-/// Examines a host, or lists the faults of its settings, and prints the report through `redact`. Exit code 0: no red line; 1: warnings;
-/// 2: something keeps this replica from its duties.
+/// Runs all checks and prints the report after passing it through `redact`. If `settings` is an error, the report lists only the
+/// invalid settings.
+///
+/// The exit code is 0 if there is no warning or failure, 1 for warnings, and 2 if something keeps this replica from performing
+/// its duties.
 pub async fn run(settings: Result<Settings, Vec<String>>, output: &OutputArgs, redact: fn(&str) -> String) -> ExitCode {
     let report = match settings {
         Ok(settings) => examine(&settings).await,
@@ -53,7 +65,7 @@ pub async fn run(settings: Result<Settings, Vec<String>>, output: &OutputArgs, r
     } else {
         report.to_string()
     };
-    // Where nobody reads, the exit code still tells.
+    // A failed write, such as to a closed pipe, is ignored. The exit code still reports the result.
     let _ = stdout().write_all(redact(&text).as_bytes());
     ExitCode::from(match report.verdict() {
         Verdict::Ok | Verdict::Note => 0,
@@ -62,7 +74,7 @@ pub async fn run(settings: Result<Settings, Vec<String>>, output: &OutputArgs, r
     })
 }
 
-/// Runs every check that its predecessors leave possible.
+/// Runs all checks and returns the report. A check is skipped if an earlier check that it depends on has failed.
 pub async fn examine(settings: &Settings) -> Report {
     let mut lines = vec![Line::ok("settings", format!("those of replica {} are valid", settings.replica))];
     lines.extend(disk::examine(&settings.data_directory, &settings.disk));

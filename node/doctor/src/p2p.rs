@@ -1,4 +1,4 @@
-//! The replica's part in the p2p network: its peer key, its ports and its peers.
+//! Checks the replica's p2p setup: its peer key, its ports and its peers.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -15,12 +15,12 @@ const SUBJECT: &str = "p2p";
 /// Maximum number of listed peers that are dialled at once. Each takes a file descriptor.
 const MAX_DIALS: usize = 64;
 
-/// The state of the replica, as far as the p2p checks depend on it.
+/// The replica's p2p state, which determines what the p2p checks expect to find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Participation {
-    /// The replica does not run, or runs without p2p.
+    /// The replica is not running, or is running without p2p.
     Absent,
-    /// The replica takes part in the network.
+    /// The replica is running with p2p enabled.
     Joined { peers: u64 },
 }
 
@@ -42,7 +42,7 @@ pub(crate) async fn examine(settings: &P2p, section: Option<&Value>) -> Vec<Line
     lines
 }
 
-/// Checks the ports without binding them. Binding would take a port from a replica that starts at this moment.
+/// Checks the p2p ports without binding them. Binding could take a port away from a replica that is just starting.
 async fn ports(settings: &P2p, participation: Participation) -> Vec<Line> {
     let mut lines = vec![match settings.tcp {
         Some(address) => port(&format!("TCP {address}"), Ok(connect(local(address.into())).await.is_ok()), participation),
@@ -70,13 +70,14 @@ fn port(name: &str, is_bound: io::Result<bool>, participation: Participation) ->
         (Ok(false), Participation::Joined { .. }) => {
             Ailment::P2pNotServed.found(format!("the replica runs with p2p, and nothing listens at {name}"))
         }
-        (Err(error), _) => Ailment::P2pPortUntold.found(format!("whether {name} is in use cannot be told: {error}")),
+        (Err(error), _) => Ailment::P2pPortUntold.found(format!("cannot determine whether {name} is in use: {error}")),
     }
 }
 
-/// Tells from the kernel's tables whether a UDP socket overlaps `address`. UDP has no handshake that would show a listener.
+/// Checks in the kernel's socket tables whether a bound UDP socket conflicts with `address`. UDP has no handshake that would
+/// reveal a listener.
 fn is_udp_bound(address: SocketAddrV4) -> io::Result<bool> {
-    // A kernel without IPv6 has no second table.
+    // The `udp6` table is missing on a kernel without IPv6.
     let table = std::fs::read_to_string("/proc/net/udp")? + &std::fs::read_to_string("/proc/net/udp6").unwrap_or_default();
     let overlaps = |bound: SocketAddrV4| {
         bound.port() == address.port()
@@ -85,7 +86,8 @@ fn is_udp_bound(address: SocketAddrV4) -> io::Result<bool> {
     Ok(table.lines().filter_map(bound_address).any(overlaps))
 }
 
-/// Parses the local address in a row of a socket table. Of IPv6 addresses only `::` counts, because it also covers IPv4 by default.
+/// Parses the local address in a row of the kernel's socket table. IPv6 addresses are ignored except for `::`, which by default
+/// also covers IPv4.
 fn bound_address(row: &str) -> Option<SocketAddrV4> {
     let (ip, port) = row.split_whitespace().nth(1)?.split_once(':')?;
     let ip = match ip.len() {
@@ -109,7 +111,7 @@ async fn listed_peer(ListedPeer { id, address }: &ListedPeer) -> Line {
 }
 
 fn peers(settings: &P2p, participation: Participation) -> Vec<Line> {
-    // A replica that knows nobody is well as long as others dial it.
+    // A replica that has peers is fine even without a bootnode or a listed peer, because other nodes can dial it.
     if let Participation::Joined { peers: peers @ 1.. } = participation {
         return vec![Line::ok(SUBJECT, format!("this replica has {peers} peer(s)"))];
     }
@@ -117,7 +119,7 @@ fn peers(settings: &P2p, participation: Participation) -> Vec<Line> {
     let lines = [
         knows_nobody.then(|| Ailment::NobodyToDial.found("this replica knows no bootnode and no peer to dial")),
         (participation != Participation::Absent)
-            .then(|| Ailment::NoPeers.found("this replica has no peer, and hears the network only through the other replicas")),
+            .then(|| Ailment::NoPeers.found("this replica has no peer, and receives gossip only through the other replicas")),
     ];
     lines.into_iter().flatten().collect()
 }
@@ -135,7 +137,8 @@ mod tests {
         P2p { tcp: None, udp: None, external: None, bootnodes: 1, listed: Vec::new(), key_fault: None }
     }
 
-    /// Returns a port on a loopback address that no other test uses, so that nobody takes the port while it is free.
+    /// Returns a fixed port on a loopback address that no other test uses, so that no other test can take the port while it is
+    /// unbound.
     fn address(host: u8) -> SocketAddrV4 {
         let [.., high, low] = std::process::id().to_be_bytes();
         SocketAddrV4::new(Ipv4Addr::new(127, high, low, host), 21_400)

@@ -1,4 +1,4 @@
-//! The ways between this replica, the other ones and the outside.
+//! Checks this replica's listening ports, its connections to and from the other replicas, and its external address.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -21,10 +21,10 @@ use crate::report::Line;
 use crate::settings::Settings;
 
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Replicas report to each other several times within so many looks.
+/// The number of times to poll for an inbound connection. Replicas send each other several reports during that time.
 const INBOUND_LOOKS: u32 = 10;
 const INBOUND_LOOK_EVERY: Duration = Duration::from_millis(300);
-/// `TCP_ESTABLISHED` in the kernel's table of sockets.
+/// The code for `TCP_ESTABLISHED` in the kernel's socket table.
 const ESTABLISHED: &str = "01";
 
 pub(crate) async fn examine(settings: &Settings, cluster: &Cluster, status: Option<&Status>) -> Vec<Line> {
@@ -32,7 +32,7 @@ pub(crate) async fn examine(settings: &Settings, cluster: &Cluster, status: Opti
     let Some(listen) = settings.cluster_listen.or(port.map(|port: u16| (Ipv4Addr::UNSPECIFIED, port).into())) else {
         return vec![Ailment::ClusterFiles.found(format!("{} in cluster.json has no port", cluster.own.address))];
     };
-    // cluster.json still lists replicas that were removed.
+    // Skip replicas that are no longer members, because `cluster.json` still lists them.
     let others = cluster.others.iter().filter(|other| status.is_none_or(|status| status.may_have_member(other.id)));
     let mut lines = join_all(others.map(|other| outbound(other, cluster))).await;
     if status.is_none() {
@@ -59,15 +59,15 @@ pub(crate) async fn examine(settings: &Settings, cluster: &Cluster, status: Opti
     lines
 }
 
-/// The secrets and the certificate of the ports for official nodes, judged as at a start.
+/// Validates the secrets and the certificate of the ports for official nodes, with the same checks as at startup.
 pub(crate) fn official(ports: &PortsConfig) -> Line {
     match ports.check() {
-        Ok(()) => Line::ok("ports", format!("those for official nodes may listen on {}", ports.listen)),
+        Ok(()) => Line::ok("ports", format!("the ports for official nodes may listen on {}", ports.listen)),
         Err(error) => Ailment::PortsRefused.found(in_full(&error)),
     }
 }
 
-/// Where this host reaches what listens at `address`.
+/// Returns the address at which this host can connect to a listener on `address`. An unspecified IP is replaced with loopback.
 pub(crate) fn local(mut address: SocketAddr) -> SocketAddr {
     if address.ip().is_unspecified() {
         address.set_ip(if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
@@ -75,7 +75,8 @@ pub(crate) fn local(mut address: SocketAddr) -> SocketAddr {
     address
 }
 
-/// By connecting: binding would take the port from a replica that starts at this moment.
+/// Checks that nothing listens at `address`, by trying to connect. Binding could take the port away from a replica that is just
+/// starting.
 async fn vacancy(address: SocketAddr) -> Line {
     match connect(local(address)).await {
         Ok(_) => Ailment::PortTaken.found(format!("something listens at {address}, and this replica does not answer")),
@@ -89,13 +90,14 @@ async fn outbound(other: &ReplicaAddress, cluster: &Cluster) -> Line {
     match shown.await {
         Ok(()) => Line::ok("ports", format!("{who} answers with its certificate")),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            Ailment::PeerForeign.found(format!("another answers for {who}: {error}"))
+            Ailment::PeerForeign.found(format!("a different server answers in place of {who}: {error}"))
         }
         Err(error) => Ailment::PeerUnreachable.found(format!("{who} cannot be reached: {error}")),
     }
 }
 
-/// In TLS 1.3 a server proves who it is before it learns that its client has no certificate.
+/// Verifies that the server on `stream` presents the certificate that `cluster.json` lists for `other`. No client certificate is
+/// needed, because in TLS 1.3 the server authenticates before it learns that the client has none.
 async fn recognise(stream: TcpStream, other: &ReplicaAddress, cluster: &Cluster) -> io::Result<()> {
     let config = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
     let config = config.with_protocol_versions(&[&rustls::version::TLS13]).map_err(io::Error::other)?;
@@ -108,13 +110,17 @@ async fn recognise(stream: TcpStream, other: &ReplicaAddress, cluster: &Cluster)
     }
 }
 
-/// Members keep their connections open, and strangers are sent away in seconds. Whose a connection is cannot be told behind NAT.
+/// Checks that other replicas can reach this replica, by counting the established connections to its cluster port.
+///
+/// Any such connection is assumed to come from a member, because members keep their connections open and other clients are
+/// disconnected within seconds. The source address cannot identify the member behind NAT.
 async fn inbound(port: u16, own: &ReplicaAddress, others_running: usize) -> Line {
     for _ in 0..INBOUND_LOOKS {
         match connections_to(port) {
             Ok(0) if others_running > 0 => tokio::time::sleep(INBOUND_LOOK_EVERY).await,
             Ok(0) | Err(_) => {
-                return Ailment::InboundUntold.found(format!("whether the others reach {} cannot be told", own.address));
+                return Ailment::InboundUntold
+                    .found(format!("cannot determine whether the other replicas reach {}", own.address));
             }
             Ok(count) => return Line::ok("ports", format!("port {port} is reached: {count} connection(s) have come in")),
         }
@@ -124,7 +130,7 @@ async fn inbound(port: u16, own: &ReplicaAddress, others_running: usize) -> Line
 }
 
 fn connections_to(port: u16) -> io::Result<usize> {
-    // A kernel without IPv6 has no second table.
+    // The `tcp6` table is missing on a kernel without IPv6.
     let table = std::fs::read_to_string("/proc/net/tcp")? + &std::fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
     let end = format!(":{port:04X}");
     let is_inbound =

@@ -1,4 +1,4 @@
-//! What the running replica says of itself and of the others.
+//! Fetches the running replica's status, and checks what it reports about itself and the other members.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -14,19 +14,22 @@ use crate::settings::Settings;
 
 const PATIENCE: Duration = Duration::from_secs(5);
 const STATUS_BYTES_MAX: usize = 4 << 20;
-/// As in `ollin status`.
+/// The age, in milliseconds, of a member's last report at which the member counts as unreachable. `ollin status` uses the same
+/// value.
 const SILENT_MS: u64 = 3_000;
 
-/// `/cluster/status`, read loosely: the replica may be of another release than the doctor.
+/// The response of `/cluster/status`. It is kept as untyped JSON, because the replica may run a different release than the
+/// doctor.
 pub(crate) struct Status(Value);
 
 impl Status {
-    /// Before the cluster is created no member is known.
+    /// Checks whether `id` may be a member. Returns true for every id if the status lists no members, as is the case before the
+    /// cluster is created.
     pub(crate) fn may_have_member(&self, id: ReplicaId) -> bool {
         self.list("/members").is_empty() || self.list("/members").iter().any(|member| member["id"] == id.get())
     }
 
-    /// Returns the section on the p2p network.
+    /// Returns the status's `p2p` section.
     pub(crate) fn p2p(&self) -> &Value {
         &self.0["p2p"]
     }
@@ -36,7 +39,7 @@ impl Status {
     }
 }
 
-/// The status at a public port, if that replica answers there.
+/// Fetches the status from a public port. Returns `None` unless the replica with this `id` responds there.
 pub(crate) async fn ask(address: SocketAddr, id: ReplicaId) -> Option<Status> {
     let client =
         reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none()).timeout(PATIENCE).build().ok()?;
@@ -47,10 +50,11 @@ pub(crate) async fn ask(address: SocketAddr, id: ReplicaId) -> Option<Status> {
     serde_json::from_slice(&body).ok().filter(|status: &Value| status["replica"]["id"] == id.get()).map(Status)
 }
 
-/// `tips`: those of L1, read before the status was.
+/// Checks the replica's status for a leader, warnings, unreachable members, sync progress and version differences. `tips` holds
+/// the rollup's tips on L1, read before the status was fetched.
 pub(crate) fn examine(settings: &Settings, status: &Status, tips: Option<RollupStatus>) -> Vec<Line> {
     let mut lines = vec![part(status)];
-    // The check of the p2p network reports a lack of peers itself.
+    // Skip the `no_peers` warning if p2p is configured, because the p2p check reports the same problem.
     let warnings = status.list("/warnings").iter().filter(|warning| settings.p2p.is_none() || warning["code"] != "no_peers");
     lines.extend(warnings.filter_map(warning));
     lines.extend(status.list("/members").iter().filter_map(|member| silence(status, member)));
@@ -61,7 +65,7 @@ pub(crate) fn examine(settings: &Settings, status: &Status, tips: Option<RollupS
 
 fn part(whole @ Status(status): &Status) -> Line {
     let (own, leader) = (&status["replica"], &status["leader"]);
-    // A follower that does not campaign goes on naming a leader that is gone.
+    // A follower that does not start elections keeps reporting a leader that is gone, so check that the leader is reachable.
     let is_led = whole.list("/members").iter().any(|member| member["id"] == *leader && silence(whole, member).is_none());
     if let Some(reason) = status["halted"].as_str() {
         Ailment::Hindered.found(format!("halted: {reason}"))
@@ -77,7 +81,7 @@ fn part(whole @ Status(status): &Status) -> Line {
 fn warning(warning: &Value) -> Option<Line> {
     let (code, message) = (warning["code"].as_str()?, warning["message"].as_str()?);
     let ailment = match code {
-        // The doctor has looked at these itself.
+        // Skip these warnings, because the doctor's own checks cover them.
         "not_created" | "no_leader" | "keystore_mode" | "publisher_balance" => return None,
         "archiver" | "frozen" | "l1_missing" | "ports_closed" | "recovering" | "signer" => Ailment::Hindered,
         _ => Ailment::ReplicaWarns,
@@ -85,7 +89,8 @@ fn warning(warning: &Value) -> Option<Line> {
     Some(ailment.found(format!("{code}: {message}")))
 }
 
-/// The leader knows whom it reaches; any other replica goes by the age of their reports.
+/// Returns a warning line if the member is unreachable. The leader's status states reachability directly. On any other replica,
+/// it is inferred from the age of the member's last report.
 fn silence(status: &Status, member: &Value) -> Option<Line> {
     let report = status.list("/leadership/replicas").iter().find(|report| report["id"] == member["id"]);
     let is_heard = report.is_none_or(|report| report["age_ms"].as_u64().is_some_and(|age| age < SILENT_MS));
@@ -97,7 +102,7 @@ fn sync(status: &Value, l1: &RollupStatus) -> Option<Line> {
     let tip = |name: &str| status["l2_tips"][name]["checkpoint"]["number"].as_u64();
     let (own, proven) = (tip("checkpointed")?, tip("proven")?);
     let message = format!("it has checkpoint {own} ({proven} proven), L1 has {} ({} proven)", l1.pending, l1.proven);
-    // The newest one may have landed a moment ago.
+    // Allow a lag of one checkpoint, because the newest checkpoint may have reached L1 only a moment ago.
     Some(if own < l1.pending.get().saturating_sub(1) { Ailment::NotSynced.found(message) } else { Line::ok("replica", message) })
 }
 

@@ -1,4 +1,4 @@
-//! The doctor's list.
+//! The doctor's report and its text format.
 
 use std::fmt::{self, Display};
 
@@ -6,30 +6,30 @@ use serde::Serialize;
 
 use crate::ailment::{Ailment, Verdict};
 
-/// All lines of one examination. `{:#}` shows them in colour.
+/// The results of one run of the doctor. Formatting it with `{:#}` adds colour.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// In the order of the checks: causes before what follows from them.
+    /// The results in the order of the checks, which puts causes before their consequences.
     pub lines: Vec<Line>,
 }
 
-/// One finding.
+/// The result of one check, shown as one line of the report.
 #[derive(Clone, Debug, Serialize)]
 pub struct Line {
-    /// How grave it is.
+    /// The severity of the result.
     pub verdict: Verdict,
-    /// What was examined.
+    /// The area that was checked, such as `disk` or `L1`.
     pub subject: &'static str,
-    /// `None` if it is well.
+    /// The diagnosis, or `None` if the check passed.
     pub code: Option<Ailment>,
-    /// What was seen.
+    /// A description of what the check observed.
     pub message: String,
-    /// What to do, unless it is well.
+    /// The suggested fix, or `None` if the check passed.
     pub cure: Option<&'static str>,
 }
 
 impl Report {
-    /// The gravest of its lines; notes do not count.
+    /// Returns the highest severity among the lines. A `Note` counts as `Ok`.
     pub fn verdict(&self) -> Verdict {
         self.lines.iter().map(|line| line.verdict).filter(|verdict| *verdict > Verdict::Note).max().unwrap_or(Verdict::Ok)
     }
@@ -37,7 +37,8 @@ impl Report {
 
 impl Line {
     pub(crate) fn ok(subject: &'static str, message: impl Display) -> Self {
-        // Servers have a say in messages, and must have none in the terminal.
+        // Messages can contain text from remote servers. Replace control characters so that a server cannot send escape sequences
+        // to the terminal.
         let message = message.to_string().replace(char::is_control, " ");
         Self { verdict: Verdict::Ok, subject, code: None, message, cure: None }
     }

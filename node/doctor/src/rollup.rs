@@ -1,4 +1,5 @@
-//! The rollup, and whether each endpoint serves what following it and publishing to it need.
+//! Checks the rollup contract, and that each L1 endpoint provides the logs needed to follow the rollup and the fee data needed to
+//! publish to it.
 
 use ollin_l1::{L1, L1Config, L1Error, Outline, RollupStatus};
 use ollin_protocol::genesis::Genesis;
@@ -10,10 +11,12 @@ use crate::endpoint::{Endpoint, reason};
 use crate::report::Line;
 use crate::settings::Rollup;
 
-/// Ranges of blocks that are tried. The first holds the hundred checkpoints that a replica reads at a time on mainnet.
+/// The sizes, in L1 blocks, of the log queries to try. The largest covers the hundred checkpoints that a replica reads at a time
+/// on mainnet.
 const RANGES: [u64; 4] = [600, 100, 10, 1];
 
-/// Returns L1 through the first endpoint that is of use.
+/// Checks each endpoint's log and fee queries, and the rollup's compatibility. Returns an L1 client for the first usable
+/// endpoint.
 pub(crate) async fn examine(rollup: &Rollup, endpoints: &[Endpoint], lines: &mut Vec<Line>) -> Option<L1> {
     let mut usable = None;
     for endpoint in endpoints {
@@ -32,15 +35,16 @@ pub(crate) async fn examine(rollup: &Rollup, endpoints: &[Endpoint], lines: &mut
     }
     lines.push(match &usable {
         Some(l1) => compatibility(l1, rollup),
-        None => Ailment::L1Missing.found("no endpoint is of use, so rollup, blobs, registration and funds are not examined"),
+        None => Ailment::L1Missing.found("no endpoint is usable, so rollup, blobs, registration and funds are not examined"),
     });
     usable
 }
 
-/// All that a replica needs of a rollup if it only signs.
+/// Checks the rollup for a replica that only signs. Such a replica needs only the rollup's address, slot schedule and release
+/// family.
 pub(crate) async fn in_outline(rollup: &Rollup, endpoints: &[Endpoint]) -> Line {
     if endpoints.is_empty() {
-        return Ailment::L1Missing.found("no endpoint is of use, so the rollup is not examined");
+        return Ailment::L1Missing.found("no endpoint is usable, so the rollup is not examined");
     }
     let config = L1Config { rpc_urls: endpoints.iter().map(|endpoint| endpoint.url.clone()).collect(), ..rollup.l1.clone() };
     match Outline::connect_to(config, None, rollup.address).await {
@@ -55,12 +59,13 @@ pub(crate) async fn in_outline(rollup: &Rollup, endpoints: &[Endpoint]) -> Line 
     }
 }
 
-/// The rollup's tips as of now.
+/// Returns the rollup's tips at the current L1 head.
 pub(crate) async fn tips(l1: &L1) -> Result<RollupStatus, L1Error> {
     l1.rollup_status(l1.head().await?.hash, CheckpointNumber::new(0)).await
 }
 
-/// `Err` if the chain cannot be followed through it.
+/// Checks that the endpoint serves the rollup's logs. Returns the report line as `Err` if the rollup cannot be followed through
+/// this endpoint.
 async fn logs(l1: &L1, Endpoint { client, pulse, .. }: &Endpoint) -> Result<Line, Line> {
     let (name, rollup, start) = (&client.name, l1.contracts().rollup, l1.constants().l1_start_block.get());
     let mut refusal = None;
@@ -69,7 +74,8 @@ async fn logs(l1: &L1, Endpoint { client, pulse, .. }: &Endpoint) -> Result<Line
             refusal = Some(reason(&error));
             continue;
         }
-        // A rollup logs its first owner when it is made.
+        // The rollup's deployment block always has a log, for its first owner. An empty result means that the endpoint lacks old
+        // logs.
         return Ok(match (client.count_logs(rollup, start..=start).await, refusal) {
             (Ok(0) | Err(_), _) => {
                 Ailment::L1NoHistory.found(format!("{name} shows no logs of the rollup's first block, {start}"))
@@ -83,7 +89,8 @@ async fn logs(l1: &L1, Endpoint { client, pulse, .. }: &Endpoint) -> Result<Line
     Err(Ailment::L1NoLogs.found(format!("{name} gives no logs: {}", refusal.unwrap_or_default())))
 }
 
-/// `Err` if no checkpoint can be published through it.
+/// Checks that the endpoint serves the fee data for blob transactions. Returns the report line as `Err` if it does not, because
+/// no checkpoint can then be published through it.
 async fn fees(l1: &L1, endpoint: &Endpoint) -> Result<Line, Line> {
     let name = &endpoint.client.name;
     match l1.market_fees().await {
@@ -94,7 +101,8 @@ async fn fees(l1: &L1, endpoint: &Endpoint) -> Result<Line, Line> {
 
 fn compatibility(l1: &L1, rollup: &Rollup) -> Line {
     let constants = l1.constants();
-    // As at a start: where the root tells how the rollup was deployed, that counts.
+    // Prefer the genesis state that matches the rollup's genesis root over the configured genesis settings, as the replica does
+    // at startup.
     let deployed = Genesis::with_root(constants.genesis_archive_root, &rollup.genesis);
     let genesis = deployed.map_or_else(|| Genesis::new(&rollup.genesis), |(genesis, _)| Ok(genesis));
     match genesis.map(|genesis| l1.check_compatibility(&genesis)) {

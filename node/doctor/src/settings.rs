@@ -1,4 +1,4 @@
-//! What the doctor is told of a replica.
+//! The doctor's input, which is the part of a replica's configuration that it checks.
 
 use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
@@ -10,57 +10,58 @@ use ollin_l1::L1Config;
 use ollin_protocol::genesis::GenesisSettings;
 use ollin_protocol::units::ReplicaId;
 
-/// Those of `ollin start` that can be held against the world.
+/// The settings of `ollin start` that the doctor can check against the host, the network and L1.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Its id in `cluster.json`.
+    /// The replica's id in `cluster.json`.
     pub replica: ReplicaId,
-    /// Where it keeps its stores.
+    /// The directory that holds the replica's stores.
     pub data_directory: PathBuf,
-    /// What it asks of that disk.
+    /// The requirements on the disk that holds the data directory.
     pub disk: DiskNeeds,
-    /// `OLLIN_WITNESS`.
+    /// True if the replica is a witness (`OLLIN_WITNESS`).
     pub witness: bool,
-    /// It builds nothing, so that blobs, funds and the tips of L2 are the official nodes' business.
+    /// True if the replica only signs for official nodes and builds no blocks. Blobs, publisher funds and L2 tips are then not
+    /// checked, because those nodes handle them.
     pub signs_only: bool,
-    /// The ports for official nodes.
+    /// The settings of the database port and the signer port for official nodes.
     pub ports: Option<PortsConfig>,
-    /// `None` on a witness, and where the keys stay on official nodes.
+    /// The path of the keystore. `None` on a witness, or if the keys stay on the official nodes.
     pub keystore: Option<PathBuf>,
-    /// `None` on a witness that reads nothing of L1.
+    /// The L1 and rollup settings. `None` on a witness that does not read L1.
     pub rollup: Option<Rollup>,
-    /// Holds `cluster.json` and the certificates.
+    /// The directory that holds `cluster.json` and the certificates.
     pub cluster_directory: PathBuf,
-    /// Where it listens to the others, if not at its port in `cluster.json`.
+    /// The listen address for connections from other replicas. `None` means the port in this replica's entry in `cluster.json`.
     pub cluster_listen: Option<SocketAddr>,
-    /// Its public port.
+    /// The listen address of the public HTTP port.
     pub public: SocketAddr,
-    /// Its admin port.
+    /// The listen address of the admin HTTP port.
     pub admin: SocketAddr,
-    /// `P2P_IP`.
+    /// The IP address at which other hosts reach this host (`P2P_IP`).
     pub external_ip: Option<IpAddr>,
-    /// The p2p settings; `None` if the replica takes no part in that network.
+    /// The p2p settings. `None` if the replica does not use p2p.
     pub p2p: Option<P2p>,
 }
 
 /// The addresses and peers of a replica in the p2p network.
 #[derive(Clone, Debug)]
 pub struct P2p {
-    /// The address of its TCP port; `None` if it only dials out.
+    /// The TCP listen address. `None` if the replica only makes outbound connections.
     pub tcp: Option<SocketAddrV4>,
-    /// The address of its UDP port; `None` if discovery is off.
+    /// The UDP listen address. `None` if discovery is off.
     pub udp: Option<SocketAddrV4>,
-    /// The address that it announces: `P2P_IP` with the broadcast port.
+    /// The address that the replica announces to peers, which is `P2P_IP` with the broadcast port.
     pub external: Option<SocketAddrV4>,
-    /// Number of bootnodes that discovery starts from.
+    /// The number of bootnodes that discovery starts from.
     pub bootnodes: usize,
     /// The trusted, private and preferred peers.
     pub listed: Vec<ListedPeer>,
-    /// The reason why an existing peer key file cannot be used. It never quotes the file.
+    /// The reason why an existing peer key file cannot be used. The text never quotes the file's contents.
     pub key_fault: Option<String>,
 }
 
-/// A peer that the settings name.
+/// A trusted, private or preferred p2p peer from the settings.
 #[derive(Clone, Debug)]
 pub struct ListedPeer {
     /// The peer id.
@@ -69,30 +70,31 @@ pub struct ListedPeer {
     pub address: Option<SocketAddrV4>,
 }
 
-/// The rollup that a replica serves.
+/// The settings that identify the rollup that a replica serves.
 #[derive(Clone, Debug)]
 pub struct Rollup {
-    /// Endpoints and registry.
+    /// The L1 endpoints and the registry address.
     pub l1: L1Config,
-    /// Its address, where the settings name that.
+    /// The address of the rollup contract, if the settings specify it.
     pub address: Option<alloy_primitives::Address>,
-    /// Who was funded at its deployment.
+    /// The accounts that were funded in the rollup's genesis state.
     pub genesis: GenesisSettings,
 }
 
-/// What a replica asks of its disk.
+/// A replica's requirements on its disk.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskNeeds {
-    /// The longest sync.
+    /// The longest acceptable time for one fsync.
     pub sync: Duration,
-    /// With less free space it leads only if no other can.
+    /// The free space, in bytes, below which the replica leads only if no other replica can.
     pub ample_bytes: u64,
-    /// With less it does not lead.
+    /// The free space, in bytes, below which the replica does not lead at all.
     pub least_bytes: u64,
 }
 
 impl DiskNeeds {
-    /// An election has to fit two syncs; the bounds of space are those of a leader's fitness.
+    /// Derives the requirements from the Raft timers. Two fsyncs must fit into the election timeout. The free-space thresholds
+    /// are the same as those that determine a replica's fitness to lead.
     pub fn of(timers: Timers) -> Self {
         Self { sync: timers.election_timeout_min / 2, ample_bytes: 1 << 30, least_bytes: 128 << 20 }
     }

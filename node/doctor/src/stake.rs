@@ -1,4 +1,4 @@
-//! Whether the keystore's attesters are in the set, and their publishers can pay.
+//! Checks that the keystore's attesters are in the rollup's validator set, and that their publishers can pay for a checkpoint.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use ollin_stake::words::{date, ether, stake};
 use crate::ailment::Ailment;
 use crate::report::Line;
 
-/// No checkpoint is published with less gas.
+/// A lower bound on the gas needed to publish a checkpoint.
 const PROPOSE_GAS_MIN: u128 = 200_000;
 
 pub(crate) async fn examine(l1: &L1, attesters: &[AttesterEntry], lines: &mut Vec<Line>) -> Result<(), L1Error> {

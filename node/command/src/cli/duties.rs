@@ -1,4 +1,4 @@
-//! `ollin duties` and `ollin attester`.
+//! The command-line arguments of `ollin duties` and `ollin attester`.
 
 use std::path::PathBuf;
 
@@ -8,110 +8,117 @@ use ollin_protocol::official::Family;
 
 use super::AdminAccess;
 
-/// `ollin duties`.
+/// The subcommands of `ollin duties`.
 #[derive(Debug, Subcommand)]
 pub enum DutiesCommand {
-    /// Show the attesters, the lines and the bound duties
+    /// Show the attesters, the floor, the watermark, the closed slot and the bound duties
     List(ListArgs),
-    /// Write the interchange file: what was signed, and each attester's stop line
+    /// Write an interchange file, which lists the signed duties and each attester's stop line
     Export(ExportArgs),
-    /// Take over another cluster's interchange file, before this cluster is created
+    /// Import the signing history in another cluster's interchange file. Do this before this cluster is created
     Import(ImportArgs),
-    /// Check audits and interchange files, offline
+    /// Verify audit files and interchange files offline
     Verify(VerifyArgs),
-    /// Show the duties of ours that were missed, each with its reason
+    /// Show the duties that this cluster's attesters missed, each with its reason
     Missed(MissedArgs),
 }
 
-/// `ollin attester`.
+/// The subcommands of `ollin attester`.
 #[derive(Debug, Subcommand)]
 pub enum AttesterCommand {
-    /// Sign for another attester, from the next slot on
+    /// Add an attester, for which the cluster signs from the next slot on
     Add(AddArgs),
-    /// Give an attester up, irrevocably, so that another cluster can take its key over
+    /// Stop signing for an attester, irrevocably, so that another cluster can take over its key
     Release(ReleaseArgs),
-    /// Sign again for an attester that was frozen, from the next slot on: the second holder of its key is gone
+    /// Resume signing for a frozen attester from the next slot on. Use this only after the other signer that held its key is gone
     Unfreeze(UnfreezeArgs),
 }
 
-/// A running replica's admin port, or the data directory of one that does not run.
+/// The arguments that select the data source: a running replica's admin port, or a stopped replica's data directory.
 #[derive(Debug, Args)]
 pub(crate) struct SourceArgs {
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
-    /// Read a stopped replica's data directory (DATA_DIRECTORY) instead of asking a running one; nothing is written there
+    /// Read a stopped replica's data directory (DATA_DIRECTORY) instead of querying a running replica. The directory is not
+    /// modified
     #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["admin_url", "api_key_file"])]
     pub(crate) data_directory: Option<PathBuf>,
 }
 
-/// `ollin duties list`.
+/// The arguments of `ollin duties list`.
 #[derive(Debug, Args)]
 pub struct ListArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
-    /// Only this attester's
+    /// Show only the duties of this attester
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) attester: Option<Address>,
-    /// Only this slot's
+    /// Show only the duties in this slot
     #[arg(long)]
     pub(crate) slot: Option<u64>,
-    /// At most so many duties, the newest
+    /// Maximum number of duties to show, newest first
     #[arg(long, default_value_t = 50)]
     pub(crate) limit: usize,
 }
 
-/// `ollin duties export`.
+/// The arguments of `ollin duties export`.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
-    /// Only this attester's; repeatable
+    /// Export only the duties of this attester. Repeatable
     #[arg(long = "attester", value_name = "ADDRESS")]
     pub(crate) attesters: Vec<Address>,
-    /// Where to write; standard output if absent. An existing file is not overwritten
+    /// File to write instead of standard output. An existing file is not overwritten
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
 }
 
-/// `ollin duties import`.
+/// The arguments of `ollin duties import`.
 #[derive(Debug, Args)]
 pub struct ImportArgs {
-    /// The interchange file
+    /// The interchange file to import
     #[arg(required_unless_present = "from_postgres", conflicts_with = "from_postgres")]
     pub(crate) file: Option<PathBuf>,
-    /// Take the table validator_duties of the official HA signers over instead: in one transaction their rights to write it are taken
-    /// away and it is read. Connect as its owner or as a superuser; the URL may have sslmode and sslrootcert
+    /// Import from the official HA signers' PostgreSQL table validator_duties instead of a file. One transaction revokes their
+    /// write privileges and reads the table. Connect as the table's owner or as a superuser. The URL may contain sslmode and
+    /// sslrootcert
     #[arg(long, value_name = "URL", requires = "l1_chain_id", hide_env_values = true, env = "OLLIN_FROM_POSTGRES")]
     pub(crate) from_postgres: Option<String>,
-    /// L1 chain of that table's rollup, which it does not name
+    /// L1 chain id of the rollup whose duties --from-postgres imports. The table does not record it
     #[arg(long, value_name = "NUMBER", requires = "from_postgres")]
     pub(crate) l1_chain_id: Option<u64>,
-    /// The rollup whose duties are taken over, where the table holds those of several
+    /// The rollup whose duties to import, if the PostgreSQL table holds duties of several rollups
     #[arg(long, value_name = "ADDRESS", requires = "from_postgres")]
     pub(crate) rollup: Option<Address>,
-    /// Write what was taken over to this interchange file, and ask no replica. An existing file is not overwritten
+    /// Write the duties from PostgreSQL to this interchange file instead of sending them to a replica. An existing file is not
+    /// overwritten
     #[arg(long, value_name = "FILE", requires = "from_postgres")]
     pub(crate) out: Option<PathBuf>,
-    /// Bind the attesters of the table or file for official nodes, and no others
+    /// Register exactly the attesters in the table or file, as drop-in, so that official nodes perform their duties
     #[arg(long)]
     pub(crate) drop_in: bool,
-    /// The releases of those nodes, 4.x or 5/6, where the rollup does not tell; for good
+    /// Release family of the official nodes, 4.x or 5/6. Needed if it cannot be detected from the rollup. It cannot be changed
+    /// later
     #[arg(long, requires = "drop_in")]
     pub(crate) family: Option<Family>,
-    /// A doubt that you have settled: `unreleased` (the old cluster is gone for good), `frozen`, `unheard` or `at_work`; repeatable
+    /// Override a refusal by its code: `unreleased` (the old cluster did not release the key, so it must be gone permanently),
+    /// `frozen` (the key signed outside the old cluster), `unheard` (the recent signing history is unknown) or `at_work` (the key
+    /// has recently signed elsewhere). Repeatable
     #[arg(long, value_name = "DOUBT", value_parser = ["unreleased", "frozen", "unheard", "at_work"])]
     pub(crate) accept: Vec<String>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
 
-/// `ollin duties verify`.
+/// The arguments of `ollin duties verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
-    /// Interchange files, segments of an audit, audit directories, or data directories; several audits must agree
+    /// Interchange files, audit segment files, audit directories or data directories to verify. Multiple audits must agree with
+    /// each other
     #[arg(required = true)]
     pub(crate) paths: Vec<PathBuf>,
-    /// A hash that every audit must pass through, such as the one that `ollin duties list` shows
+    /// A hash that must appear in the hash chain of every audit, such as the audit head that `ollin duties list` shows
     #[arg(long, value_name = "HASH", value_parser = parse_hash)]
     pub(crate) head: Option<[u8; 32]>,
     /// Print the findings as JSON
@@ -119,55 +126,60 @@ pub struct VerifyArgs {
     pub(crate) json: bool,
 }
 
-/// `ollin duties missed`.
+/// The arguments of `ollin duties missed`.
 #[derive(Debug, Args)]
 pub struct MissedArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
 }
 
-/// `ollin attester add`.
+/// The arguments of `ollin attester add`.
 #[derive(Debug, Args)]
 pub struct AddArgs {
-    /// Its address; every replica's keystore holds its key, unless it is drop-in
+    /// The attester's address. Every replica's keystore must hold its key, unless --drop-in is given
     pub(crate) attester: Address,
-    /// The interchange file of the cluster that released it, or of its official table: nothing is signed at or below its stop line
+    /// Interchange file from the cluster that released the attester, or from the official nodes' table. Nothing is signed at or
+    /// below the attester's stop line in that file
     #[arg(long, value_name = "FILE")]
     pub(crate) after: Option<PathBuf>,
-    /// Bind it for official nodes
+    /// Register the attester as drop-in, so that official nodes perform its duties
     #[arg(long)]
     pub(crate) drop_in: bool,
-    /// The releases of those nodes, 4.x or 5/6, where the rollup does not tell; for good
+    /// Release family of the official nodes, 4.x or 5/6. Needed if it cannot be detected from the rollup. It cannot be changed
+    /// later
     #[arg(long, requires = "drop_in")]
     pub(crate) family: Option<Family>,
-    /// Add it although a refusal names this: unheard, at_work; repeatable
+    /// Override a refusal by its code: `unheard` (the attester's signing history is unknown) or `at_work` (its key has recently
+    /// signed elsewhere). Repeatable
     #[arg(long, value_name = "WORD", requires = "drop_in")]
     pub(crate) accept: Vec<String>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
 
-/// `ollin attester release`.
+/// The arguments of `ollin attester release`.
 #[derive(Debug, Args)]
 pub struct ReleaseArgs {
-    /// Its address
+    /// The address of the attester to release
     pub(crate) attester: Address,
-    /// The last slot in which it may still sign here; if absent, the last that may have begun
+    /// The last slot in which this cluster may still sign for the attester. Defaults to the latest slot that may already have
+    /// begun
     #[arg(long, value_name = "SLOT")]
     pub(crate) last_slot: Option<u64>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
 
-/// `ollin attester unfreeze`.
+/// The arguments of `ollin attester unfreeze`.
 #[derive(Debug, Args)]
 pub struct UnfreezeArgs {
-    /// Its address
+    /// The address of the frozen attester
     pub(crate) attester: Address,
-    /// The slot of its last signature elsewhere, as `ollin status` tells it: refused if it is another one by now
+    /// The slot in which the key last signed outside this cluster, as `ollin status` shows it. The command is refused if that
+    /// slot has changed since
     #[arg(long, value_name = "SLOT")]
     pub(crate) last_seen: u64,
-    /// Who else held the key, and why it does no more: goes into the audit
+    /// An explanation of who else held the key and why they no longer do. It is recorded in the audit
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: String,
     #[command(flatten)]

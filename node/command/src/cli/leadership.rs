@@ -1,4 +1,4 @@
-//! `ollin cluster transfer`, `drain`, `proceed-without` and `upgrade`.
+//! The command-line arguments of `ollin cluster transfer`, `drain`, `proceed-without` and `upgrade`.
 
 use std::path::PathBuf;
 
@@ -6,61 +6,62 @@ use clap::Args;
 use ollin_protocol::units::ReplicaId;
 use reqwest::Url;
 
-/// How an admin port is reached.
+/// The arguments shared by all commands that use a replica's admin port.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct AdminAccess {
-    /// A replica's admin port: the leader's for `attester` and `duties import`, the waiting one's for `proceed-without`, else any
+    /// URL of a replica's admin port. Use the leader for `attester` and `duties import`, the recovering replica for
+    /// `proceed-without`, and any replica otherwise
     #[arg(long, default_value = "http://127.0.0.1:8880")]
     pub(crate) admin_url: Url,
     /// File that holds the admin key
     #[arg(long, value_name = "FILE")]
     pub(crate) api_key_file: Option<PathBuf>,
-    /// Print one JSON object, also for a refusal
+    /// Print the result, or the error, as one JSON object
     #[arg(long)]
     pub(crate) json: bool,
 }
 
-/// `ollin cluster transfer`.
+/// The arguments of `ollin cluster transfer`.
 #[derive(Debug, Args)]
 pub struct TransferArgs {
-    /// The replica that is to lead; the fittest one if none is named
+    /// The replica that should become leader. Defaults to the replica with the best fitness
     #[arg(long, value_name = "REPLICA", value_parser = parse_replica)]
     pub(crate) to: Option<ReplicaId>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
 
-/// `ollin cluster drain`.
+/// The arguments of `ollin cluster drain`.
 #[derive(Debug, Args)]
 pub struct DrainArgs {
-    /// The replica that is not to lead; the one that is asked if none is named
+    /// The replica that should not lead. Defaults to the replica at --admin-url
     #[arg(long, value_name = "REPLICA", value_parser = parse_replica)]
     pub(crate) replica: Option<ReplicaId>,
-    /// Let it lead again
+    /// Allow the replica to lead again
     #[arg(long)]
     pub(crate) undo: bool,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
 
-/// `ollin cluster proceed-without`.
+/// The arguments of `ollin cluster proceed-without`.
 #[derive(Debug, Args)]
 pub struct ProceedArgs {
-    /// The replica that is down, and stays down
+    /// The replica to stop waiting for. It must be down and stay down
     #[arg(value_name = "REPLICA", value_parser = parse_replica)]
     pub(crate) replica: ReplicaId,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
 
-/// `ollin cluster upgrade`.
+/// The arguments of `ollin cluster upgrade`.
 #[derive(Debug, Args)]
 pub struct UpgradeArgs {
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
 
-/// A replica is not named by this.
+/// The error for an argument that is not a valid replica id.
 #[derive(Debug, thiserror::Error)]
 #[error("expected the number of a replica, such as 2")]
 pub(super) struct NotAReplica;

@@ -1,4 +1,4 @@
-//! `ollin cluster add | promote | demote | remove | replace | move | heal | discard`.
+//! The command-line arguments of `ollin cluster add`, `promote`, `demote`, `remove`, `replace`, `move`, `heal` and `discard`.
 
 use std::path::PathBuf;
 
@@ -7,49 +7,50 @@ use ollin_protocol::units::ReplicaId;
 
 use super::AdminAccess;
 
-/// Commands that change the members.
+/// The subcommands of `ollin cluster` that change the membership.
 #[derive(Debug, Subcommand)]
 pub enum MembersCommand {
-    /// Take a new replica in, as a learner
+    /// Add a new replica as a learner
     Add(AddArgs),
-    /// Make a learner a voter, once it has caught up
+    /// Promote a learner to voter, once it has caught up with the log
     Promote(OneArgs),
-    /// Make a voter a learner
+    /// Demote a voter to learner
     Demote(OneArgs),
-    /// Take a member out, for good
+    /// Remove a member from the cluster for good
     Remove(OneArgs),
-    /// Put a new replica in a voter's place, in one change
+    /// Replace a voter with a new replica, in one change of membership
     Replace(ReplaceArgs),
-    /// Change the address at which the others reach a member; it must answer there already
+    /// Change the address at which the other replicas reach a member. The member must already answer at the new address
     Move(MoveArgs),
-    /// Bring a replica whose store is lost, rolled back or copied back under a new Raft id
+    /// Rejoin a replica under a new Raft id, after its store was lost, rolled back or copied
     Heal(OneArgs),
-    /// On the host of a replica that is healed or removed: lay its old store aside
+    /// Move aside the old store of a replica that is being healed or was removed. Run this on the replica's host
     Discard(DiscardArgs),
 }
 
-/// Where the command is sent, and how it answers.
+/// The arguments shared by the membership commands: the admin port to use, the output format and the timeout.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Target {
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
-    /// Seconds to wait for what needs time, such as catching up
+    /// Maximum number of seconds to wait for a slow step, such as a learner catching up
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     pub(crate) timeout: u64,
 }
 
-/// A new replica's address and certificate.
+/// The argument that supplies a new replica's address and certificate fingerprint.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Newcomer {
-    /// The new replica's cluster.json, or the one beside ca-key.pem: names its address and certificate
+    /// A cluster.json that lists the new replica's address and certificate. Use the new replica's copy, or the copy next to
+    /// ca-key.pem
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_file: Option<PathBuf>,
 }
 
-/// `ollin cluster add`.
+/// The arguments of `ollin cluster add`.
 #[derive(Debug, Args)]
 pub struct AddArgs {
-    /// The new replica's name: its number in its cluster.json
+    /// The new replica's id, as listed in its cluster.json
     #[arg(value_name = "REPLICA", value_parser = parse_name)]
     pub(crate) replica: ReplicaId,
     #[command(flatten)]
@@ -58,33 +59,33 @@ pub struct AddArgs {
     pub(crate) target: Target,
 }
 
-/// Commands about one member.
+/// The arguments of a command that acts on one existing member.
 #[derive(Debug, Args)]
 pub struct OneArgs {
-    /// The replica's name: its number in its cluster.json
+    /// The replica's id, as listed in its cluster.json
     #[arg(value_name = "REPLICA", value_parser = parse_name)]
     pub(crate) replica: ReplicaId,
     #[command(flatten)]
     pub(crate) target: Target,
 }
 
-/// `ollin cluster move`.
+/// The arguments of `ollin cluster move`.
 #[derive(Debug, Args)]
 pub struct MoveArgs {
     #[command(flatten)]
     pub(crate) member: OneArgs,
-    /// Its new address, as in cluster.json
+    /// The member's new address, in the same format as in cluster.json
     #[arg(value_name = "HOST:PORT")]
     pub(crate) address: String,
 }
 
-/// `ollin cluster replace`.
+/// The arguments of `ollin cluster replace`.
 #[derive(Debug, Args)]
 pub struct ReplaceArgs {
-    /// The voter that leaves
+    /// The voter to remove
     #[arg(value_parser = parse_name)]
     pub(crate) old: ReplicaId,
-    /// The replica that takes its place; it is added first if it is no member yet
+    /// The replica that becomes a voter instead. It is added first if it is not yet a member
     #[arg(value_parser = parse_name)]
     pub(crate) new: ReplicaId,
     #[command(flatten)]
@@ -93,21 +94,21 @@ pub struct ReplaceArgs {
     pub(crate) target: Target,
 }
 
-/// `ollin cluster discard`.
+/// The arguments of `ollin cluster discard`.
 #[derive(Debug, Args)]
 pub struct DiscardArgs {
-    /// The replica's data directory (DATA_DIRECTORY); the replica must not run
+    /// The replica's data directory (DATA_DIRECTORY). The replica must be stopped
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) data_directory: PathBuf,
-    /// Confirms whose store it is: the replica's name
+    /// The id of the replica that owns the store, as a confirmation
     #[arg(long, value_name = "REPLICA", value_parser = parse_name)]
     pub(crate) confirm: ReplicaId,
-    /// Print one JSON object, also for a refusal
+    /// Print the result, or the error, as one JSON object
     #[arg(long)]
     pub(crate) json: bool,
 }
 
-/// Why a text is no replica's name.
+/// The error for an argument that is not a valid replica id.
 #[derive(Debug, thiserror::Error)]
 #[error("expected a whole number, at least 1")]
 struct NotAName;

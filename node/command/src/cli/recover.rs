@@ -1,4 +1,4 @@
-//! `ollin cluster recover`.
+//! The command-line arguments of `ollin cluster recover`.
 
 use std::path::PathBuf;
 
@@ -7,31 +7,33 @@ use ollin_protocol::units::ReplicaId;
 
 use super::leadership::parse_replica;
 
-/// `ollin cluster recover`.
+/// The arguments of `ollin cluster recover`.
 #[derive(Debug, Args)]
 pub struct RecoverArgs {
-    /// Go on from this host's replica, as a new cluster with no other member
+    /// Continue from the replica on this host, as a new cluster with no other member
     #[arg(long, required = true)]
     pub(crate) from_survivor: bool,
-    /// The survivor's name, as OLLIN_REPLICA_ID says it; it must not run
+    /// The id of the surviving replica (OLLIN_REPLICA_ID). The replica must be stopped
     #[arg(long, value_name = "REPLICA", value_parser = parse_replica)]
     pub(crate) replica: ReplicaId,
-    /// Its data directory (DATA_DIRECTORY)
+    /// The surviving replica's data directory (DATA_DIRECTORY)
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) data_directory: PathBuf,
-    /// Its cluster directory (OLLIN_CLUSTER_DIRECTORY); cluster.json in it is written anew
+    /// The surviving replica's cluster directory (OLLIN_CLUSTER_DIRECTORY). The cluster.json in it is rewritten
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) cluster_directory: PathBuf,
-    /// Where its anchor is, if OLLIN_ANCHOR_DIRECTORY is set for it
+    /// The surviving replica's anchor directory, if it runs with OLLIN_ANCHOR_DIRECTORY set
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) anchor_directory: Option<PathBuf>,
-    /// Confirms that these replicas never run again with their old data directories: all other voters, separated by commas
+    /// The ids of all other voters, separated by commas. This confirms that they will never run again with their old data
+    /// directories
     #[arg(long, value_name = "REPLICAS", value_delimiter = ',', value_parser = parse_replica)]
     pub(crate) confirm_lost: Vec<ReplicaId>,
-    /// Confirms that the data directory was not restored from a backup, although its store lacks the end of its audit files
+    /// Confirm that the data directory was not restored from a backup, although its audit files contain newer records than its
+    /// store
     #[arg(long)]
     pub(crate) accept_audit_ahead: bool,
-    /// Print one JSON object, also for a refusal
+    /// Print the result, or the error, as one JSON object
     #[arg(long)]
     pub(crate) json: bool,
 }

@@ -11,7 +11,7 @@ use ollin_protocol::official::Family;
 pub(super) const NO_FILE: &str = "Write an interchange file with `ollin duties export --out FILE`, or take the official nodes' table \
     over with `ollin duties import --from-postgres URL`. That command also says what to do if the table is empty";
 
-/// Explains how to move from a table without any row.
+/// Returns the instructions for migrating when the official signers' table is empty.
 pub(super) fn empty_table(family: Family) -> String {
     format!(
         "the table validator_duties is empty, so there is nothing to import. Nodes of version 6 keep rows for only 24 hours.\n\
@@ -20,9 +20,10 @@ pub(super) fn empty_table(family: Family) -> String {
     )
 }
 
-/// Explains how to move from a table that has rows only of the `others`.
+/// Returns the instructions for migrating when the table has no rows of `rollup`, only rows of the rollups in `others`.
 ///
-/// Like an import, the lock stops the nodes of every rollup. Otherwise a mistyped `--rollup` would leave the real nodes signing.
+/// Like an import, the suggested table lock stops the nodes of every rollup. Otherwise a mistyped `--rollup` would leave the real
+/// nodes signing.
 pub(super) fn absent_rollup(rollup: Address, others: &[String], family: Family) -> String {
     format!(
         "the table validator_duties holds no duty of rollup {rollup}, only of {}. Nodes of version 6 keep rows for only 24 hours.\n\
@@ -32,7 +33,7 @@ pub(super) fn absent_rollup(rollup: Address, others: &[String], family: Family) 
     )
 }
 
-/// Explains how to choose when the table has rows of these rollups, and `--rollup` is not given.
+/// Returns the advice to pass `--rollup`, for a table that has rows of the several rollups in `found`.
 pub(super) fn choose_rollup(found: &[String]) -> String {
     format!(
         "the table holds duties of {}. Give the command again with `--rollup ADDRESS` for the cluster's rollup, even if it is not listed here",
@@ -40,7 +41,7 @@ pub(super) fn choose_rollup(found: &[String]) -> String {
     )
 }
 
-/// Explains what to do when a replica has refused the duties of the table's only rollup.
+/// Returns the advice for when a replica has refused to import the duties of `found`, the only rollup in the table.
 pub(super) fn only_rollup(found: Address) -> String {
     format!(
         "The table holds duties only of rollup {found}. If the cluster is for another one, give the command again with `--rollup ADDRESS` \
@@ -48,7 +49,7 @@ pub(super) fn only_rollup(found: Address) -> String {
     )
 }
 
-/// Lists the steps of a move without an import. `lock` is the part of `ALTER TABLE` that adds the constraints.
+/// Returns the numbered steps for migrating without an import. `lock` is the part of `ALTER TABLE` that adds the constraints.
 fn steps(lock: &str, family: Family) -> String {
     let options = format!("--family {family} --accept unheard");
     format!(

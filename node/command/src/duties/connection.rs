@@ -1,4 +1,5 @@
-//! The connection to the official nodes' PostgreSQL, with `sslmode` as their own client takes it (npm pg-connection-string).
+//! Connects to the official nodes' PostgreSQL database. `sslmode` in the URL is interpreted as in the nodes' own client (npm
+//! pg-connection-string).
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,19 +18,21 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::refusal::Refusal;
 
-/// For the connection, TLS and the log-in together.
+/// The time limit for connecting, the TLS handshake and the login together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Who vouches for the server's certificate and name.
+/// The root certificates against which the server's certificate and host name are verified.
 #[derive(Debug, PartialEq, Eq)]
 enum Authority {
     System,
     File(PathBuf),
-    /// No check was asked for: servers that offer TLS unasked mostly have certificates of their own making.
+    /// The certificate is not verified, because the URL does not request it. Servers that offer optional TLS mostly have
+    /// self-signed certificates.
     Nobody,
 }
 
-/// Connects, does `work`, and closes. No message repeats the URL, which may hold a password.
+/// Connects to the database, runs `work`, and closes the connection. Error messages never include the URL, because it may contain
+/// a password.
 pub(super) async fn with_client<T>(url: &str, work: impl AsyncFnOnce(&mut Client) -> Result<T, Refusal>) -> Result<T, Refusal> {
     let connect = async {
         let (config, authority) = parse(url)?;
@@ -39,12 +42,13 @@ pub(super) async fn with_client<T>(url: &str, work: impl AsyncFnOnce(&mut Client
     let connection = tokio::spawn(connection);
     let done = work(&mut client).await;
     drop(client);
-    // Its errors were those of the statements.
+    // A connection error has already been reported by the statement that it interrupted.
     let _ended = connection.await;
     done
 }
 
-/// Takes out of the query what tokio-postgres does not know. The rest stays as it was written.
+/// Parses a connection URL into a client configuration and the root certificates to trust. The query parameters that
+/// tokio-postgres does not support are removed first, and the rest is passed on unchanged.
 fn parse(url: &str) -> Result<(Config, Authority)> {
     let parsed = Url::parse(url).ok();
     let value = |name| parsed.as_ref()?.query_pairs().find(|(key, _)| key == name).map(|(_, value)| value.into_owned());
@@ -94,7 +98,7 @@ fn tls(authority: &Authority) -> Result<MakeRustlsConnect> {
     Ok(MakeRustlsConnect::new(builder.with_no_client_auth()))
 }
 
-/// Checks only that the server holds the key of the certificate that it shows.
+/// A TLS verifier that accepts any certificate. It checks only that the server holds the certificate's private key.
 #[derive(Debug)]
 struct AnyCertificate(WebPkiSupportedAlgorithms);
 

@@ -1,10 +1,13 @@
-//! The rows of the official HA signer as an interchange file.
+//! Converts rows of the official HA signer's table into an interchange file.
 //!
-//! A row holds the *message hash*. What enters ECDSA is EIP-191 of it or the hash itself, by release and kind of duty. A row's duty is
-//! bound to the form under which the row's signature recovers to its attester. Every other row
-//! (still `signing`, or with something else in its fields) is covered by the stop line alone: at or below its slot nothing new is signed.
+//! A row stores the *message hash*. Depending on the release and the kind of duty, the signing root is either that hash or its
+//! EIP-191 hash. The row's duty is bound to whichever of the two makes the row's signature recover to its attester.
 //!
-//! Source: npm @aztec/validator-ha-signer 4.1.2, `src/db/schema.ts`; @aztec/validator-client 4.1.2, `src/key_store/ha_key_store.ts`.
+//! A row that is still in status `signing`, or whose signature matches neither root, binds no duty. Only the stop line protects
+//! such a row, because nothing new is signed at or below its slot.
+//!
+//! Source: npm @aztec/validator-ha-signer 4.1.2, `src/db/schema.ts`; @aztec/validator-client 4.1.2,
+//! `src/key_store/ha_key_store.ts`.
 
 #[cfg(test)]
 mod fuzz;
@@ -18,7 +21,7 @@ use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::signature::{Signature, eip191, recover};
 use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
 
-/// One row of `validator_duties`.
+/// One row of the official signers' PostgreSQL table `validator_duties`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Row {
     pub(super) validator_address: String,
@@ -29,17 +32,17 @@ pub(super) struct Row {
     pub(super) signature: Option<String>,
 }
 
-/// Everything of one rollup.
+/// The data that was read from `validator_duties` for one rollup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Table {
     pub(super) rollup: Address,
-    /// The highest slot of each attester.
+    /// The address of each attester and its highest slot in the table. That slot becomes the attester's stop line.
     pub(super) lines: Vec<(String, i64)>,
-    /// The newest rows.
+    /// The rows with the highest slots, at most `MAX_IMPORTED_DUTIES` of them.
     pub(super) rows: Vec<Row>,
 }
 
-/// What no official signer writes: the table is not what it seems to be.
+/// An error for table contents that an official signer never writes. It suggests that this is not the official signers' table.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TableFault {
     #[error("{column} is {found:?}, expected {expected}")]
@@ -49,7 +52,8 @@ pub(super) enum TableFault {
 }
 
 impl Table {
-    /// The file, with the number of rows that the stop line alone covers.
+    /// Converts the table into an interchange file. Also returns the number of rows that bind no signing root, which only the
+    /// stop line protects.
     pub(super) fn interchange(&self, chain_id: u64) -> Result<(Interchange, usize), TableFault> {
         let mut lines = BTreeMap::new();
         for (attester, slot) in &self.lines {
@@ -66,7 +70,7 @@ impl Table {
 }
 
 impl Row {
-    /// The duty, and its root if the row proves it.
+    /// Returns the row's duty, and its signing root if the row's signature recovers to the attester under that root.
     fn duty(&self) -> Result<(Duty, Option<SigningRoot>), TableFault> {
         let kind = match (self.duty_type.as_str(), self.block_index) {
             ("BLOCK_PROPOSAL", index) => {

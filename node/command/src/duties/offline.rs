@@ -1,4 +1,5 @@
-//! `ollin duties list | export | missed --data-directory`: what a stopped replica's directory holds. Nothing is written there.
+//! Implements `ollin duties list`, `export` and `missed` with `--data-directory`. These read a stopped replica's data directory
+//! and never write to it.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -14,7 +15,7 @@ use ollin_rpc::view::MissedDuties;
 
 use crate::refusal::{Refusal, require_access};
 
-/// The newest duties of the directory's replica.
+/// Lists the newest duties in a stopped replica's signing log.
 pub(super) fn list(
     data_directory: &Path,
     attester: Option<Address>,
@@ -35,11 +36,11 @@ pub(super) fn list(
         attesters: guard.attesters().map(|(address, state)| (*address, *state)).collect(),
         duties: guard.duties().map(|(duty, root)| (*duty, *root)).collect(),
     };
-    // Whoever reads the directory reads the roots, too.
+    // Show all signing roots, because anyone who can read the data directory can read them anyway.
     Ok(DutiesAnswer::List(held.list((attester, slot, limit), |_| None, |_| true)))
 }
 
-/// The interchange file of what the directory's replica knows to be committed.
+/// Returns an interchange file, as JSON, built from the log entries that the stopped replica knew to be committed.
 pub(super) fn export(data_directory: &Path, attesters: &[Address]) -> Result<String, Refusal> {
     let log = read(data_directory)?;
     let only: BTreeSet<Address> = attesters.iter().copied().collect();
@@ -49,7 +50,7 @@ pub(super) fn export(data_directory: &Path, attesters: &[Address]) -> Result<Str
     Ok(interchange.to_json())
 }
 
-/// What the directory's replica has recorded as missed.
+/// Returns the missed duties that the stopped replica recorded.
 pub(super) fn missed(data_directory: &Path) -> Result<MissedDuties, Refusal> {
     let replica = read(data_directory)?.replica();
     Ok(read_missed(data_directory, replica)?)
@@ -64,12 +65,15 @@ fn read(data_directory: &Path) -> Result<OfflineLog, Refusal> {
     }
     let log = OfflineLog::read(&directory).map_err(|error| {
         if matches!(error, OfflineError::Directory(DirectoryError::InUse { .. })) {
-            return Refusal::of("running", format!("{error}. While it runs, ask it at its admin port"));
+            return Refusal::of("running", format!("{error}. While the replica runs, use its admin port instead"));
         }
         anyhow::Error::new(error).context(format!("reading {}", directory.display())).into()
     })?;
     if log.uncommitted() > 0 {
-        eprintln!("ollin: {} entries may or may not be committed, and are left out: a running replica knows", log.uncommitted());
+        eprintln!(
+            "ollin: {} entries may or may not be committed, and are left out: query a running replica to be sure",
+            log.uncommitted()
+        );
     }
     Ok(log)
 }

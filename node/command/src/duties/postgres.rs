@@ -1,8 +1,11 @@
-//! `ollin duties import --from-postgres`: takes the official HA signers' table over (safety rule R9).
+//! Implements `ollin duties import --from-postgres`, which takes over the official HA signers' table (safety rule R9).
 //!
-//! One transaction takes away every writer's rights and then reads the table. A trigger stops whoever writes with rights of another kind
-//! (a superuser, the owner after granting itself anew); both stay. Whoever signs by the official protection has to write first, so nothing
-//! is signed any more that was not read. If the connecting role cannot do that, nothing is changed and nothing is read.
+//! One transaction revokes all write privileges on the table and then reads it. It also installs a trigger that blocks writers
+//! who bypass those privileges, such as a superuser, or an owner who grants them again. The revocation and the trigger are both
+//! permanent.
+//!
+//! An official signer must write a row before it signs, so it cannot sign anything that the import did not read. If the
+//! connecting role cannot revoke the privileges, nothing is changed and nothing is read.
 
 use alloy_primitives::Address;
 use ollin_guard::limit::MAX_IMPORTED_DUTIES;
@@ -14,19 +17,20 @@ use super::connection::with_client;
 use super::official::{Row, Table};
 use crate::refusal::Refusal;
 
-/// The families whose tables can be imported. The columns that are read are the same in both.
+/// The families of official nodes whose tables can be imported. The columns that the import reads are the same in both.
 const FAMILIES: [Family; 2] = [Family::V4, Family::V5];
 
-/// A writer that has begun may end; a new one waits behind us. Longer than any of the official signers' statements takes.
+/// The SQL that starts each transaction by setting a lock timeout. The timeout is longer than any statement of an official
+/// signer, so writes in progress can finish. New writers queue behind our lock.
 const PREPARE: &str = "SET LOCAL lock_timeout = '30s'; SET LOCAL client_min_messages = 'warning'";
 
-/// Who owns the table, where it is, and whether this role may act as the owner.
+/// A query for the table's schema, its owner, the current role, and whether that role has the owner's privileges.
 const OWNER: &str = "
 SELECT n.nspname::text, o.rolname::text, current_user::text, pg_has_role(current_user, c.relowner, 'USAGE')
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_roles o ON o.oid = c.relowner
 WHERE c.oid = to_regclass('validator_duties')";
 
-/// Everybody with a right to write, the owner included; NULL is everybody.
+/// A query for all roles that may write to the table, including the owner. A NULL name stands for `PUBLIC`.
 const WRITERS: &str = "
 SELECT DISTINCT r.rolname::text
 FROM pg_class c
@@ -38,24 +42,24 @@ CROSS JOIN LATERAL (
 LEFT JOIN pg_roles r ON r.oid = granted.grantee
 WHERE c.oid = to_regclass('validator_duties') AND granted.privilege_type IN ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE')";
 
-/// What an official signer does first. It has to fail.
+/// An insert like the one that an official signer makes before it signs. It must fail once the table is locked.
 const TRY_TO_WRITE: &str = "
 INSERT INTO validator_duties (rollup_address, validator_address, slot, block_number, block_index_within_checkpoint, duty_type, status,
     message_hash, node_id, lock_token)
 VALUES ('0x', '0x', 0, 0, -1, 'ATTESTATION', 'signing', '0x', 'ollin', 'ollin')";
 
-/// What was read, after the old writers' rights were taken away.
+/// The result of taking over the official signers' table.
 pub(super) struct TakenOver {
     pub(super) table: Table,
-    /// Whose rights were taken away, for a person.
+    /// The names of the roles whose write privileges were revoked, for display to the operator.
     pub(super) writers: Vec<String>,
 }
 
-/// The table as it is now, and the version of its schema, if this role could take it over. No writer waits for it. `rollup`: which one's
-/// duties, where the table holds those of several.
+/// Reads the table and its schema version without locking out any writer. Fails if the connecting role could not take over the
+/// table. `rollup` selects the rollup if the table holds duties of several.
 pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(Table, i32), Refusal> {
     with_client(url, async |client| {
-        // One snapshot: a row that comes meanwhile must not lie above the stop lines.
+        // Read from a single snapshot. Otherwise a row inserted between two queries could have a slot above the stop lines.
         let transaction =
             client.build_transaction().isolation_level(IsolationLevel::RepeatableRead).start().await.map_err(failed)?;
         transaction.batch_execute(PREPARE).await.map_err(failed)?;
@@ -65,16 +69,17 @@ pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(Table
     .await
 }
 
-/// Takes the table over, and reads the duties of `rollup`.
+/// Locks all writers out of the table permanently, and reads the duties of `rollup`.
 ///
 /// # Errors
-/// A [`Refusal`] of the code `postgres`; nothing was changed.
+/// A [`Refusal`] with the code `postgres`. In that case nothing was changed.
 pub(super) async fn take_over(url: &str, rollup: Address) -> Result<TakenOver, Refusal> {
     with_client(url, async |client| in_transaction(client, rollup).await).await
 }
 
 async fn in_transaction(client: &mut Client, rollup: Address) -> Result<TakenOver, Refusal> {
-    // Whatever the server's default: a snapshot from before the lock would lack the rows of the writers that it waited for.
+    // Use READ COMMITTED regardless of the server's default. A snapshot taken before the lock would miss the rows of the writers
+    // that the lock waited for.
     let mut transaction =
         client.build_transaction().isolation_level(IsolationLevel::ReadCommitted).start().await.map_err(failed)?;
     transaction.batch_execute(PREPARE).await.map_err(failed)?;
@@ -86,14 +91,15 @@ async fn in_transaction(client: &mut Client, rollup: Address) -> Result<TakenOve
     Ok(TakenOver { table, writers })
 }
 
-/// Returns the table's schema and the family of its nodes, if it is the official table and this role may take rights away.
+/// Checks that the database has the official table and that the current role may revoke privileges on it. Returns the name of the
+/// table's schema and the family of the nodes that use it.
 async fn owned(transaction: &Transaction<'_>) -> Result<(String, Family), Refusal> {
     let found = transaction.query_opt(OWNER, &[]).await.map_err(failed)?;
     let found = found.ok_or_else(|| refused("there is no table validator_duties in this database's search path".to_owned()))?;
     let (schema, owner, own, may): (String, String, String, bool) = (found.get(0), found.get(1), found.get(2), found.get(3));
     if !may {
         return Err(refused(format!(
-            "role {own} does not own validator_duties and can take nobody's right to write it: connect as its owner, {owner}, or as a \
+            "role {own} does not own validator_duties and cannot revoke write privileges on it: connect as its owner, {owner}, or as a \
              superuser"
         )));
     }
@@ -108,8 +114,8 @@ async fn owned(transaction: &Transaction<'_>) -> Result<(String, Family), Refusa
     }
 }
 
-/// Takes away all rights to write, and puts a trigger before every write. The trigger's making waits for writers that have begun, and
-/// holds off others to the end of the transaction.
+/// Installs a trigger that rejects every write, revokes all write privileges, and returns the roles that had them. Creating the
+/// trigger waits for writes in progress, and blocks new writes until the transaction ends.
 async fn lock_out(transaction: &Transaction<'_>, schema: &str) -> Result<Vec<String>, Refusal> {
     let schema = quoted(schema);
     let trigger = format!(
@@ -141,7 +147,7 @@ async fn lock_out(transaction: &Transaction<'_>, schema: &str) -> Result<Vec<Str
     Ok(writers)
 }
 
-/// Tries what an official signer would do, also as a superuser.
+/// Verifies that the table now rejects an insert like an official signer's, even if the current role is a superuser.
 async fn refuses_to_be_written(transaction: &mut Transaction<'_>) -> Result<(), Refusal> {
     let attempt = transaction.savepoint("attempt").await.map_err(failed)?;
     let written = attempt.batch_execute(TRY_TO_WRITE).await;
@@ -184,7 +190,7 @@ async fn read(transaction: &Transaction<'_>, rollup: Option<Address>, family: Fa
     Ok(Table { rollup, lines, rows: rows.collect() })
 }
 
-/// An identifier as SQL takes it whatever is in it.
+/// Quotes an SQL identifier, escaping any double quotes in it.
 fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
@@ -195,8 +201,8 @@ fn refused(message: String) -> Refusal {
 
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]
 fn failed(error: tokio_postgres::Error) -> Refusal {
-    // The database's own words are in the source.
-    refused(format!("the database says: {:#}", anyhow::Error::new(error)))
+    // Print the whole error chain, because the database's own message is in the error's source.
+    refused(format!("database error: {:#}", anyhow::Error::new(error)))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The answers about duties and attesters, for a person.
+//! Formats the responses about duties and attesters as human-readable text.
 
 use std::fmt::Write as _;
 

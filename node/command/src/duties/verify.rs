@@ -1,4 +1,4 @@
-//! `ollin duties verify`: audits and interchange files, checked with nothing but themselves.
+//! Implements `ollin duties verify`, which checks audit files and interchange files without a replica or a network.
 
 #[cfg(test)]
 mod tests;
@@ -13,7 +13,7 @@ use ollin_journal::audit_file::segments;
 use serde::Serialize;
 use serde_json::json;
 
-/// What was found at one path.
+/// The verification result for one path.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     path: PathBuf,
@@ -48,20 +48,20 @@ enum Finding {
     },
 }
 
-/// Everything that was found.
+/// The verification results for all paths.
 #[derive(Debug, Serialize)]
 pub(super) struct Verified {
-    /// Whether nothing is wrong.
+    /// True if no problem was found.
     pub(super) valid: bool,
     reports: Vec<Report>,
-    /// What is wrong between several audits, or with the head that was asked for.
+    /// The problems that do not belong to a single file: audits that disagree, or that lack the hash given with `--head`.
     faults: Vec<String>,
 }
 
-/// Checks every path, and audits against each other and against `head`.
+/// Verifies every path, then checks that the audits agree with each other and that each contains the hash `head`.
 ///
 /// # Errors
-/// If something cannot be read, or is neither an audit nor an interchange file.
+/// If a path cannot be read, or is neither an audit nor an interchange file.
 pub(super) fn verify(paths: &[PathBuf], head: Option<&[u8; 32]>) -> anyhow::Result<Verified> {
     let (mut reports, mut audits, mut faults) = (Vec::new(), Vec::new(), Vec::new());
     for path in paths {
@@ -91,7 +91,7 @@ pub(super) fn verify(paths: &[PathBuf], head: Option<&[u8; 32]>) -> anyhow::Resu
         let without = audits.iter().filter(|(_, audit)| !audit.contains(head));
         faults.extend(without.map(|(path, _)| format!("{} does not pass through {}", path.display(), hex::encode(head))));
         if audits.is_empty() {
-            faults.push("a head was given and no audit".to_owned());
+            faults.push("--head was given, but none of the paths is a valid audit".to_owned());
         }
     }
     let valid = faults.is_empty() && !reports.iter().any(|report| matches!(report.finding, Finding::Fault { .. }));
@@ -103,7 +103,8 @@ enum Read {
     Interchange(Vec<u8>),
 }
 
-/// A directory is that of an audit, or a data directory with one in it; a file says itself what it is.
+/// Reads the audit or interchange file at `path`. A directory must be an audit directory, or a data directory that contains one.
+/// A file counts as an audit segment if its first line is an audit header.
 fn read(path: &Path) -> anyhow::Result<Read> {
     let within = path.join("audit");
     let directory = if within.is_dir() { &within } else { path };
@@ -124,10 +125,10 @@ fn read(path: &Path) -> anyhow::Result<Read> {
     Ok(Read::Interchange(bytes))
 }
 
-/// The audit in a directory; `None` if there is no segment.
+/// Reads and verifies the audit in a directory. Returns `None` if the directory has no audit segment.
 ///
 /// # Errors
-/// If it cannot be read. Within: if it is not valid.
+/// The outer error means that the audit cannot be read. The inner error means that it is invalid.
 pub(crate) fn audit_of(directory: &Path) -> anyhow::Result<Result<Option<AuditCheck>, AuditFault>> {
     let segments = if directory.is_dir() { segments(directory)? } else { Vec::new() };
     if segments.is_empty() {
@@ -137,7 +138,8 @@ pub(crate) fn audit_of(directory: &Path) -> anyhow::Result<Result<Option<AuditCh
     Ok(check(&texts).map(Some))
 }
 
-/// Bytes that are not text cannot be a part of an audit; the check says where.
+/// Reads an audit segment as text. Invalid UTF-8 is replaced rather than rejected, so that the audit check can report where the
+/// damage is.
 fn text(path: &Path) -> anyhow::Result<String> {
     let bytes = fs::read(path).with_context(|| format!("{} cannot be read", path.display()))?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
@@ -210,7 +212,7 @@ impl Finding {
 }
 
 impl Verified {
-    /// The findings for a person.
+    /// Formats the results as human-readable text.
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
         for Report { path, finding } in &self.reports {

@@ -1,11 +1,11 @@
-//! Hostile rows of the official signers' table.
+//! Fuzzes the conversion of the official signers' table with malformed rows.
 
 use ollin_fuzz::Fuzz;
 
 use super::tests::signed;
 use super::*;
 
-/// Inputs are lines of a row's columns; the stop lines are those of the rows.
+/// Parses each line of the fuzz input as the columns of one row. The stop lines are taken from the slots of those rows.
 #[test]
 fn a_table_binds_what_a_signature_proves_and_nothing_else() {
     let hash = B256::repeat_byte(3);
@@ -40,7 +40,7 @@ fn a_table_binds_what_a_signature_proves_and_nothing_else() {
         let Ok((file, unproven)) = table.interchange(31337) else { return };
         assert_eq!(Interchange::parse(file.to_json().as_bytes()).unwrap(), file);
         assert_eq!(file.duties().len() + unproven, table.rows.len());
-        // Nobody here has the key: no root is bound but those that it signed.
+        // The fuzzer does not have the private key, so only the roots signed in the seed rows may be bound.
         let proven = [*eip191(hash).get(), hash];
         assert!(file.duties().values().all(|root| proven.contains(root.get())), "{file:?}");
     });

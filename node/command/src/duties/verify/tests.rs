@@ -10,7 +10,8 @@ use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::*;
 
-/// An audit directory of one duty a slot; `last` is the root of the last one.
+/// Writes an audit directory with one duty in each of three slots, and returns its head hash. The last duty's signing root is the
+/// byte `last`, repeated.
 fn audit(directory: &Path, last: u8) -> [u8; 32] {
     fs::create_dir_all(directory).unwrap();
     let mut head = AuditHead::default();
