@@ -161,7 +161,7 @@ async fn a_lost_host_is_taken_in_again_under_its_name_with_the_new_cluster_file(
     until(|| joined.bound(&duty_of(&ours)).is_some()).await;
     assert!(joined.view().raft_id > survivor.view().raft_id);
     // Its store has heard that the old cluster was retired. That says nothing of the one that it is of now.
-    survivor.change_members(MemberOrder::Promote { replica: name(1) }).await.unwrap();
+    cluster.change(MemberOrder::Promote { replica: name(1) }).await;
     until(|| joined.view().members.iter().filter(|member| member.voter).count() == 2).await;
     drop((joined, survivor));
     for id in [3, 1] {
