@@ -91,6 +91,14 @@ struct Turn {
     proposer: Option<Address>,
 }
 
+/// The result of a successful call of [`Sequencer::propose`].
+enum Proposed {
+    /// A block was signed, and the checkpoint stays open for the next block.
+    Block,
+    /// The checkpoint was proposed, and now needs the committee's attestations.
+    Checkpoint(Box<Collecting>),
+}
+
 impl Sequencer {
     /// Creates a sequencer, which [`Self::run`] starts. Problems that keep a slot from being finished are sent to `reports`.
     pub fn new(
@@ -154,7 +162,11 @@ impl Sequencer {
             // Update the horizon now, because the slot may have begun since its last periodic update.
             horizon.advance();
             let outcome = match self.work(slot).await {
-                Ok(outcome) => outcome,
+                Ok(Some(outcome)) => outcome,
+                Ok(None) => {
+                    (refused, said) = (None, None);
+                    continue;
+                }
                 Err(Pass::Concluded(outcome)) => *outcome,
                 Err(Pass::Again(retry)) => {
                     refused = retry.is_refusal().then(Instant::now);
@@ -183,7 +195,7 @@ impl Sequencer {
         }
     }
 
-    async fn work(&mut self, slot: Slot) -> Result<SlotOutcome, Pass> {
+    async fn work(&mut self, slot: Slot) -> Result<Option<SlotOutcome>, Pass> {
         if self.work.slot != slot {
             self.end_collecting();
         }
@@ -193,11 +205,11 @@ impl Sequencer {
         }
         let ours = turn.proposer.filter(|address| self.signing.attester.signs_for(address));
         match (decide(&self.facts(slot, ours)), ours) {
-            (Decision::Leave(reason), _) => Ok(SlotOutcome::Left(reason)),
+            (Decision::Leave(reason), _) => Ok(Some(SlotOutcome::Left(reason))),
             (Decision::Wait(WaitReason::NotSynced), _) => Err(Unavailable::NotSynced.into()),
             (Decision::Wait(WaitReason::Transactions), _) => Err(Unavailable::TooFewTransactions.into()),
             (Decision::Start | Decision::Finish, Some(proposer)) => self.step(proposer, &turn.committee).await,
-            (Decision::Start | Decision::Finish, None) => Ok(SlotOutcome::Left(LeaveReason::NotOurs)),
+            (Decision::Start | Decision::Finish, None) => Ok(Some(SlotOutcome::Left(LeaveReason::NotOurs))),
         }
     }
 
@@ -248,22 +260,25 @@ impl Sequencer {
     }
 
     /// Proposes the slot's remaining blocks and checkpoint, then claims the bundle if there are enough attestations.
-    async fn step(&mut self, proposer: Address, committee: &[Address]) -> Result<SlotOutcome, Pass> {
+    async fn step(&mut self, proposer: Address, committee: &[Address]) -> Result<Option<SlotOutcome>, Pass> {
         let mut collecting = match self.work.collecting.take() {
             Some(collecting) => collecting,
-            None => self.propose(proposer, committee).await?,
+            None => match self.propose(proposer, committee).await? {
+                Proposed::Block => return Ok(None),
+                Proposed::Checkpoint(collecting) => *collecting,
+            },
         };
         let passed = collecting.pass(&self.signing, &self.view, committee).await;
         // Keep the collector for the next try, unless a signer failed. In that case the next try signs everything again.
         if matches!(&passed, Err(Pass::Again(retry)) if !matches!(retry, Retry::Signer(_))) {
             self.work.collecting = Some(collecting);
         }
-        passed.map(|()| SlotOutcome::BundleClaimed)
+        passed.map(|()| Some(SlotOutcome::BundleClaimed))
     }
 
     /// Continues the slot from the state in the log. It either signs one more block and returns `Retry::NextBlock`, or proposes
     /// the checkpoint and returns its attestation collector.
-    async fn propose(&mut self, proposer: Address, committee: &[Address]) -> Result<Collecting, Pass> {
+    async fn propose(&mut self, proposer: Address, committee: &[Address]) -> Result<Proposed, Pass> {
         let slot = self.work.slot;
         let bound = self.bound(proposer).ok_or_else(|| Pass::concluded(SlotOutcome::Left(LeaveReason::Landed)))?;
         let claims = bound.clone().or_asked(self.work.asked.as_ref());
@@ -287,8 +302,9 @@ impl Sequencer {
                 self.work.signed += 1;
             }
         }
-        let proposal = executed.proposal.ok_or(Retry::NextBlock)?;
-        Collecting::begin(&self.signing, (proposer, committee), executed.claims.blocks, proposal).await
+        let Some(proposal) = executed.proposal else { return Ok(Proposed::Block) };
+        let collecting = Collecting::begin(&self.signing, (proposer, committee), executed.claims.blocks, proposal).await?;
+        Ok(Proposed::Checkpoint(Box::new(collecting)))
     }
 
     /// Re-executes payloads that are claimed, or may be, before they are signed (rule R16). If a block's transactions are still
