@@ -1,5 +1,7 @@
 //! The loop that takes claimed bundles to L1.
 
+mod attempt;
+mod error;
 mod outcome;
 #[cfg(test)]
 mod tests;
@@ -8,46 +10,35 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use alloy::eips::eip4844::DATA_GAS_PER_BLOB;
-use alloy::primitives::{Address, B256, U256};
+use alloy::primitives::{Address, B256};
 use ollin_archiver::{ArchiverHandle, ArchiverView};
 use ollin_clock::slot_to_publish;
-use ollin_consensus::{
-    AttemptContent, AttemptError, AttemptGrant, AttemptRefusal, AttemptRequest, ClaimError, ClaimRequest, CommandError, Fees,
-    LogError, RecordedAttempt, Role, SendRefusal, SigningLog, Term, failpoint,
-};
-use ollin_guard::{Duty, DutyKind, Refusal};
-use ollin_keystore::{Keystore, SignError, SignedTransaction, TransactionParts};
-use ollin_l1::{L1, L1Error, L1Head, Receipt, SendError, SimulationError};
-use ollin_protocol::payload::{DutyPayload, encode_bundle_calldata};
+use ollin_consensus::{AttemptContent, ClaimRequest, Fees, RecordedAttempt, Role, SigningLog, Term, failpoint};
+use ollin_guard::{Duty, DutyKind};
+use ollin_keystore::Keystore;
+use ollin_l1::{L1, L1Head, Receipt};
+use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
+use self::error::StepError;
 use self::outcome::{LOOK_AGAIN, Looks};
 use crate::absence::Dispute;
-use crate::decide::{Action, Facts, decide, waits_since};
-use crate::fees::{FeeCaps, Market, next_fees_for};
+use crate::decide::{Action, Facts, decide};
+use crate::fees::FeeCaps;
 use crate::first_nonce;
 use crate::job::Job;
 use crate::material::Material;
 use crate::report::{PublishHindrance, PublishReport};
-use crate::sidecar::{self, Proofs, SidecarError};
+use crate::sidecar::{self, Proofs};
 
 /// Pause between looks when nothing else wakes the loop.
 const TICK: Duration = Duration::from_millis(100);
 /// Pause between looks at what was mined but is not final.
 const SETTLE_EVERY: Duration = Duration::from_secs(2);
-/// A slot's bundle that was mined without being taken is sent again at most this often.
-const MAX_REVERTED: u32 = 2;
-/// Most gas of a transaction (EIP-7825).
-const MAX_GAS: u64 = 16_777_216;
-/// Room for the check of the blobs' hashes, which a simulation leaves out. It is generous: gas that is not used costs nothing.
-const GAS_PER_BLOB: u64 = 60_000;
-/// Gas of a transaction that does nothing.
-const CANCELLATION_GAS: u64 = 21_000;
 
 /// What the publisher needs to know besides L1 and the log.
 #[derive(Clone, Debug)]
@@ -60,97 +51,6 @@ pub struct PublisherConfig {
     pub max_attempts: usize,
     /// How long one command to the log may take before its outcome counts as unknown.
     pub claim_timeout: Duration,
-}
-
-/// Why a step did not succeed; the next look tries again from the log.
-#[derive(Debug, thiserror::Error)]
-enum StepError {
-    #[error(transparent)]
-    L1(#[from] L1Error),
-    #[error(transparent)]
-    Send(#[from] SendError),
-    #[error("claim: {0}")]
-    Claim(#[from] ClaimError),
-    #[error("attempt: {0}")]
-    Attempt(#[from] AttemptError),
-    #[error("outcome: {0}")]
-    Command(#[from] CommandError),
-    #[error(transparent)]
-    Outcome(#[from] LogError<AttemptRefusal>),
-    #[error("signing: {0}")]
-    Sign(#[from] SignError),
-    #[error("sidecar: {0}")]
-    Sidecar(#[from] SidecarError),
-    #[error("making the blobs was interrupted: {0}")]
-    Interrupted(#[from] tokio::task::JoinError),
-    #[error("fees: {0}")]
-    Fees(#[from] crate::fees::AboveCap),
-    #[error("simulation: {0}")]
-    Simulation(SimulationError),
-    #[error("attester {attester} has no publisher key")]
-    NoPublisher { attester: Address },
-    #[error("the payload of {duty} is not in the log")]
-    PayloadGone { duty: Duty },
-    #[error("the bundle's claim is refused: {0}")]
-    Refused(Box<Refusal>),
-    #[error("the slot is over")]
-    SlotOver,
-    #[error("nonce {nonce} is spent on L1 and no receipt of ours is found yet")]
-    Unresolved { nonce: u64 },
-    #[error(
-        "L1 waits for nonce {nonce} of {publisher}, which the log holds for spent; if this lasts, send any transaction with it"
-    )]
-    Gap { publisher: Address, nonce: u64 },
-    #[error(transparent)]
-    FirstNonce(#[from] first_nonce::NotAgreed),
-    #[error("the bundle was mined {times} times without being taken")]
-    Reverted { times: u32 },
-}
-
-impl From<SimulationError> for StepError {
-    /// The simulated block is L1's next one, which may be of the slot that follows by now: then what came before is the reason to know.
-    fn from(error: SimulationError) -> Self {
-        let is_over = matches!(&error, SimulationError::Refused { revert } if revert.name == "HeaderLib__InvalidSlotNumber");
-        if is_over { Self::SlotOver } else { Self::Simulation(error) }
-    }
-}
-
-impl StepError {
-    /// Whether a recorded attempt can never be signed again: its slot was closed, its attester frozen or released, its payload dropped.
-    fn is_for_good(&self) -> bool {
-        matches!(
-            self,
-            Self::Refused(_)
-                | Self::PayloadGone { .. }
-                | Self::NoPublisher { .. }
-                | Self::Attempt(AttemptError::Refused(SendRefusal::PayloadGone { .. }))
-        )
-    }
-
-    /// Whether another account could do better: this one cannot pay, or L1 and the log do not agree on its nonces.
-    fn is_the_accounts(&self) -> bool {
-        self.is_too_dear() || matches!(self, Self::FirstNonce(_) | Self::Gap { .. })
-    }
-
-    /// Whether the publisher's account cannot pay for a bundle, or its operator does not want it to.
-    fn is_too_dear(&self) -> bool {
-        matches!(self, Self::Fees(_) | Self::Send(SendError::InsufficientFunds(_)))
-    }
-
-    fn hindrance(&self) -> PublishHindrance {
-        match self {
-            Self::L1(_) | Self::FirstNonce(_) | Self::Send(SendError::Unreachable(_)) => PublishHindrance::L1Down,
-            Self::Fees(_) => PublishHindrance::FeesAboveCap,
-            Self::Send(_) | Self::Simulation(_) | Self::Reverted { .. } | Self::Sidecar(_) | Self::Interrupted(_) => {
-                PublishHindrance::Failed
-            }
-            Self::Claim(_) | Self::Attempt(_) | Self::Command(_) | Self::Outcome(_) => PublishHindrance::NoQuorum,
-            Self::Sign(_) | Self::NoPublisher { .. } => PublishHindrance::SignerFailed,
-            Self::PayloadGone { .. } | Self::Refused(_) => PublishHindrance::Refused,
-            Self::SlotOver => PublishHindrance::Late,
-            Self::Unresolved { .. } | Self::Gap { .. } => PublishHindrance::NotMined,
-        }
-    }
 }
 
 /// How a look at a slot's bundle ended.
@@ -496,14 +396,6 @@ impl Publisher {
         }
     }
 
-    /// Sends a recorded attempt (again): the same bytes.
-    async fn resume(&mut self, job: &mut Job, head: &L1Head, newest: &RecordedAttempt) -> Result<(), StepError> {
-        let RecordedAttempt { request, number, .. } = newest;
-        let grant = self.log.reissue_attempt(request.publisher, request.nonce, *number).await?;
-        tracing::info!(slot = %job.slot, nonce = request.nonce, attempt = number, "resuming a recorded attempt");
-        self.send(job, head, grant).await
-    }
-
     /// What a mined attempt means for the job.
     fn judge(&self, job: &mut Job, mined: Option<(RecordedAttempt, Receipt)>) -> Look {
         let Some((attempt, receipt)) = mined else { return Look::Again };
@@ -525,144 +417,7 @@ impl Publisher {
         Look::Again
     }
 
-    /// Simulates, records the next attempt in the log, sends it.
-    async fn record(&mut self, job: &mut Job, head: &L1Head, nonce: u64, open: &[RecordedAttempt]) -> Result<(), StepError> {
-        if job.reverted > MAX_REVERTED {
-            return Err(StepError::Reverted { times: job.reverted });
-        }
-        let gas_limit = self.gas_limit(job, head).await?;
-        let market = self.l1.market_fees().await?;
-        let market = Market {
-            base_fee_wei: market.base_fee_wei,
-            blob_base_fee_wei: market.blob_base_fee_wei,
-            priority_fee_wei: market.priority_fee_wei,
-        };
-        let earlier: Vec<_> = open.iter().map(|attempt| attempt.request.fees).collect();
-        let balance = self.l1.balance(job.publisher).await?;
-        let priced = async |content, gas_limit, caps: &FeeCaps| {
-            let request = |fees| AttemptRequest { slot: job.slot, publisher: job.publisher, nonce, content, gas_limit, fees };
-            let blobs = match content {
-                AttemptContent::Bundle { .. } => job.blobs.blobs().len(),
-                AttemptContent::Cancellation => 1,
-            };
-            let wanted = request(next_fees_for(gas_limit, &market, &earlier, caps)?);
-            let Err(poor) = require_funds(&wanted, blobs, balance) else { return Ok(wanted) };
-            // What was added in case the price rises gives way to what the account holds, if no other one could pay it.
-            if self.keystore.publishers_of(&job.material.duty.attester).len() > 1 {
-                return Err(poor.into());
-            }
-            let affordable = caps.within(balance, &market, gas_limit, DATA_GAS_PER_BLOB, blobs);
-            let least = next_fees_for(gas_limit, &market, &earlier, &affordable).map(request).map_err(|_| poor)?;
-            require_funds(&least, blobs, balance)?;
-            Ok::<_, StepError>(least)
-        };
-        let bundle = priced(AttemptContent::Bundle { duty: job.material.duty }, gas_limit, &self.config.caps).await;
-        // A cancellation takes one L1 block, and the bundle after it another.
-        let after_next = head.timestamp.saturating_add(self.schedule.ethereum_slot_duration.saturating_mul(2));
-        let is_dear = match &bundle {
-            Ok(bundle) => market.is_far_below(&bundle.fees) && after_next < self.schedule.slot_end(job.slot),
-            Err(error) => error.is_too_dear(),
-        };
-        let request = if is_dear && !open.is_empty() && open.iter().all(|attempt| attempt.request.slot < job.slot) {
-            // Earlier slots have doubled the fees of this nonce until no bundle can or should pay them. It is spent on nothing: the next one
-            // is cheap.
-            match priced(AttemptContent::Cancellation, CANCELLATION_GAS, &self.config.caps.of_cancellation()).await {
-                Ok(cancellation) => {
-                    tracing::warn!(%cancellation.publisher, nonce, "lost slots have made this nonce too dear for a bundle: it is cancelled");
-                    cancellation
-                }
-                Err(_) => bundle?,
-            }
-        } else {
-            bundle?
-        };
-        let grant = self.log.record_attempt(request, self.deadline()).await?;
-        // The next one is simulated again: L1 may move under this one.
-        job.gas_limit = None;
-        let recorded = grant.attempt();
-        tracing::info!(slot = %job.slot, nonce, attempt = recorded.number, fees = ?recorded.request.fees, "attempt recorded");
-        metrics::counter!("ollin_attempts_total").increment(1);
-        failpoint::reach("attempt-recorded", job.slot).await;
-        self.send(job, head, grant).await
-    }
-
-    async fn send(&mut self, job: &mut Job, head: &L1Head, grant: AttemptGrant) -> Result<(), StepError> {
-        let (nonce, number) = (grant.attempt().request.nonce, grant.attempt().number);
-        let blobs = match grant.attempt().request.content {
-            AttemptContent::Bundle { .. } => Some(job.blobs.clone()),
-            AttemptContent::Cancellation if grant.attempt().holds_blobs => Some(sidecar::of_zeros(self.proofs().await)),
-            AttemptContent::Cancellation => None,
-        };
-        // A pause may lie between the record and this line: a transaction of a past slot is never started.
-        if ollin_clock::now().as_secs() >= self.schedule.slot_end(job.slot) {
-            return Err(StepError::SlotOver);
-        }
-        let transaction = self.sign(Some(&job.material), grant)?;
-        let since = waits_since(head.timestamp, ollin_clock::now().as_secs(), self.schedule.ethereum_slot_duration);
-        match self.l1.send_raw(&transaction.raw(blobs).map_err(SignError::from)?).await {
-            Ok(_) | Err(SendError::AlreadyKnown) => job.sent(nonce, number, since),
-            // The pool may hold a newer attempt, or L1 counts further than one endpoint says: the next look tells.
-            Err(error @ (SendError::Underpriced(_) | SendError::NonceTooLow(_))) => {
-                job.sent(nonce, number, since);
-                job.hindered(PublishHindrance::NotMined, error.to_string());
-            }
-            Err(error) => return Err(error.into()),
-        }
-        tracing::info!(slot = %job.slot, nonce, attempt = number, transaction = %transaction.hash, "attempt sent");
-        failpoint::reach("attempt-sent", job.slot).await;
-        Ok(())
-    }
-
-    /// A bundle needs its material.
-    fn sign(&mut self, material: Option<&Material>, grant: AttemptGrant) -> Result<SignedTransaction, StepError> {
-        let attempt = *grant.attempt();
-        let signed = match (attempt.request.content, material) {
-            (AttemptContent::Bundle { .. }, Some(material)) => self.keystore.sign_attempt(grant, self.parts(material))?,
-            _ => self.keystore.sign_cancellation(grant)?,
-        };
-        self.hashes.insert(attempt, signed.hash);
-        Ok(signed)
-    }
-
-    fn parts(&self, material: &Material) -> TransactionParts {
-        let contracts = self.l1.contracts();
-        TransactionParts {
-            chain_id: self.l1.constants().chain_id,
-            multicall: contracts.multicall,
-            rollup: contracts.rollup,
-            attestations_and_signers_signature: material.signature,
-        }
-    }
-
-    async fn gas_limit(&self, job: &mut Job, head: &L1Head) -> Result<u64, StepError> {
-        if let Some((_, known)) = job.gas_limit.filter(|(on, _)| *on == head.hash) {
-            return Ok(known);
-        }
-        let material = &job.material;
-        let calldata = encode_bundle_calldata(self.l1.contracts().rollup, &material.bundle, &material.signature);
-        let next_block = head.timestamp.saturating_add(self.schedule.ethereum_slot_duration);
-        let timestamp = next_block.max(self.schedule.slot_start(job.slot));
-        let simulated = self.l1.simulate_bundle(job.publisher, &calldata, timestamp).await?;
-        let blobs = u64::try_from(job.blobs.blobs().len()).unwrap_or(u64::MAX);
-        let with_blobs = (simulated.gas.saturating_mul(64) / 63).saturating_add(GAS_PER_BLOB.saturating_mul(blobs));
-        let limit = (with_blobs.saturating_mul(6) / 5).min(MAX_GAS);
-        job.gas_limit = Some((head.hash, limit));
-        Ok(limit)
-    }
-
     fn deadline(&self) -> Instant {
         Instant::now() + self.config.claim_timeout
     }
-}
-
-/// What no pool would take is not recorded: once it is, the next attempt must pay twice as much.
-fn require_funds(request: &AttemptRequest, blobs: usize, balance: U256) -> Result<(), SendError> {
-    let of_gas = U256::from(request.gas_limit) * U256::from(request.fees.max_fee_per_gas);
-    let of_blob = U256::from(DATA_GAS_PER_BLOB) * U256::from(request.fees.max_fee_per_blob_gas);
-    let needed = of_gas + of_blob * U256::from(blobs);
-    if balance >= needed {
-        return Ok(());
-    }
-    let said = format!("{} has {balance} wei, the next attempt may cost {needed}: refill it", request.publisher);
-    Err(SendError::InsufficientFunds(said))
 }

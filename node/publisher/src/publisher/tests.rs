@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 
 use alloy::consensus::BlobTransactionSidecar;
-use alloy::eips::eip4844::{Blob, Bytes48};
+use alloy::eips::eip4844::{Blob, Bytes48, DATA_GAS_PER_BLOB};
 use alloy::primitives::{B256, address};
 use ollin_archiver::Archiver;
-use ollin_consensus::{Binding, ConsensusConfig, Fees, certificates};
+use ollin_consensus::{AttemptRequest, Binding, ConsensusConfig, Fees, certificates};
 use ollin_keystore::UnboundKeystore;
+use ollin_l1::{SendError, SimulationError};
 use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::{BlobCommitment, encode_blob_input};
 use ollin_protocol::field::Fr;

@@ -1,0 +1,102 @@
+//! The errors of one publishing step, and what each means for the slot.
+
+use alloy::primitives::Address;
+use ollin_consensus::{AttemptError, AttemptRefusal, ClaimError, CommandError, LogError, SendRefusal};
+use ollin_guard::{Duty, Refusal};
+use ollin_keystore::SignError;
+use ollin_l1::{L1Error, SendError, SimulationError};
+
+use crate::first_nonce;
+use crate::report::PublishHindrance;
+use crate::sidecar::SidecarError;
+
+/// Why a step did not succeed; the next look tries again from the log.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum StepError {
+    #[error(transparent)]
+    L1(#[from] L1Error),
+    #[error(transparent)]
+    Send(#[from] SendError),
+    #[error("claim: {0}")]
+    Claim(#[from] ClaimError),
+    #[error("attempt: {0}")]
+    Attempt(#[from] AttemptError),
+    #[error("outcome: {0}")]
+    Command(#[from] CommandError),
+    #[error(transparent)]
+    Outcome(#[from] LogError<AttemptRefusal>),
+    #[error("signing: {0}")]
+    Sign(#[from] SignError),
+    #[error("sidecar: {0}")]
+    Sidecar(#[from] SidecarError),
+    #[error("making the blobs was interrupted: {0}")]
+    Interrupted(#[from] tokio::task::JoinError),
+    #[error("fees: {0}")]
+    Fees(#[from] crate::fees::AboveCap),
+    #[error("simulation: {0}")]
+    Simulation(SimulationError),
+    #[error("attester {attester} has no publisher key")]
+    NoPublisher { attester: Address },
+    #[error("the payload of {duty} is not in the log")]
+    PayloadGone { duty: Duty },
+    #[error("the bundle's claim is refused: {0}")]
+    Refused(Box<Refusal>),
+    #[error("the slot is over")]
+    SlotOver,
+    #[error("nonce {nonce} is spent on L1 and no receipt of ours is found yet")]
+    Unresolved { nonce: u64 },
+    #[error(
+        "L1 waits for nonce {nonce} of {publisher}, which the log holds for spent; if this lasts, send any transaction with it"
+    )]
+    Gap { publisher: Address, nonce: u64 },
+    #[error(transparent)]
+    FirstNonce(#[from] first_nonce::NotAgreed),
+    #[error("the bundle was mined {times} times without being taken")]
+    Reverted { times: u32 },
+}
+
+impl From<SimulationError> for StepError {
+    /// The simulated block is L1's next one, which may be of the slot that follows by now: then what came before is the reason to know.
+    fn from(error: SimulationError) -> Self {
+        let is_over = matches!(&error, SimulationError::Refused { revert } if revert.name == "HeaderLib__InvalidSlotNumber");
+        if is_over { Self::SlotOver } else { Self::Simulation(error) }
+    }
+}
+
+impl StepError {
+    /// Whether a recorded attempt can never be signed again: its slot was closed, its attester frozen or released, its payload dropped.
+    pub(super) fn is_for_good(&self) -> bool {
+        matches!(
+            self,
+            Self::Refused(_)
+                | Self::PayloadGone { .. }
+                | Self::NoPublisher { .. }
+                | Self::Attempt(AttemptError::Refused(SendRefusal::PayloadGone { .. }))
+        )
+    }
+
+    /// Whether another account could do better: this one cannot pay, or L1 and the log do not agree on its nonces.
+    pub(super) fn is_the_accounts(&self) -> bool {
+        self.is_too_dear() || matches!(self, Self::FirstNonce(_) | Self::Gap { .. })
+    }
+
+    /// Whether the publisher's account cannot pay for a bundle, or its operator does not want it to.
+    pub(super) fn is_too_dear(&self) -> bool {
+        matches!(self, Self::Fees(_) | Self::Send(SendError::InsufficientFunds(_)))
+    }
+
+    pub(super) fn hindrance(&self) -> PublishHindrance {
+        match self {
+            Self::L1(_) | Self::FirstNonce(_) | Self::Send(SendError::Unreachable(_)) => PublishHindrance::L1Down,
+            Self::Fees(_) => PublishHindrance::FeesAboveCap,
+            Self::Send(_) | Self::Simulation(_) | Self::Reverted { .. } | Self::Sidecar(_) | Self::Interrupted(_) => {
+                PublishHindrance::Failed
+            }
+            Self::Claim(_) | Self::Attempt(_) | Self::Command(_) | Self::Outcome(_) => PublishHindrance::NoQuorum,
+            Self::Sign(_) | Self::NoPublisher { .. } => PublishHindrance::SignerFailed,
+            Self::PayloadGone { .. } | Self::Refused(_) => PublishHindrance::Refused,
+            Self::SlotOver => PublishHindrance::Late,
+            Self::Unresolved { .. } | Self::Gap { .. } => PublishHindrance::NotMined,
+        }
+    }
+}
