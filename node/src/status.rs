@@ -2,6 +2,7 @@
 
 mod members;
 mod official;
+mod warnings;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -9,17 +10,15 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_archiver::{ArchiverHandle, ArchiverView, InSlot};
-use ollin_consensus::{ClusterFile, ClusterView, Evidence, MemberKind, Memory, Phase, Role, SigningLog, Supported};
+use ollin_consensus::{ClusterFile, ClusterView, Evidence, MemberKind, Phase, Role, SigningLog, Supported};
 use ollin_drop_in::Activity;
-use ollin_guard::Duty;
 use ollin_journal::list::words;
 use ollin_l1::L1Block;
-use ollin_lead::signers::Faults;
 use ollin_lead::{Chain, LeaderHistory, Stragglers};
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_rpc::view::{
     ClusterStatus, DutyState, DutyWord, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition, Member,
-    P2pSection, ProtectionWord, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleWord, RulesSection, Warning,
+    P2pSection, ProtectionWord, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleWord, RulesSection,
 };
 use ollin_sequencer::{Protection, Readiness};
 use tokio::sync::watch;
@@ -35,8 +34,6 @@ const EVERY: Duration = Duration::from_millis(250);
 const BALANCES_EVERY: Duration = Duration::from_secs(10);
 /// So many of the latest slots are read again each time: a follower may still be applying their entries.
 const SETTLING_SLOTS: u64 = 2;
-/// Below this a publisher is warned about: 0.1 ether, as the operators' guide asks.
-const LOW_BALANCE_WEI: u128 = 100_000_000_000_000_000;
 
 /// Where the status is read from.
 pub(crate) struct Sources {
@@ -308,89 +305,6 @@ impl StatusFeed {
             clock_skew_s: skew,
         }
     }
-
-    fn warnings(&self, view: &ClusterView, archiver: Option<&ArchiverView>, l1: &L1Section) -> Vec<Warning> {
-        let mut warnings = Vec::new();
-        let mut warn = |code: &str, message: String| warnings.push(Warning { code: code.to_owned(), message });
-        if view.halted.is_some() {
-            // It does not follow the cluster any more: what it knows of it is of no use.
-        } else if view.phase != Phase::Open {
-            warn("not_created", "the cluster is not created: run `ollin cluster create` once, on one replica".to_owned());
-        } else if view.leader.is_none() {
-            warn("no_leader", "no leader is known: an election is under way, or no quorum is reachable".to_owned());
-        }
-        if view.memory == Memory::Recovering && view.halted.is_none() && view.phase == Phase::Open || !view.waits_for.is_empty() {
-            let waits = view.waits_for.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-            let remedy =
-                "start those that are down, or, if one is lost for good, `ollin cluster proceed-without N` on this replica";
-            let state = match view.memory {
-                Memory::Recovering if waits.is_empty() => "takes no part yet".to_owned(),
-                Memory::Recovering => format!("takes no part until replicas {waits} have answered: {remedy}"),
-                Memory::Doubtful | Memory::Whole => format!("fetches the newest entries, which replicas {waits} held: {remedy}"),
-            };
-            warn("recovering", format!("this replica recovers and {state}"));
-        }
-        if view.memory == Memory::Doubtful {
-            warn("doubtful", "the cluster may have forgotten something: the slots that have begun are being closed".to_owned());
-        }
-        for replica in &view.diverged {
-            let message = format!(
-                "the log of replica {replica} has another entry than this one, and neither hears the other. It stops where most voters \
-                 share this log: then lay its store aside there (`ollin cluster discard`), start it, and `ollin cluster heal {replica}`"
-            );
-            warn("diverged", message);
-        }
-        for Evidence { duty, root, seen } in &view.frozen {
-            let Duty { attester, slot, .. } = *duty;
-            let message = format!(
-                "attester {attester} is frozen, for its key has signed elsewhere: {duty}, root {root} ({seen}). Somebody else holds \
-                 the key. When that copy is gone for good: `ollin attester unfreeze {attester} --last-seen {slot} --reason TEXT` \
-                 at the leader"
-            );
-            warn("frozen", message);
-        }
-        let unsigned = self.sources.chain.as_ref().map(|chain| Faults::of(&self.sources.log, chain)).unwrap_or_default();
-        if let Some((attester, reason)) = unsigned.of.first() {
-            let others = match unsigned.of.len().saturating_sub(1) {
-                0 => String::new(),
-                others => format!(", nor for {others} more"),
-            };
-            warn("signer", format!("this replica cannot sign for attester {attester}{others}: {reason}"));
-        }
-        if self.sources.misses_l1 {
-            let does = "this replica votes, and does nothing else until it answers";
-            warn("l1_missing", format!("L1 has been of no use since the start: {does}. The log says why"));
-        }
-        for code in &self.sources.keystore_warnings {
-            warn(code, "something about the keystore's files wants a look: the log of this replica's start says what".to_owned());
-        }
-        let slot_s = self.sources.chain.as_ref().map_or(u64::MAX, |chain| chain.outline.schedule().slot_duration);
-        if let Some(reason) = archiver.and_then(|archiver| archiver.fault.clone().or_else(|| lasting_error(archiver, slot_s))) {
-            warn("archiver", reason);
-        }
-        if let Some(skew) = l1.clock_skew_s.filter(|skew| skew.unsigned_abs() > slot_s) {
-            warn("clock_skew", format!("error: clock and L1 head are {skew} s apart, more than a slot of {slot_s} s"));
-        }
-        let leadership = self.sources.leadership.borrow();
-        if leadership.draining {
-            warn(
-                "drained",
-                "this replica is drained: it does not lead while another one can. `ollin cluster drain --undo` ends that"
-                    .to_owned(),
-            );
-        }
-        for misfit in &leadership.timers.misfits {
-            warn("timers", format!("raft's timers ({}) do not fit: {misfit}", leadership.timers.profile));
-        }
-        let passed_over = l1.endpoints.iter().filter(|endpoint| !endpoint.healthy).count();
-        if passed_over > 0 {
-            warn("l1_endpoint", format!("{passed_over} of {} L1 endpoints are passed over", l1.endpoints.len()));
-        }
-        for (publisher, balance) in self.balances.borrow().iter().filter(|(_, balance)| **balance < LOW_BALANCE_WEI) {
-            warn("publisher_balance", format!("publisher {publisher} holds {balance} wei, less than 0.1 ether"));
-        }
-        warnings
-    }
 }
 
 /// Reads what the publishers hold, again and again. A replica that only signs pays for nothing.
@@ -415,12 +329,6 @@ fn role_word(view: &ClusterView, leads: bool) -> RoleWord {
         (false, true) => RoleWord::Follower,
         (false, false) => RoleWord::Learner,
     }
-}
-
-/// Why nothing could be read of L1 for longer than a slot, though its head is known.
-fn lasting_error(archiver: &ArchiverView, slot_s: u64) -> Option<String> {
-    let behind = archiver.l1_head?.timestamp.saturating_sub(archiver.synced_at.map_or(0, |synced| synced.timestamp));
-    archiver.last_error.clone().filter(|_| behind > slot_s)
 }
 
 fn versions(supported: Supported) -> (u16, u16) {

@@ -1,0 +1,103 @@
+//! The warnings about this replica's own state. Warnings about members and official nodes have their own modules.
+
+use ollin_archiver::ArchiverView;
+use ollin_consensus::{ClusterView, Evidence, Memory, Phase};
+use ollin_guard::Duty;
+use ollin_lead::signers::Faults;
+use ollin_rpc::view::{L1Section, Warning};
+
+use super::StatusFeed;
+
+/// Below this a publisher is warned about: 0.1 ether, as the operators' guide asks.
+const LOW_BALANCE_WEI: u128 = 100_000_000_000_000_000;
+
+impl StatusFeed {
+    pub(super) fn warnings(&self, view: &ClusterView, archiver: Option<&ArchiverView>, l1: &L1Section) -> Vec<Warning> {
+        let mut warnings = Vec::new();
+        let mut warn = |code: &str, message: String| warnings.push(Warning { code: code.to_owned(), message });
+        if view.halted.is_some() {
+            // It does not follow the cluster any more: what it knows of it is of no use.
+        } else if view.phase != Phase::Open {
+            warn("not_created", "the cluster is not created: run `ollin cluster create` once, on one replica".to_owned());
+        } else if view.leader.is_none() {
+            warn("no_leader", "no leader is known: an election is under way, or no quorum is reachable".to_owned());
+        }
+        if view.memory == Memory::Recovering && view.halted.is_none() && view.phase == Phase::Open || !view.waits_for.is_empty() {
+            let waits = view.waits_for.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+            let remedy =
+                "start those that are down, or, if one is lost for good, `ollin cluster proceed-without N` on this replica";
+            let state = match view.memory {
+                Memory::Recovering if waits.is_empty() => "takes no part yet".to_owned(),
+                Memory::Recovering => format!("takes no part until replicas {waits} have answered: {remedy}"),
+                Memory::Doubtful | Memory::Whole => format!("fetches the newest entries, which replicas {waits} held: {remedy}"),
+            };
+            warn("recovering", format!("this replica recovers and {state}"));
+        }
+        if view.memory == Memory::Doubtful {
+            warn("doubtful", "the cluster may have forgotten something: the slots that have begun are being closed".to_owned());
+        }
+        for replica in &view.diverged {
+            let message = format!(
+                "the log of replica {replica} has another entry than this one, and neither hears the other. It stops where most voters \
+                 share this log: then lay its store aside there (`ollin cluster discard`), start it, and `ollin cluster heal {replica}`"
+            );
+            warn("diverged", message);
+        }
+        for Evidence { duty, root, seen } in &view.frozen {
+            let Duty { attester, slot, .. } = *duty;
+            let message = format!(
+                "attester {attester} is frozen, for its key has signed elsewhere: {duty}, root {root} ({seen}). Somebody else holds \
+                 the key. When that copy is gone for good: `ollin attester unfreeze {attester} --last-seen {slot} --reason TEXT` \
+                 at the leader"
+            );
+            warn("frozen", message);
+        }
+        let unsigned = self.sources.chain.as_ref().map(|chain| Faults::of(&self.sources.log, chain)).unwrap_or_default();
+        if let Some((attester, reason)) = unsigned.of.first() {
+            let others = match unsigned.of.len().saturating_sub(1) {
+                0 => String::new(),
+                others => format!(", nor for {others} more"),
+            };
+            warn("signer", format!("this replica cannot sign for attester {attester}{others}: {reason}"));
+        }
+        if self.sources.misses_l1 {
+            let does = "this replica votes, and does nothing else until it answers";
+            warn("l1_missing", format!("L1 has been of no use since the start: {does}. The log says why"));
+        }
+        for code in &self.sources.keystore_warnings {
+            warn(code, "something about the keystore's files wants a look: the log of this replica's start says what".to_owned());
+        }
+        let slot_s = self.sources.chain.as_ref().map_or(u64::MAX, |chain| chain.outline.schedule().slot_duration);
+        if let Some(reason) = archiver.and_then(|archiver| archiver.fault.clone().or_else(|| lasting_error(archiver, slot_s))) {
+            warn("archiver", reason);
+        }
+        if let Some(skew) = l1.clock_skew_s.filter(|skew| skew.unsigned_abs() > slot_s) {
+            warn("clock_skew", format!("error: clock and L1 head are {skew} s apart, more than a slot of {slot_s} s"));
+        }
+        let leadership = self.sources.leadership.borrow();
+        if leadership.draining {
+            warn(
+                "drained",
+                "this replica is drained: it does not lead while another one can. `ollin cluster drain --undo` ends that"
+                    .to_owned(),
+            );
+        }
+        for misfit in &leadership.timers.misfits {
+            warn("timers", format!("raft's timers ({}) do not fit: {misfit}", leadership.timers.profile));
+        }
+        let passed_over = l1.endpoints.iter().filter(|endpoint| !endpoint.healthy).count();
+        if passed_over > 0 {
+            warn("l1_endpoint", format!("{passed_over} of {} L1 endpoints are passed over", l1.endpoints.len()));
+        }
+        for (publisher, balance) in self.balances.borrow().iter().filter(|(_, balance)| **balance < LOW_BALANCE_WEI) {
+            warn("publisher_balance", format!("publisher {publisher} holds {balance} wei, less than 0.1 ether"));
+        }
+        warnings
+    }
+}
+
+/// Why nothing could be read of L1 for longer than a slot, though its head is known.
+fn lasting_error(archiver: &ArchiverView, slot_s: u64) -> Option<String> {
+    let behind = archiver.l1_head?.timestamp.saturating_sub(archiver.synced_at.map_or(0, |synced| synced.timestamp));
+    archiver.last_error.clone().filter(|_| behind > slot_s)
+}
