@@ -197,7 +197,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::CampaignWhileBehind), rule: "R6", place: "consensus/src/log/rejoin.rs", catchers: &[
         Test(Consensus, "log::tests::recovery::who_is_behind_what_it_heard_of_campaigns_only_once_its_log_has_come_as_far", "it campaigns with a shorter log"),
     ] },
-    Exhibit { fault: Switch(Fault::AnswersWhileRecovering), rule: "R6", place: "consensus/src/transport/server.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::AnswersWhileRecovering), rule: "R6", place: "consensus/src/transport/server/sender_check.rs", catchers: &[
         Test(Consensus, "log::tests::recovery::without_an_anchor_it_waits_for_all_others_and_nothing_is_closed", "it takes no part any more"),
     ] },
     Exhibit { fault: Switch(Fault::RecoveringCounted), rule: "R8", place: "consensus/src/transport/frame.rs", catchers: &[
@@ -293,10 +293,10 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_second_process_is_not_taken_for_the_first_until_it_answers_at_the_address", "right: Other"),
     ] },
-    Exhibit { fault: Switch(Fault::NoDialBack), rule: "R8", place: "consensus/src/transport/server.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::NoDialBack), rule: "R8", place: "consensus/src/transport/server/sender_check.rs", catchers: &[
         Test(Consensus, "log::tests::recovery::a_vote_counts_only_for_the_process_at_the_members_address", "granted: true"),
     ] },
-    Exhibit { fault: Switch(Fault::DialBackOfVotesOnly), rule: "R8", place: "consensus/src/transport/server.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::DialBackOfVotesOnly), rule: "R8", place: "consensus/src/transport/server/sender_check.rs", catchers: &[
         Test(Consensus, "log::tests::recovery::a_vote_counts_only_for_the_process_at_the_members_address", "Append(Success)"),
     ] },
     Exhibit { fault: Switch(Fault::PausedProcessServed), rule: "R8", place: "consensus/src/recovery/succession.rs", catchers: &[
@@ -339,10 +339,10 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::LaggingPromoted), rule: "R6", place: "consensus/src/membership/rule.rs", catchers: &[
         Test(Consensus, "membership::rule::tests::a_learner_that_lags_or_is_silent_is_not_promoted", "Lags"),
     ] },
-    Exhibit { fault: Switch(Fault::StrangerServed), rule: "R24", place: "consensus/src/transport/server.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::StrangerServed), rule: "R24", place: "consensus/src/transport/server/sender_check.rs", catchers: &[
         Test(Consensus, "log::tests::intruder::only_the_members_own_certificate_speaks_for_it", "2's certificate for 3"),
     ] },
-    Exhibit { fault: Switch(Fault::OtherClusterServed), rule: "R24", place: "consensus/src/transport/server.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::OtherClusterServed), rule: "R24", place: "consensus/src/transport/server/sender_check.rs", catchers: &[
         Test(Consensus, "log::tests::intruder::only_the_members_own_certificate_speaks_for_it", "another cluster"),
     ] },
     Exhibit { fault: Switch(Fault::WitnessOrders), rule: "R24", place: "consensus/src/transport/right.rs", catchers: &[

@@ -1,9 +1,10 @@
 //! Serving other replicas.
 
+mod sender_check;
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -11,7 +12,6 @@ use futures::poll;
 use ollin_guard::CommandRejection;
 use ollin_link::{Envelope, Fingerprint, Handler};
 use ollin_planted::{Fault, planted};
-use ollin_protocol::units::ReplicaId;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
@@ -25,9 +25,9 @@ use super::frame::{
 };
 use super::inline::{ASKS, DRAFTS, Inline, REPORTS};
 use super::network::{id, place};
-use super::peers::{Process, Shared};
+use super::peers::Shared;
+use super::plausible;
 use super::turns::Turns;
-use super::{plausible, right};
 use crate::admission::{Enlistment, Testimony};
 use crate::chain::{Place, Position};
 use crate::entry::{Entry, StoredMembership};
@@ -36,16 +36,12 @@ use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberOrder, 
 use crate::outcome::LogError;
 use crate::program::Program;
 use crate::raft::{Raft, RaftEntryOf, VoteRecord, from_log_id, log_id};
-use crate::recovery::{Memory, Said, seen};
 use crate::relayed::Errand;
 use crate::rules::{Supported, UpgradeRefusal, Upgraded};
 use crate::sealed;
 use crate::seen_signature::SeenSignature;
 use crate::state::{State, StateBytesError};
 use crate::store::{SharedState, StateMachine};
-
-/// How long an earlier process has to answer before a new one takes its place: three round trips, which may be 160 ms each.
-const DIAL_BACK: Duration = Duration::from_secs(1);
 
 type RaftHandle = openraft::Raft<Raft, StateMachine>;
 
@@ -124,69 +120,6 @@ impl Server {
         drop(self.inner.raft.set(raft));
     }
 
-    async fn receive(&self, sender: Fingerprint, frame: Frame<Request>) -> Result<Response, Refused> {
-        let shared = &self.inner.shared;
-        if frame.cluster != shared.me.cluster && !planted(Fault::OtherClusterServed) {
-            let is_retired = self.inner.state.read().lineage().has_retired(&frame.cluster);
-            return Err(if is_retired { self.retired_cluster() } else { Refused::Cluster });
-        }
-        if frame.to != shared.me.raft_id {
-            return Err(Refused::Recipient { raft_id: shared.me.raft_id });
-        }
-        let member = shared.member(frame.from).filter(|member| member.fingerprint == sender || planted(Fault::StrangerServed));
-        let member = member.ok_or_else(|| {
-            shared.note_stranger();
-            self.refuse_stranger(frame.from, &sender)
-        })?;
-        plausible::request(&frame).map_err(|nonsense| Refused::Request { reason: nonsense.to_string() })?;
-        right::require(member.kind, &frame.body)?;
-        let is_hello = matches!(frame.body, Request::Hello);
-        if frame.from == shared.me.raft_id {
-            // A starting process asks its own address whether somebody else is there.
-            return if is_hello { Ok(Response::Hello) } else { Err(Refused::Sender) };
-        }
-        if matches!(frame.body, Request::Identify) {
-            // A halted replica is not to be taken for one that is there.
-            return shared.halt.reason().map_or(Ok(Response::Hello), |reason| Err(self.halted(reason)));
-        }
-        if let Process::Other { boot } = shared.hear(frame.sender()) {
-            self.refuse_duplicate(frame.from, boot, member.address).await?;
-            shared.replace(frame.sender());
-        }
-        if let Some(position) = &frame.last {
-            shared.compare(frame.sender(), position)?;
-        }
-        // A halted replica is not to be taken for one that is there.
-        if let Some(reason) = shared.halt.reason() {
-            return Err(self.halted(reason));
-        }
-        let said = frame.said();
-        shared.note(&Said { takes_part: said.takes_part || matches!(frame.body, Request::TakePart), ..said })?;
-        if is_hello {
-            return Ok(Response::Hello);
-        }
-        if matches!(frame.body, Request::RollCall | Request::TakePart) {
-            return Ok(Response::RollCall(seen(&shared.recovery, shared.me.boot, frame.from, self.latest_membership())));
-        }
-        if is_of_raft(&frame.body) {
-            if !self.inner.enlistment.is_done() {
-                return Err(Refused::NotServing { reason: "its store has no Raft id yet".to_owned() });
-            }
-            if shared.recovery.memory() == Memory::Recovering && !planted(Fault::AnswersWhileRecovering) {
-                let missing: Vec<u64> = shared.recovery.missing().into_values().map(ReplicaId::get).collect();
-                let reason = format!("recovering, it waits for the answers of replicas {missing:?}");
-                return Err(Refused::NotServing { reason });
-            }
-            self.admit_sender(&frame).await?;
-        }
-        let starting = || Refused::NotServing { reason: "starting".to_owned() };
-        let raft = self.inner.raft.get().ok_or_else(starting)?;
-        if let Request::Vote(asked) | Request::PreVote(asked) = &frame.body {
-            shared.recovery.hear_candidate(raft, asked.last);
-        }
-        self.dispatch(raft, frame.sender(), frame.body).await
-    }
-
     /// The latest membership in the log, applied or not: Raft counts by it from the moment it is there (safety rule R6).
     fn latest_membership(&self) -> StoredMembership {
         let applied = self.inner.state.read().membership().clone();
@@ -212,17 +145,6 @@ impl Server {
         let reason = StateBytesError::Rules { version, supported }.to_string();
         self.inner.shared.halt.halt(reason.clone());
         Err(Refused::NotServing { reason })
-    }
-
-    /// Who is no member: unknown, or gone.
-    fn refuse_stranger(&self, from: RaftId, sender: &Fingerprint) -> Refused {
-        let retired = self.inner.state.read().roster().retirement(from).copied();
-        let Some(retired) = retired.filter(|retired| retired.fingerprint == *sender) else {
-            return Refused::Sender;
-        };
-        let members = self.inner.shared.members();
-        let later = members.iter().rfind(|(_, member)| member.name == retired.replica).map(|(id, _)| *id);
-        Refused::Retired { id: from, index: retired.index, later }
     }
 
     async fn serve(&self, from: RaftId, service: u8, inline: &Inline) -> Result<Inline, Refused> {
@@ -251,51 +173,6 @@ impl Server {
             Ok(Err(LogError::Refused(refusal))) => Ok(respond(Err(refusal))),
             Ok(Err(error @ (LogError::NotLeader { .. } | LogError::Halted { .. }))) => Err(request_refused(&error)),
             Ok(Err(LogError::Unknown { .. })) | Err(_) => Ok(Response::Unknown),
-        }
-    }
-
-    /// A frame of Raft counts only from the process that answers at the member's address (safety rule R8): not votes alone, for the
-    /// entries of a paused leader whose address a copy has taken would still find a quorum. And until the own log has come as far as
-    /// the others' had when this process started, only a log that has is voted for (R6).
-    async fn admit_sender(&self, frame: &Frame<Request>) -> Result<(), Refused> {
-        let shared = &self.inner.shared;
-        if !frame.counts_for_raft() {
-            return Err(Refused::Request { reason: "its sender takes no part".to_owned() });
-        }
-        if let Request::TransferLeader { .. } | Request::Yield = frame.body
-            && !shared.recovery.admits(None)
-        {
-            return Err(Refused::Request { reason: "recovering: the own log is behind".to_owned() });
-        }
-        if let Request::Vote(asked) | Request::PreVote(asked) = &frame.body
-            && !shared.recovery.admits(asked.last)
-        {
-            let reason = "recovering: the candidate's log is shorter than one that was heard of".to_owned();
-            return Err(Refused::Request { reason });
-        }
-        let is_vote = matches!(frame.body, Request::Vote(_) | Request::PreVote(_));
-        let unasked = planted(Fault::NoDialBack) || planted(Fault::DialBackOfVotesOnly) && !is_vote;
-        if unasked || shared.is_confirmed(frame.sender()) {
-            return Ok(());
-        }
-        let answered = self.inner.client.identify(frame.from, DIAL_BACK).await;
-        let confirmed = answered.is_ok_and(|answered| answered.boot == frame.boot);
-        if confirmed {
-            return Ok(());
-        }
-        // The member may have been moved while this replica was away: the others know.
-        shared.note_stranger();
-        Err(Refused::Unconfirmed { raft_id: frame.from })
-    }
-
-    /// Another process was heard under this id a moment ago. If it still answers at the member's address, the new one is refused.
-    async fn refuse_duplicate(&self, raft_id: RaftId, earlier: u64, address: String) -> Result<(), Refused> {
-        match self.inner.client.identify(raft_id, DIAL_BACK).await {
-            Ok(answered) if answered.boot == earlier => {
-                tracing::error!(member = %self.inner.shared.label(raft_id), address, "a second process with this replica id was refused");
-                Err(Refused::Duplicate { raft_id, address })
-            }
-            Ok(_) | Err(_) => Ok(()),
         }
     }
 
@@ -510,32 +387,6 @@ fn other_signer() -> Refused {
 
 fn request_refused(error: &dyn std::error::Error) -> Refused {
     Refused::Request { reason: error.to_string() }
-}
-
-/// Whether a request is Raft's own: it votes, acknowledges or changes the log.
-fn is_of_raft(request: &Request) -> bool {
-    match request {
-        Request::Append(_)
-        | Request::Vote(_)
-        | Request::PreVote(_)
-        | Request::Snapshot { .. }
-        | Request::TransferLeader { .. }
-        | Request::Yield => true,
-        Request::Hello
-        | Request::Identify
-        | Request::RollCall
-        | Request::TakePart
-        | Request::Found
-        | Request::Program(_)
-        | Request::Enlist { .. }
-        | Request::Members(_)
-        | Request::Evidence(_)
-        | Request::Upgrade
-        | Request::Relay(_)
-        | Request::Draft(_)
-        | Request::Report(_)
-        | Request::Ask(_) => false,
-    }
 }
 
 fn vote_request(asked: VoteAsked) -> VoteRequest<Raft> {
