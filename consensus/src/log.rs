@@ -15,6 +15,7 @@ mod open;
 mod order;
 mod rejoin;
 mod relay;
+mod start;
 #[cfg(test)]
 pub(crate) mod tests;
 mod upgrade;

@@ -1,0 +1,339 @@
+//! Starts a replica over a verified store, in three stages.
+//!
+//! 1. [`identify`] finds out which member this process is, and checks that it may act as that member.
+//! 2. [`start_raft`] opens the listener and starts Raft over the store.
+//! 3. [`start_tasks`] spawns the background tasks, and assembles the [`SigningLog`].
+
+mod checks;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::time::Duration;
+
+use ollin_link::{ClusterFile, Serving, Wire};
+use ollin_planted::{Fault, planted};
+use openraft::{Config, SnapshotPolicy};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+
+use self::checks::{AnchorCheck, refuse_second_process, require_rules, stored_membership};
+use super::admit::{Applicant, admit, enlist};
+use super::close::Closer;
+use super::horizon::Horizon;
+use super::rejoin::Recovering;
+use super::watch::RoleLoop;
+use super::{Inner, OpenError, SigningLog};
+use crate::admission::Enlistment;
+use crate::chain::ChainIndex;
+use crate::config::ConsensusConfig;
+use crate::entry::StoredMembership;
+use crate::halt::Halt;
+use crate::incarnation::RaftId;
+use crate::leadership::{Leadership, Levers, Suspicion, Watchdog, hand_over_as_witness, hand_over_when_stalled};
+use crate::membership::{Member, MemberKind, founders};
+use crate::program::Program;
+use crate::raft::Raft;
+use crate::recovery::{Anchor, Descent, Recovery};
+use crate::relayed::Errand;
+use crate::role::{Role, Term};
+use crate::state::State;
+use crate::store::{Database, Durable, Fatal, LogStore, Progress, RetiredMark, SharedState, StateMachine, SyncQueue};
+use crate::transport::{Client, LocalProcess, Network, Order, Server, Shared, Sources, greet};
+use crate::writer::Writer;
+use crate::{relayed, runtime};
+
+/// The number of requests from other replicas that may wait. It is small because membership changes come one at a time.
+const REQUEST_QUEUE: usize = 4;
+/// The number of broken connections that may wait to be examined.
+const BROKEN_CONNECTION_QUEUE: usize = 16;
+/// The time allowed for a snapshot to get from one replica's memory to another's disk.
+const SNAPSHOT_TIMEOUT_MS: u64 = 30_000;
+
+/// A replica's [`super::Parts`] after its store was opened and found to hold an unbroken log.
+pub(super) struct Verified {
+    pub(super) cluster: ClusterFile,
+    pub(super) database: Database,
+    pub(super) index: ChainIndex,
+    pub(super) wire: Arc<dyn Wire>,
+    pub(super) anchor: Option<Box<dyn Anchor>>,
+    pub(super) fatal: Fatal,
+}
+
+/// A process that knows which member it is. If a check has refused it, it is halted and only reports its status.
+struct Identified {
+    config: ConsensusConfig,
+    cluster: ClusterFile,
+    /// The members that the cluster file lists.
+    listed: BTreeMap<RaftId, Member>,
+    /// The latest membership in the store.
+    membership: StoredMembership,
+    database: Arc<Database>,
+    wire: Arc<dyn Wire>,
+    fatal: Fatal,
+    shared: Shared,
+    client: Client,
+    enlistment: Enlistment,
+    descent: Descent,
+}
+
+/// A running Raft instance, with the channels that connect it to the listener.
+struct StartedRaft {
+    raft: openraft::Raft<Raft, StateMachine>,
+    state: SharedState,
+    progress: Progress,
+    sync: SyncQueue,
+    /// The listener's task, which is not spawned yet.
+    serving: Serving,
+    orders: (mpsc::Sender<Order>, mpsc::Receiver<Order>),
+    errands: (mpsc::Sender<Errand>, mpsc::Receiver<Errand>),
+    /// The members whose connection to this replica has broken.
+    disconnected: mpsc::Receiver<RaftId>,
+    stop: CancellationToken,
+}
+
+/// Runs the three stages.
+pub(super) async fn start(config: ConsensusConfig, verified: Verified) -> Result<SigningLog, OpenError> {
+    let raft_config = raft_config(&config)?;
+    let identified = identify(config, verified).await?;
+    let raft = start_raft(&identified, raft_config).await?;
+    start_tasks(identified, raft)
+}
+
+/// Finds the store's Raft id, refuses a second process with that id, and compares the store with the local anchor.
+async fn identify(config: ConsensusConfig, verified: Verified) -> Result<Identified, OpenError> {
+    let Verified { cluster, database, index, wire, anchor, fatal } = verified;
+    let (id, name, listed) = (cluster.cluster_id_bytes()?, config.replica, founders(&cluster)?);
+    require_rules(&database, config.rules)?;
+    let recovery = Recovery::new(database.promise(&index).await?);
+    if !config.campaigns {
+        recovery.stand_back();
+    }
+    let (database, chain) = (Arc::new(database), Arc::new(RwLock::new(index)));
+    let admitted = admit(&database, wire.as_ref(), (id, name), listed.clone()).await?;
+    let me = LocalProcess { cluster: id, name, raft_id: admitted.identity.id, boot: runtime::random() };
+    let halt = Halt::new();
+    let membership = stored_membership(&database, &admitted.members)?;
+    let shared = Shared::new(me, admitted.members.clone(), Arc::clone(&chain), recovery.clone(), halt.clone());
+    shared.count_by(membership.membership.configurations.clone());
+    shared.hear_members(admitted.set_by, admitted.members.clone());
+    shared.contacts.note_program(me.incarnation(), Program::own(config.rules));
+    let client = Client::new(shared.clone(), Arc::clone(&wire), RetiredMark::new(&database));
+
+    // Only a retirement of this cluster counts, because a store without an identity may be given another cluster's file.
+    if let Some(retired) = database.retired()?.filter(|retired| retired.cluster == id) {
+        halt.halt(retired.to_string());
+    }
+    if let Some(refusal) = &admitted.refusal {
+        halt.halt(refusal.to_string());
+    }
+    refuse_second_process(&config, &client, &shared).await?;
+    if !halt.is_halted()
+        && let Some(refusal) = enlist(&database, &client, &admitted, config.rules).await?
+    {
+        halt.halt(refusal.to_string());
+    }
+    // The anchor is touched only now, because until the check above it might have belonged to a running process. A refused process
+    // leaves it alone: if the wrong store is here by mistake, the anchor is still needed for the right one.
+    let anchor = anchor.filter(|_| !halt.is_halted());
+    let descent = AnchorCheck { me: &me, has_id: admitted.has_id, recovery: &recovery, database: &database, log: &chain.read() }
+        .continue_from(anchor)?;
+    let enlistment = Enlistment::new(&database, admitted.identity, admitted.has_id, halt);
+    Ok(Identified { config, cluster, listed, membership, database, wire, fatal, shared, client, enlistment, descent })
+}
+
+/// Opens the listener, and starts Raft over the store.
+async fn start_raft(identified: &Identified, raft_config: Config) -> Result<StartedRaft, OpenError> {
+    let Identified { config, database, shared, client, .. } = identified;
+    let state: SharedState = Arc::new(RwLock::new(State::default()));
+    let (orders, errands) = (mpsc::channel(REQUEST_QUEUE), mpsc::channel(relayed::QUEUE));
+    let (broken, disconnected) = mpsc::channel(BROKEN_CONNECTION_QUEUE);
+    let server = Server::new(Sources {
+        broken,
+        shared: shared.clone(),
+        client: client.clone(),
+        state: Arc::clone(&state),
+        stored: identified.membership.clone(),
+        enlistment: identified.enlistment.clone(),
+        orders: orders.0.clone(),
+        errands: errands.0.clone(),
+        rules: config.rules,
+    });
+    let stop = CancellationToken::new();
+    let listen = |source| OpenError::Listen { address: config.listen, source };
+    let serving = identified.wire.listen(Arc::new(server.clone()), stop.clone()).await.map_err(listen)?;
+
+    let (progress, chain, raft_id) = (Progress::new(), &shared.chain, shared.me.raft_id);
+    let durable = Durable::new(Arc::clone(chain), shared.recovery.clone());
+    let sync = SyncQueue::start(Arc::clone(database), durable.clone(), identified.fatal);
+    let sync = sync.map_err(|error| OpenError::Raft { reason: error.to_string() })?;
+    let log_store = LogStore::new(Arc::clone(database), Arc::clone(chain), Arc::clone(&state), sync.clone(), durable, raft_id)?;
+    let machine = StateMachine::new(
+        Arc::clone(database),
+        Arc::clone(chain),
+        Arc::clone(&state),
+        sync.clone(),
+        progress.clone(),
+        shared.halt.clone(),
+        config.rules,
+    );
+    let network = Network::new(client.clone(), shared.clone());
+    let raft = openraft::Raft::new(raft_id, Arc::new(raft_config), network, log_store, machine).await;
+    let raft = raft.map_err(|error| match shared.halt.reason() {
+        Some(reason) => OpenError::Apply { reason },
+        None => OpenError::Raft { reason: error.to_string() },
+    })?;
+    server.attach(raft.clone());
+    Ok(StartedRaft { raft, state, progress, sync, serving, orders, errands, disconnected, stop })
+}
+
+/// Spawns the replica's background tasks, and assembles the handle that owns them.
+fn start_tasks(identified: Identified, started: StartedRaft) -> Result<SigningLog, OpenError> {
+    let Identified { config, cluster, listed, membership, database, wire, fatal, shared, client, enlistment, descent } =
+        identified;
+    let StartedRaft { raft, state, progress, sync, serving, orders, errands, disconnected, stop } = started;
+    let ((orders, ordered), (errands, relayed)) = (orders, errands);
+    let (id, name, recovery) = (shared.me.cluster, shared.me.name, shared.recovery.clone());
+    let kind = listed.get(&RaftId::of_founder(name)).map_or(MemberKind::Full, |member| member.kind);
+    let (closed, sync_clock, in_task) = (database.closed(), database.clock().clone(), database.flush_in_task().is_some());
+
+    let (role, role_seen) = watch::channel(Role::default());
+    let (stall, stalled) = watch::channel(false);
+    let (term, term_seen) = watch::channel(Term::default());
+    let (sequence, horizon) = (Arc::new(AtomicU64::new(0)), Arc::new(Horizon::default()));
+    let closer = Closer {
+        raft: raft.clone(),
+        state: Arc::clone(&state),
+        shared: shared.clone(),
+        horizon: Arc::clone(&horizon),
+        sequence: Arc::clone(&sequence),
+        waits: AtomicBool::new(false),
+    };
+    let recovering = Recovering {
+        recovery,
+        raft: raft.clone(),
+        client: client.clone(),
+        shared: shared.clone(),
+        state: Arc::clone(&state),
+        progress: progress.clone(),
+        membership,
+        descent,
+        enlistment: enlistment.clone(),
+        store: (database, sync),
+        stop: stop.clone(),
+    };
+    let role_loop = RoleLoop {
+        closer: Arc::new(closer),
+        raft: raft.clone(),
+        state: Arc::clone(&state),
+        progress: progress.clone(),
+        shared: shared.clone(),
+        lease: config.lease(),
+        kind,
+        stalled: stalled.clone(),
+        role,
+        term,
+        stop: stop.clone(),
+    };
+    let watchdog = Watchdog { clock: sync_clock.clone(), stalled: stall.clone(), fatal, stop: stop.clone() };
+    let watchdog = watchdog.start(in_task).map_err(|error| OpenError::Raft { reason: error.to_string() })?;
+    let leadership = Leadership::new(Levers {
+        raft: raft.clone(),
+        state: Arc::clone(&state),
+        shared: shared.clone(),
+        client: client.clone(),
+        role: role_seen.clone(),
+        lease: config.lease(),
+        sync_clock,
+        stalled: stall,
+    });
+    let suspicion = Suspicion { leadership: Arc::clone(&leadership), stop: stop.clone() };
+    let (may_start_anew, admitted) = watch::channel(false);
+    let applicant = Applicant {
+        wire,
+        cluster: id,
+        name,
+        listed,
+        enlistment: enlistment.clone(),
+        halt: shared.halt.clone(),
+        admitted: may_start_anew,
+        stop: stop.clone(),
+    };
+    let tasks = vec![
+        runtime::spawn(applicant.run()),
+        runtime::spawn(serving),
+        runtime::spawn(role_loop.run()),
+        runtime::spawn(recovering.recover()),
+        runtime::spawn(greet(client.clone(), shared.clone(), stop.clone())),
+        runtime::spawn(suspicion.run(disconnected)),
+        runtime::spawn(watchdog),
+        runtime::spawn(hand_over_when_stalled(Arc::clone(&leadership), stop.clone())),
+        runtime::spawn(hand_over_as_witness(Arc::clone(&leadership), kind, stop.clone())),
+    ];
+    let writer = Writer {
+        raft: raft.clone(),
+        state: Arc::clone(&state),
+        progress: progress.clone(),
+        shared: shared.clone(),
+        role: role_seen.clone(),
+        client: client.clone(),
+        errands,
+        term: term_seen,
+        stalled: stalled.clone(),
+        sequence,
+    };
+    let inner = Inner {
+        config,
+        cluster,
+        raft,
+        state,
+        progress,
+        shared,
+        client,
+        leadership,
+        role: role_seen,
+        writer: Arc::new(writer),
+        horizon,
+        enlistment,
+        orders,
+        admitted,
+        stop: stop.clone(),
+        tasks: Mutex::new(tasks),
+        closed,
+    };
+    let log = SigningLog { inner: Arc::new(inner) };
+    let leader = log.clone();
+    log.inner.tasks.lock().push(runtime::spawn(async move {
+        futures::join!(leader.serve_orders(ordered), leader.serve_errands(relayed));
+    }));
+    Ok(log)
+}
+
+fn raft_config(config: &ConsensusConfig) -> Result<Config, OpenError> {
+    let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    let raft = Config {
+        cluster_name: "ollin".to_owned(),
+        heartbeat_interval: milliseconds(config.heartbeat),
+        election_timeout_min: milliseconds(config.election_timeout_min),
+        election_timeout_max: milliseconds(config.election_timeout_max),
+        install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
+        max_payload_entries: 64,
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_every),
+        // Greater than the distance between snapshots, or a snapshot might not cure the lag it is sent for.
+        replication_lag_threshold: config.snapshot_every.saturating_mul(2),
+        // With the default distance the chains of at least the last 10,000 entries can be compared (safety rule R2).
+        max_in_snapshot_log_to_keep: config.snapshot_every.saturating_mul(2),
+        // The entry is on its way while our own disk still syncs it.
+        broadcast_submitted_on_append: Some(true),
+        // A replica that was cut off must not depose a healthy leader when it comes back.
+        enable_pre_vote: Some(true),
+        // No leader by memory (safety rule R1); the log store sees to it a second time.
+        enable_leader_restore: Some(planted(Fault::LeaderByMemory)),
+        allow_log_reversion: Some(false),
+        // Nobody campaigns before it knows what it may have forgotten (safety rule R6).
+        enable_elect: false,
+        ..Config::default()
+    };
+    raft.validate().map_err(|error| OpenError::Raft { reason: error.to_string() })
+}
