@@ -26,7 +26,7 @@ use tokio::sync::Mutex;
 use artifacts::Artifacts;
 use catalogue::CATALOGUE;
 use exhibit::{Catcher, Exhibit, Planting, Suite};
-use patch::GuardCopy;
+use patch::PatchedWorkspace;
 use trial::{Outcome, Trial, run};
 
 /// Which faults to plant, and with which tests.
@@ -66,6 +66,9 @@ impl Museum {
     pub(crate) fn run(&self) -> anyhow::Result<ExitCode> {
         let exhibits = CATALOGUE.iter().filter(|exhibit| self.only.is_empty() || self.only.contains(&exhibit.fault.name()));
         let mut exhibits: Vec<_> = exhibits.filter(|exhibit| self.catchers(exhibit).next().is_some()).collect();
+        if self.quick || self.sample.is_some() {
+            exhibits.retain(|exhibit| !patch::needs_long_build(exhibit));
+        }
         if let Some(sample) = self.sample {
             exhibits = sample.of(exhibits).collect();
         }
@@ -105,7 +108,7 @@ impl Museum {
         let green = stream::iter(all).map(|(name, catcher)| async move { (name, run(catcher, None, artifacts).await) });
         let green: BTreeMap<_, _> = green.buffer_unordered(workers).collect().await;
 
-        let copy = &Mutex::new(GuardCopy::new(&artifacts.binary(Suite::Guard)?.executable.with_file_name("museum"))?);
+        let copy = &Mutex::new(PatchedWorkspace::new(&artifacts.binary(Suite::Guard)?.executable.with_file_name("museum"))?);
         let (green, catchers) = (&green, |exhibit| self.catchers(exhibit).collect::<Vec<_>>());
         let red = stream::iter(exhibits).map(|exhibit| async move {
             let mut tried = Tried { exhibit, outcomes: Vec::new() };
@@ -169,7 +172,7 @@ async fn run_planted(
     catcher: &Catcher,
     exhibit: &Exhibit,
     artifacts: &Artifacts,
-    copy: &Mutex<GuardCopy>,
+    copy: &Mutex<PatchedWorkspace>,
 ) -> anyhow::Result<Trial> {
     match exhibit.fault {
         Planting::Switch(fault) => run(catcher, Some(fault), artifacts).await,

@@ -153,18 +153,17 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::PointInTimeWal), rule: "R5", place: "consensus/src/store/options.rs", catchers: &[
         Test(Consensus, "store::tests::a_write_ahead_log_that_is_damaged_before_its_end_is_not_opened_up_to_the_damage", "opened with a log that ends at"),
     ] },
-    Exhibit { fault: Switch(Fault::GrantFromReplay), rule: "R3", place: "consensus/src/log/claim.rs", catchers: &[
+    Exhibit { fault: Patch("grant-from-replay", "a claim that is known to be bound is granted without a claim of this process"), rule: "R3", place: "consensus/src/log/claim.rs", catchers: &[
         Test(Consensus, "log::tests::a_claim_is_granted_a_repeated_one_granted_again_and_another_root_refused_with_the_bound_payload", "Ok([Ok(Grant"),
     ] },
-    Exhibit { fault: Switch(Fault::GrantFromVerdict), rule: "R3", place: "consensus/src/log/claim.rs", catchers: &[
+    Exhibit { fault: Patch("grant-from-verdict", "a verdict is believed without a look at the own applied state"), rule: "R3", place: "consensus/src/log/claim.rs", catchers: &[
         Test(Consensus, "log::claim::tests::a_verdict_alone_grants_nothing_the_own_state_must_bind_the_very_root", "another root is bound"),
     ] },
     Exhibit { fault: Switch(Fault::WaiterByIndex), rule: "R3", place: "consensus/src/writer.rs", catchers: &[
         Test(Consensus, "writer::tests::the_answer_at_a_proposals_index_counts_only_if_it_is_the_answer_to_this_proposal", "another proposal took its place"),
     ] },
-    Exhibit { fault: Switch(Fault::SigningOnUnknown), rule: "S2", place: "consensus/src/log/claim.rs", catchers: &[
+    Exhibit { fault: Patch("signing-on-unknown", "an unknown outcome counts as a grant"), rule: "S2", place: "consensus/src/log/claim.rs", catchers: &[
         Test(Consensus, "log::tests::without_a_quorum_a_claim_ends_at_its_deadline_and_nothing_is_granted", "Ok([Ok(Grant"),
-        Simulated(Seeds { end: 60 }, "S2:"),
     ] },
     Exhibit { fault: Switch(Fault::ClaimTooEarly), rule: "R7", place: "consensus/src/log/claim.rs", catchers: &[
         Test(Consensus, "log::tests::claims_that_contradict_themselves_or_come_too_early_are_not_logged", "ClaimRejection::TooEarly"),
@@ -462,7 +461,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "state::drop_in::tests::of_two_that_find_a_holder_silent_one_takes_over", "a holds no more"),
         Test(Consensus, "state::drop_in::tests::in_any_history_a_duty_has_one_root_and_one_holder_at_a_time", "two holders"),
     ] },
-    Exhibit { fault: Switch(Fault::GrantFromLeadersWord), rule: "R3", place: "consensus/src/log/drop_in.rs", catchers: &[
+    Exhibit { fault: Patch("grant-from-leaders-word", "a follower grants on the leader's word, before it has applied the claim"), rule: "R3", place: "consensus/src/log/drop_in.rs", catchers: &[
         Test(Consensus, "log::tests::drop_in::a_follower_grants_from_its_own_state_whatever_the_leader_says", "granted on the leader's word"),
     ] },
     Exhibit { fault: Switch(Fault::HashUnderTwoDuties), rule: "R26", place: "consensus/src/state/drop_in.rs", catchers: &[
@@ -518,7 +517,7 @@ mod tests {
     use std::path::Path;
 
     use super::super::exhibit::Catcher;
-    use super::super::patch::GuardCopy;
+    use super::super::patch::PatchedWorkspace;
     use super::super::rules;
     use super::*;
 
@@ -549,9 +548,9 @@ mod tests {
     }
 
     #[test]
-    fn every_patch_applies_to_the_guard_as_it_is() {
+    fn every_patch_applies_to_the_code_as_it_is() {
         let directory = tempfile::tempdir().unwrap();
-        let copy = GuardCopy::new(directory.path()).unwrap();
+        let copy = PatchedWorkspace::new(directory.path()).unwrap();
         for exhibit in CATALOGUE.iter().filter(|exhibit| exhibit.fault.switch().is_none()) {
             copy.patch(exhibit.fault.name()).unwrap();
             let patched = std::fs::read_to_string(directory.path().join("source").join(exhibit.place)).unwrap();

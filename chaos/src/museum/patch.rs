@@ -1,4 +1,4 @@
-//! The guard with a fault patched in: built in a copy, so that the checkout never holds a broken rule.
+//! Builds the guard or the signing log with a fault patched in. The patch goes into a copy, so the checkout never holds a broken rule.
 
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
@@ -8,20 +8,21 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 
 use super::artifacts::Artifacts;
-use super::exhibit::{Catcher, Exhibit};
+use super::exhibit::{Catcher, Exhibit, Planting};
 
-const GUARD: &str = "slashing-guard";
+/// The folders that a patch may change.
+const COPIED: [&str; 2] = ["slashing-guard", "consensus"];
 
-/// A workspace whose guard is a copy; everything else in it links to the checkout.
-pub(crate) struct GuardCopy {
+/// A workspace with copies of the folders in [`COPIED`]. Everything else in it links to the checkout.
+pub(crate) struct PatchedWorkspace {
     source: PathBuf,
     target: PathBuf,
-    /// Two museums at once would run each other's patches.
+    /// A lock that keeps two runs of the museum from building each other's patches.
     _lock: File,
 }
 
-impl GuardCopy {
-    /// Lays it out in `directory`, where what was built stays for the next run.
+impl PatchedWorkspace {
+    /// Creates the workspace in `directory`. Build results stay there for the next run.
     pub(crate) fn new(directory: &Path) -> anyhow::Result<Self> {
         fs::create_dir_all(directory).with_context(|| format!("cannot make {}", directory.display()))?;
         let lock = File::create(directory.join("lock"))?;
@@ -31,32 +32,39 @@ impl GuardCopy {
         fs::create_dir(&source)?;
         for entry in fs::read_dir(checkout())? {
             let name = entry?.file_name();
-            if ![GUARD, ".git", "target"].iter().any(|own| name == *own) {
+            if !COPIED.iter().chain(&[".git", "target"]).any(|own| name == *own) {
                 symlink(checkout().join(&name), source.join(&name))?;
             }
         }
         Ok(Self { source, target: directory.join("target"), _lock: lock })
     }
 
-    /// Makes the copy the checkout's guard with one patch.
+    /// Copies the folders from the checkout again, and applies one patch.
     pub(crate) fn patch(&self, name: &str) -> anyhow::Result<()> {
-        remove(&self.source.join(GUARD))?;
-        self.run(Command::new("cp").arg("-R").arg(checkout().join(GUARD)).arg("."))?;
-        // Within a repository git would skip paths outside the current directory, and say nothing.
+        for folder in COPIED {
+            remove(&self.source.join(folder))?;
+            // The files keep their times, so that the crates nested in the folder are not built again.
+            self.run(Command::new("cp").arg("-Rp").arg(checkout().join(folder)).arg("."))?;
+            // The crate itself must be built again, because its last build may hold another patch.
+            self.run(Command::new("touch").arg(format!("{folder}/src/lib.rs")))?;
+        }
+        // Inside a repository, git would silently skip paths outside the current directory.
         let mut git = Command::new("git");
         git.env("GIT_DIR", self.source.join(".git")).arg("apply").arg(format!("chaos/patches/{name}.patch"));
         self.run(&mut git).map(drop).with_context(|| format!("make chaos/patches/{name}.patch anew, with `git diff`"))
     }
 
-    /// The exhibit's catchers under its patch; good until the next build.
+    /// Builds the tests that must catch the exhibit's patch. The next build overwrites them.
     pub(crate) fn build(&self, exhibit: &Exhibit) -> anyhow::Result<Artifacts> {
         self.patch(exhibit.fault.name())?;
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        cargo.args(["test", "--package=ollin-guard", "--locked", "--no-run", "--message-format=json-render-diagnostics"]);
+        let package = if needs_long_build(exhibit) { "ollin-consensus" } else { "ollin-guard" };
+        cargo.args(["test", "--package", package, "--locked", "--no-run", "--message-format=json-render-diagnostics"]);
+        cargo.arg("--config=profile.dev.package.ollin-consensus.opt-level=0");
         cargo.arg("--config=profile.dev.package.ollin-guard.opt-level=0");
         cargo.env("CARGO_TARGET_DIR", &self.target).env("CARGO_INCREMENTAL", "1");
         for catcher in exhibit.catchers {
-            let Catcher::Test(suite, ..) = catcher else { anyhow::bail!("only tests of the guard can catch a patch") };
+            let Catcher::Test(suite, ..) = catcher else { anyhow::bail!("only a test of the patched crate can catch a patch") };
             match suite.target() {
                 ("lib", _) => cargo.arg("--lib"),
                 (_, name) => cargo.args(["--test", name]),
@@ -70,6 +78,11 @@ impl GuardCopy {
         ensure!(ended.status.success(), "{command:?} failed: {}", String::from_utf8_lossy(&ended.stderr));
         Ok(String::from_utf8(ended.stdout)?)
     }
+}
+
+/// Returns true for a patch of `ollin-consensus`, whose first build takes minutes. Quick and sampled runs leave these patches out.
+pub(crate) fn needs_long_build(exhibit: &Exhibit) -> bool {
+    matches!(exhibit.fault, Planting::Patch(..)) && exhibit.place.starts_with("consensus/")
 }
 
 fn checkout() -> PathBuf {

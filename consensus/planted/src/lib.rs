@@ -81,14 +81,8 @@ faults! {
     /// RocksDB opens a damaged write-ahead log up to the damage
     PointInTimeWal = "point-in-time-wal",
 
-    /// a claim that is known to be bound is granted without a claim of this process
-    GrantFromReplay = "grant-from-replay",
-    /// a verdict is believed without a look at the own applied state
-    GrantFromVerdict = "grant-from-verdict",
     /// a waiter takes whatever is applied at its index for its answer
     WaiterByIndex = "waiter-by-index",
-    /// an unknown outcome counts as a grant
-    SigningOnUnknown = "signing-on-unknown",
     /// claims are admitted for any slot of the future
     ClaimTooEarly = "claim-too-early",
     /// a replica that does not act permits recorded attempts to be sent
@@ -281,8 +275,6 @@ faults! {
     ReleasedRootForgotten = "released-root-forgotten",
     /// a duty is taken from its holder by one that does not name the holder's token
     TakeOverUnnamed = "take-over-unnamed",
-    /// a follower grants on the leader's word, before it has applied the claim
-    GrantFromLeadersWord = "grant-from-leaders-word",
     /// one message hash is bound under two duties of an attester
     HashUnderTwoDuties = "hash-under-two-duties",
     /// an `eth_sign` that no claim backs is signed for nodes of 4.x

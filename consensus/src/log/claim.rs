@@ -70,13 +70,7 @@ impl SigningLog {
         let claims: Vec<_> =
             asked.iter().map(|asked| Claim::native(asked.duties.clone(), asked.root, asked.payload.encode())).collect();
         check_size(&claims).map_err(ClaimRejection::Invalid)?;
-        if planted(Fault::GrantFromReplay) && self.grants(asked, all_granted(asked)).is_some() {
-            return Ok(all_granted(asked));
-        }
-        match self.inner.writer.submit(submission::claims(claims), deadline).await {
-            Err(LogError::Unknown { .. }) if planted(Fault::SigningOnUnknown) => Ok(all_granted(asked)),
-            answer => Ok(answer?.map_err(ClaimRejection::Guard)?),
-        }
+        Ok(self.inner.writer.submit(submission::claims(claims), deadline).await?.map_err(ClaimRejection::Guard)?)
     }
 
     /// The grant for an official node whose claim was applied here; `None` as of [`grants`].
@@ -105,7 +99,6 @@ fn grants(
         // Somebody's memory came into doubt after the claim was proposed: nothing is granted before the closing.
         return None;
     }
-    let unchecked = planted(Fault::GrantFromVerdict) || planted(Fault::SigningOnUnknown);
     let mut verdicts = verdicts.into_iter();
     let mut answers = Vec::new();
     for asked in asked {
@@ -114,15 +107,11 @@ fn grants(
             answers.push(match verdicts.next()? {
                 Verdict::Refused(refusal) => Err(refusal),
                 Verdict::Granted { .. } => {
-                    let bound = state.guard().bound(duty).filter(|bound| bound.root == asked.root);
-                    if bound.is_none() && !unchecked {
-                        return None;
-                    }
+                    let bound = state.guard().bound(duty).filter(|bound| bound.root == asked.root)?;
                     match state.guard().refusal(duty, asked.usage, &asked.root) {
-                        Some(refusal) if !unchecked => Err(refusal),
-                        Some(_) | None => {
-                            let bytes = bound.and_then(|bound| bound.payload);
-                            let payload = payload.get_or_insert_with(|| held(bytes, &asked.payload));
+                        Some(refusal) => Err(refusal),
+                        None => {
+                            let payload = payload.get_or_insert_with(|| held(bound.payload, &asked.payload));
                             Ok(Grant::new(*duty, asked.root, Arc::clone(payload), state.signatures().of(duty).copied()))
                         }
                     }
@@ -131,11 +120,6 @@ fn grants(
         }
     }
     verdicts.next().is_none().then_some(answers)
-}
-
-/// For planted faults only: the verdicts that somebody would like to have.
-fn all_granted(asked: &[Asked]) -> Vec<Verdict> {
-    asked.iter().flat_map(|asked| &asked.duties).map(|_| Verdict::Granted { newly_bound: false }).collect()
 }
 
 /// The payload that the log holds under the root, which may be an earlier claim's; the asked one if it was dropped.

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Duty, DutyKind, GuardCommand, Phase, Refusal, Usage};
-use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
@@ -148,11 +147,6 @@ impl DropIn {
         let (started, writer) = (runtime::now(), &self.log.inner.writer);
         let (duty, payload) = (hold.duty, hold.payload(self.require_family().map_err(HoldRefusal::from)?));
         let relayed = Relayed::Hold(hold);
-        if planted(Fault::GrantFromLeadersWord)
-            && writer.ask_leader(relayed.clone(), deadline).await.is_some_and(|receipt| receipt.refusal.is_none())
-        {
-            return Ok(Grant::new(duty, payload.signing_root(), Arc::new(payload), None));
-        }
         while runtime::now() < deadline {
             if let Some(refusal) = writer.relay(&relayed, deadline).await? {
                 return Err(refusal.into());
