@@ -1,7 +1,7 @@
 //! The guard's state for each attester, and the evidence that freezes an attester.
 
 use alloy_primitives::B256;
-use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
+use ollin_units::{L1BlockNumber, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
 use crate::{Duty, Usage};

@@ -1,7 +1,7 @@
 //! The commands that the signing log applies to the guard, and the guard's replies.
 
 use alloy_primitives::Address;
-use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
 use crate::{Binding, CommandRejection, Duty, Sighting, Usage, Verdict};

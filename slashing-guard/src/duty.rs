@@ -3,8 +3,8 @@
 use std::fmt;
 
 use alloy_primitives::Address;
-use ollin_protocol::duty_kind::DutyKind;
-use ollin_protocol::units::{BlockIndex, Slot};
+use ollin_units::DutyKind;
+use ollin_units::{BlockIndex, Slot};
 use serde::{Deserialize, Serialize};
 
 /// The identity of a message that an attester may sign at most once on the cluster's rollup.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::{Address, B256};
 use ollin_fuzz::Fuzz;
-use ollin_protocol::units::{BlockIndex, L1BlockNumber, SigningRoot, Slot};
+use ollin_units::{BlockIndex, L1BlockNumber, SigningRoot, Slot};
 
 use crate::interchange::{Doubt, Interchange, InterchangeError, Standing};
 use crate::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, GuardReply, Sighting, Usage, Verdict};

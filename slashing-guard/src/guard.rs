@@ -7,7 +7,7 @@ mod roster;
 mod state;
 
 use alloy_primitives::Address;
-use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_units::{SigningRoot, Slot};
 
 use crate::{
     AttesterState, Binding, Bound, CommandRejection, Duty, Evidence, GuardCommand, GuardReply, Phase, Refusal, SnapshotError,

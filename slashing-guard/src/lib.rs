@@ -51,7 +51,7 @@ pub use binding::{Binding, Phase, Usage};
 pub use command::{Claim, GuardCommand, GuardReply};
 pub use duty::Duty;
 pub use guard::Guard;
-pub use ollin_protocol::duty_kind::DutyKind;
+pub use ollin_units::DutyKind;
 pub use register::Bound;
 pub use rejection::CommandRejection;
 pub use snapshot::SnapshotError;

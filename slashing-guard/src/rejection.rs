@@ -1,7 +1,7 @@
 //! The reasons for which the guard rejects a whole command.
 
 use alloy_primitives::Address;
-use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
 use crate::{Duty, Phase};

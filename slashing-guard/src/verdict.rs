@@ -1,7 +1,7 @@
 //! The guard's verdicts on a claim, and its reasons for refusing a duty.
 
 use alloy_primitives::Address;
-use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
 use crate::{Duty, Usage};

@@ -10,8 +10,8 @@ use alloy_primitives::{Address, B256, U256, keccak256};
 use alloy_sol_types::Eip712Domain;
 use serde::{Deserialize, Serialize};
 
-use crate::duty_kind::DutyKind;
 use crate::signature::eip191;
+use crate::units::DutyKind;
 use crate::units::SigningRoot;
 
 /// A group of official node releases that use the same signing formats. The order of the variants is part of the signing log's

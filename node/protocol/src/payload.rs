@@ -7,7 +7,6 @@ use alloy_primitives::{Address, B256, keccak256};
 use serde::{Deserialize, Serialize};
 
 use crate::attestations::{CommitteeAttestations, attestations_and_signers_message};
-use crate::duty_kind::DutyKind;
 use crate::field::Fr;
 use crate::gossip::{block_message, checkpoint_message};
 use crate::header::{BlockHeader, CheckpointHeader, GasFees};
@@ -16,6 +15,7 @@ use crate::multicall::{BundledCall, encode_aggregate3};
 use crate::official::HashForm;
 use crate::propose::{ProposeArgs, ProposeCall, modifier_word};
 use crate::signature::{RawSignature, Signature, eip191};
+use crate::units::DutyKind;
 use crate::units::{BlockIndex, CheckpointNumber, L1BlockNumber, SigningRoot, Slot};
 use crate::vote::{GovernanceSignal, SlashingVote};
 

@@ -1,6 +1,6 @@
 //! The logic that grants or refuses a claim. It enforces the rule of one signing root for each duty.
 
-use ollin_protocol::units::SigningRoot;
+use ollin_units::SigningRoot;
 
 use super::State;
 use crate::{AttesterState, Claim, CommandRejection, Duty, GuardReply, Phase, Refusal, Usage, Verdict, limit};

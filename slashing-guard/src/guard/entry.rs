@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_units::{SigningRoot, Slot};
 
 use super::State;
 use super::state::Chain;

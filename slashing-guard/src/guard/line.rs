@@ -1,7 +1,7 @@
 //! The commands that raise the guard's slot limits: the floor, the closed slot, the watermark, and the slot up to which payloads
 //! are deleted. None of these limits ever decreases.
 
-use ollin_protocol::units::Slot;
+use ollin_units::Slot;
 
 use super::State;
 use crate::{CommandRejection, Phase, limit};

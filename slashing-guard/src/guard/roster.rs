@@ -1,7 +1,7 @@
 //! The commands that add, release, freeze and unfreeze attesters (safety rules R9 and R10).
 
 use alloy_primitives::Address;
-use ollin_protocol::units::Slot;
+use ollin_units::Slot;
 
 use super::State;
 use crate::{AttesterState, CommandRejection, Evidence, Phase, Usage, limit};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
-use ollin_protocol::units::Slot;
+use ollin_units::Slot;
 use serde::{Deserialize, Serialize};
 
 use crate::register::Register;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, keccak256};
-use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
+use ollin_units::{BlockIndex, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
 use super::{Interchange, InterchangeError, Standing};

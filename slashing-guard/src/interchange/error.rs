@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use alloy_primitives::Address;
-use ollin_protocol::units::Slot;
+use ollin_units::Slot;
 
 use super::{FORMAT, MAX_BYTES, VERSION};
 use crate::{Duty, Phase, Usage};

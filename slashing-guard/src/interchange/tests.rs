@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
 use alloy_primitives::B256;
-use ollin_protocol::units::{BlockIndex, L1BlockNumber};
+use ollin_units::{BlockIndex, L1BlockNumber};
 
 use super::*;
 use crate::{Claim, CommandRejection, DutyKind, GuardReply, Refusal, Sighting, Verdict};

@@ -2,7 +2,7 @@
 
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, GuardReply, Refusal, Sighting, Usage, Verdict};
-use ollin_protocol::units::{BlockIndex, L1BlockNumber, SigningRoot, Slot};
+use ollin_units::{BlockIndex, L1BlockNumber, SigningRoot, Slot};
 
 pub(crate) const ALICE: Address = Address::repeat_byte(0xa1);
 pub(crate) const BOB: Address = Address::repeat_byte(0xb0);

@@ -4,7 +4,7 @@ use ollin_guard::limit::{
     MAX_PAYLOAD_BYTES,
 };
 use ollin_guard::{Claim, CommandRejection, Duty, Guard, GuardCommand, GuardReply};
-use ollin_protocol::units::BlockIndex;
+use ollin_units::BlockIndex;
 
 use crate::fixture::*;
 

@@ -6,7 +6,7 @@
 use alloy_primitives::Address;
 use ollin_guard::limit::{KEEP_PAYLOAD_SLOTS, KEEP_SLOTS, MAX_REASON_BYTES};
 use ollin_guard::{Claim, CommandRejection, Duty, DutyKind, GuardCommand, GuardReply, Phase, Refusal, Usage, Verdict};
-use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_units::{SigningRoot, Slot};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Model {

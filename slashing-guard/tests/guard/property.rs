@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use ollin_guard::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, GuardReply, Phase, Usage, Verdict};
-use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
+use ollin_units::{BlockIndex, SigningRoot, Slot};
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;

@@ -1,6 +1,6 @@
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Claim, Duty, DutyKind, Guard, GuardCommand, SnapshotError};
-use ollin_protocol::units::SigningRoot;
+use ollin_units::SigningRoot;
 
 use crate::fixture::*;
 

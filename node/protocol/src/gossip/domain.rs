@@ -6,11 +6,11 @@ use alloy_primitives::{Address, B256, keccak256};
 
 use super::{BlockProposal, CheckpointTerms, write_hashes};
 use crate::bytes::{wire_count, wire_u32};
-use crate::duty_kind::DutyKind;
 use crate::field::Fr;
 use crate::header::{BlockHeader, CheckpointHeader};
 use crate::official::Family;
 use crate::tx::Tx;
+use crate::units::DutyKind;
 use crate::units::{BlockIndex, SigningRoot};
 
 /// The domain separators that start each kind of signed message. They prevent a signature for one kind from being valid for

@@ -6,6 +6,10 @@ use std::fmt;
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 
+mod duty_kind;
+
+pub use duty_kind::DutyKind;
+
 /// Declares a `u64` newtype with checked arithmetic and deliberately no `From<u64>`.
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident) => {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::units::BlockIndex;
+use crate::BlockIndex;
 
 /// The kind of a duty. The variants match the duty types of the official high-availability signer.
 ///
