@@ -12,7 +12,7 @@ mod sources;
 use ollin_consensus::{SigningLog, UpgradeRefusal, Upgraded};
 use ollin_lead::{Answer, Ask, LeadHandle};
 use ollin_protocol::units::ReplicaId;
-use ollin_rpc::{AdminCommand, CommandRefused, LeadershipOrder, OrderDone, RulesUpgraded};
+use ollin_schema::{AdminCommand, CommandRefused, LeadershipOrder, OrderDone, RulesUpgraded};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 

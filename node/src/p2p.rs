@@ -6,7 +6,7 @@ use ollin_protocol::attestations::required_signatures;
 use ollin_protocol::gossip::Attestation;
 use ollin_protocol::units::Slot;
 use ollin_rpc::P2pView;
-use ollin_rpc::view::{AttestationTally, P2pSection, Warning};
+use ollin_schema::view::{AttestationTally, P2pSection, Warning};
 
 use crate::transactions::gauge;
 

@@ -16,7 +16,7 @@ use ollin_journal::list::words;
 use ollin_l1::L1Block;
 use ollin_lead::{Chain, LeaderHistory, Stragglers};
 use ollin_protocol::units::{L1BlockNumber, Slot};
-use ollin_rpc::view::{
+use ollin_schema::view::{
     ClusterStatus, DutyState, DutyWord, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition, Member,
     P2pSection, ProtectionWord, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleWord, RulesSection,
 };
@@ -227,7 +227,7 @@ impl StatusFeed {
             attesters: self.attesters(),
             warnings: self.warnings(view, archiver, &l1),
             l1,
-            l2_tips: archiver.map(|archiver| archiver.tips.into()).unwrap_or_default(),
+            l2_tips: archiver.map(|archiver| ollin_rpc::l2_tips(archiver.tips)).unwrap_or_default(),
             transactions: self.sources.transactions.as_ref().map(|transactions| transactions.section(now_ms())),
             official_nodes: official::section(&self.sources.log, self.sources.chain.as_ref(), self.sources.activity.as_ref()),
             publishers: self.publishers(),

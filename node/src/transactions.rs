@@ -10,7 +10,7 @@ use ollin_consensus::SigningLog;
 use ollin_l1::L1;
 use ollin_mempool::{Exchange, Mempool, Pool};
 use ollin_rpc::ChainApi;
-use ollin_rpc::view::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
+use ollin_schema::view::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
 
 /// No verifier is wired. Wallets read this, and then do not prove.
 pub(crate) const PROOFS_CHECKED: bool = false;

@@ -17,7 +17,7 @@ pub use listener::Listener;
 use ollin_dev_l1::Description;
 use ollin_p2p::{NodeRecord, PeerKey};
 use ollin_protocol::gossip::ProtocolVersion;
-use ollin_rpc::view::P2pSection;
+use ollin_schema::view::P2pSection;
 use serde_json::{Value, json};
 
 use crate::official::{ON_LOOPBACK, Official};

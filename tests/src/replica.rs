@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use ollin_rpc::view::ClusterStatus;
+use ollin_schema::view::ClusterStatus;
 
 use crate::child::{Child, Recipe};
 use crate::failpoint::Failpoints;

@@ -14,7 +14,7 @@ use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
 use ollin_chaos::{History, Wake};
 use ollin_dev_l1::{Description, DevL1, Funded, Options, Profile, Prover};
-use ollin_rpc::view::{ClusterStatus, DutyState};
+use ollin_schema::view::{ClusterStatus, DutyState};
 
 use crate::chain::{Chain, Landed};
 use crate::child::{Recipe, run};

@@ -25,7 +25,7 @@ use alloy_primitives::Address;
 use anyhow::{Context, anyhow};
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
-use ollin_rpc::{DropInOrder, DutiesAnswer, DutiesRequest};
+use ollin_schema::{DropInOrder, DutiesAnswer, DutiesRequest};
 use serde::Serialize;
 
 use crate::cli::AdminAccess;

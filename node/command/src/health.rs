@@ -1,6 +1,6 @@
 //! Derives the health of a cluster from one replica's status.
 
-use ollin_rpc::view::{ClusterStatus, DutyState, FitnessWord, Member, RoleWord};
+use ollin_schema::view::{ClusterStatus, DutyState, FitnessWord, Member, RoleWord};
 
 /// The age, in milliseconds, of a member's last report at which the member counts as unreachable.
 pub(crate) const SILENT_MS: u64 = 3_000;
@@ -95,7 +95,7 @@ impl Health {
 #[cfg(test)]
 mod tests {
     use ollin_protocol::units::ReplicaId;
-    use ollin_rpc::view::{ReplicaFitness, Warning};
+    use ollin_schema::view::{ReplicaFitness, Warning};
 
     use super::*;
 

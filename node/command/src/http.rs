@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use ollin_rpc::view::ClusterStatus;
-use ollin_rpc::{ClusterCreated, CommandRefused, CompanionSetup, CreateOrder};
+use ollin_schema::view::ClusterStatus;
+use ollin_schema::{ClusterCreated, CommandRefused, CompanionSetup, CreateOrder};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use ollin_consensus::{ClusterFile, MemberKind};
 use ollin_protocol::units::ReplicaId;
-use ollin_rpc::view::ClusterStatus;
-use ollin_rpc::{MemberChange, MembersChanged};
+use ollin_schema::view::ClusterStatus;
+use ollin_schema::{MemberChange, MembersChanged};
 use serde::Serialize;
 
 use crate::cli::{AddArgs, MembersCommand, Newcomer, OneArgs, ReplaceArgs, Target};

@@ -9,7 +9,7 @@
 use std::process::ExitCode;
 
 use anyhow::Context;
-use ollin_rpc::{LeadershipOrder, OrderDone, RulesUpgraded};
+use ollin_schema::{LeadershipOrder, OrderDone, RulesUpgraded};
 
 use crate::cli::{AdminAccess, DrainArgs, ProceedArgs, TransferArgs, UpgradeArgs};
 use crate::http::give;

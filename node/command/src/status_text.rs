@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use ollin_rpc::view::{
+use ollin_schema::view::{
     AttestationTally, ClusterStatus, DutyState, DutyWord, L2Tips, LeaderChange, LeadershipSection, Member, OfficialNodesSection,
     P2pSection, ProtectionWord, ReleasedSlot, RoleWord, TransactionsSection,
 };
@@ -334,7 +334,7 @@ fn printable(text: &str) -> String {
 mod tests {
     use alloy_primitives::Address;
     use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
-    use ollin_rpc::view::{OfficialNode, PublisherBalance, Warning};
+    use ollin_schema::view::{OfficialNode, PublisherBalance, Warning};
 
     use super::*;
 

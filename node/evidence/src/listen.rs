@@ -12,7 +12,7 @@ use ollin_guard::{Binding, Duty, DutyKind, Usage};
 use ollin_l1::{L1, Shown};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{SigningRoot, Slot};
-use ollin_rpc::CommandRefused;
+use ollin_schema::CommandRefused;
 
 /// The chain id of every development L1. Its keys are public and its clusters are short-lived, so the check is off there by
 /// default.

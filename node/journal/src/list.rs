@@ -6,7 +6,7 @@ use ollin_consensus::Binding;
 use ollin_consensus::audit::AuditHead;
 use ollin_guard::{AttesterState, Duty, DutyKind, Usage};
 use ollin_protocol::units::{BlockIndex, ReplicaId, SigningRoot, Slot};
-use ollin_rpc::view::{AttesterStanding, AuditPosition, DutyList, DutyWord, ListedDuty};
+use ollin_schema::view::{AttesterStanding, AuditPosition, DutyList, DutyWord, ListedDuty};
 
 /// A copy of one replica's signing state, from which the list of duties is built.
 pub struct Held {

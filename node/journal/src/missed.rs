@@ -29,7 +29,7 @@ use ollin_lead::Chain;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::PublishReport;
-use ollin_rpc::view::{FitnessWord, LeadershipSection, MissReason, MissedDuties, MissedDuty};
+use ollin_schema::view::{FitnessWord, LeadershipSection, MissReason, MissedDuties, MissedDuty};
 use ollin_sequencer::SlotReport;
 use ollin_validator::Unattested;
 use tokio::sync::{mpsc, watch};

@@ -6,7 +6,7 @@ use futures::{StreamExt, stream};
 use ollin_consensus::{Link, LinkError, SigningLog};
 use ollin_link::Question;
 use ollin_protocol::units::ReplicaId;
-use ollin_rpc::view::LeadershipSection;
+use ollin_schema::view::LeadershipSection;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::ask::{ASKS, Answer, Ask, refuse};

@@ -13,7 +13,7 @@ use ollin_consensus::{HandOverError, HandOverRefusal, HandedOver, Role, SigningL
 use ollin_guard::{AttesterState, Usage};
 use ollin_link::Question;
 use ollin_protocol::units::ReplicaId;
-use ollin_rpc::view::{FitnessWord, LeadershipSection, ReplicaFitness, TimersSection};
+use ollin_schema::view::{FitnessWord, LeadershipSection, ReplicaFitness, TimersSection};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use ollin_protocol::units::{ReplicaId, Slot};
-use ollin_rpc::view::{LeaderChange, RECENT_SLOTS};
+use ollin_schema::view::{LeaderChange, RECENT_SLOTS};
 
 /// The leaders of the most recent slots, and the last change of leader.
 #[derive(Debug, Default)]

@@ -15,15 +15,17 @@ mod validator;
 use std::sync::Arc;
 
 use ollin_archiver::ArchiverHandle;
+use ollin_archiver::{Tip, Tips};
 use ollin_execution::{AllowList, Runtime};
 use ollin_l1::L1;
 use ollin_mempool::Mempool;
+use ollin_schema::view::{BlockRef, CheckpointRef, CheckpointTip};
 
 pub(crate) use self::checkpoint::header as checkpoint_header;
 use crate::call::{CallError, Outcome, Params, optional, result};
 use crate::committee::Committees;
-use crate::view::L2Tips;
 use crate::worker::Workers;
+use ollin_schema::view::L2Tips;
 
 /// The maximum number of blocks, checkpoints or transactions in one response.
 ///
@@ -121,7 +123,7 @@ impl ChainApi {
     }
 
     pub(crate) fn tips(&self) -> L2Tips {
-        self.archiver.view().borrow().tips.into()
+        l2_tips(self.archiver.view().borrow().tips)
     }
 
     pub(crate) async fn call(&self, method: ChainMethod, params: Params) -> Outcome {
@@ -148,4 +150,14 @@ impl ChainApi {
         let this = self.clone();
         self.workers.run(move || work(&this, &params)).await?
     }
+}
+
+/// Converts the archiver's tips to the form that the ports serve.
+pub fn l2_tips(tips: Tips) -> L2Tips {
+    let block = |tip: Tip| BlockRef { number: tip.block, hash: tip.block_hash.to_word() };
+    let [proven, finalized, checkpointed] = [tips.proven, tips.finalized, tips.checkpointed].map(|tip| CheckpointTip {
+        block: block(tip),
+        checkpoint: CheckpointRef { number: tip.checkpoint, hash: tip.checkpoint_hash.to_word() },
+    });
+    L2Tips { proposed: block(tips.proposed), proven, finalized, checkpointed }
 }

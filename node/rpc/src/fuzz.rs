@@ -6,16 +6,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::admin::MemberChange;
 use crate::admin_key::KeyHash;
 use crate::budget::Budget;
 use crate::call::{Outcome, Params, optional};
-use crate::duties::{DutiesAnswer, DutiesRequest};
 use crate::envelope::{Api, Reply, answer};
 use crate::log_filter::LogFilter;
-use crate::order::LeadershipOrder;
 use crate::server::request;
-use crate::view::{ClusterStatus, L2Tips};
+use ollin_schema::LeadershipOrder;
+use ollin_schema::MemberChange;
+use ollin_schema::view::{ClusterStatus, L2Tips};
+use ollin_schema::{DutiesAnswer, DutiesRequest};
 
 const BATCH: usize = 8;
 

@@ -30,14 +30,12 @@
 //! npm @aztec/aztec 4.1.2, `src/cli/admin_api_key_store.ts`; npm @aztec/stdlib 4.1.2, `src/versioning/versioning.ts`.
 
 mod activity;
-mod admin;
 mod admin_api;
 mod admin_key;
 mod budget;
 mod call;
 mod chain_api;
 mod committee;
-mod duties;
 mod envelope;
 #[cfg(test)]
 mod fuzz;
@@ -45,22 +43,14 @@ mod limit;
 mod listener;
 mod log_filter;
 mod node_api;
-mod order;
 mod p2p_api;
 mod port;
 mod server;
-pub mod view;
 mod worker;
 
-pub use admin::{
-    AdminCommand, ClusterCreated, CommandRefused, CommandReply, CompanionSetup, CreateOrder, MemberChange, MembersChanged,
-    RulesUpgraded,
-};
 pub use admin_key::{AdminKey, AdminKeyError, AdminKeySource, KeyHash};
-pub use chain_api::ChainApi;
-pub use duties::{DropInOrder, DutiesAnswer, DutiesRequest};
+pub use chain_api::{ChainApi, l2_tips};
 pub use limit::Limits;
-pub use order::{LeadershipOrder, OrderDone};
 pub use p2p_api::P2pView;
 pub use port::{AdminViews, NodeDescription, Views};
 pub use server::{serve_admin, serve_public};

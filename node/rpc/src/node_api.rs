@@ -6,7 +6,7 @@ use crate::chain_api::{ChainApi, ChainMethod};
 use crate::envelope::Api;
 use crate::p2p_api::{self, P2pView};
 use crate::port::{NodeDescription, Views};
-use crate::view::NodeInfo;
+use ollin_schema::view::NodeInfo;
 
 /// A JSON-RPC method of the public port.
 ///

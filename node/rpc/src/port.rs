@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, HeaderName};
 use tokio::sync::{mpsc, watch};
 
-use crate::admin::AdminCommand;
 use crate::admin_key::AdminKey;
 use crate::chain_api::ChainApi;
 use crate::limit::Limits;
 use crate::p2p_api::P2pView;
-use crate::view::{AdminConfig, ClusterStatus, L2Tips, NodeInfo, VersionHeaders};
+use ollin_schema::AdminCommand;
+use ollin_schema::view::{AdminConfig, ClusterStatus, L2Tips, NodeInfo, VersionHeaders};
 
 /// The data sources and limits of the public port.
 #[derive(Clone)]
@@ -45,7 +45,8 @@ pub struct NodeDescription {
 
 impl Views {
     pub(crate) fn headers(&self) -> HeaderMap {
-        self.node.as_ref().map(|node| node.version.to_headers()).unwrap_or_default()
+        let valid = |(name, value): (&'static str, String)| Some((HeaderName::from_static(name), value.parse().ok()?));
+        self.node.iter().flat_map(|node| node.version.pairs()).filter_map(valid).collect()
     }
 }
 

@@ -8,14 +8,12 @@ use std::sync::Arc;
 
 use alloy_primitives::{Address, B256};
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, ReplicaId, Slot};
-use ollin_rpc::view::{
+use ollin_rpc::{AdminKey, AdminKeySource, AdminViews, KeyHash, Limits, NodeDescription, Views, serve_admin, serve_public};
+use ollin_schema::view::{
     AdminConfig, AttesterMoved, BlockRef, CheckpointRef, CheckpointTip, ClusterStatus, L1ContractAddresses, L1Endpoint, L2Tips,
     Member, NodeInfo, VersionHeaders,
 };
-use ollin_rpc::{
-    AdminCommand, AdminKey, AdminKeySource, AdminViews, ClusterCreated, CommandRefused, CreateOrder, DutiesAnswer, DutiesRequest,
-    KeyHash, Limits, NodeDescription, Views, serve_admin, serve_public,
-};
+use ollin_schema::{AdminCommand, ClusterCreated, CommandRefused, CreateOrder, DutiesAnswer, DutiesRequest};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

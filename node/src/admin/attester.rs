@@ -8,8 +8,8 @@ use ollin_evidence::listen::{Before, Hearing};
 use ollin_guard::CommandRejection;
 use ollin_guard::interchange::ImportRefusal;
 use ollin_protocol::units::Slot;
-use ollin_rpc::view::AttesterMoved;
-use ollin_rpc::{CommandRefused, DropInOrder};
+use ollin_schema::view::AttesterMoved;
+use ollin_schema::{CommandRefused, DropInOrder};
 
 use super::refusal::{of_command, of_creation, refused};
 use super::sources::Sources;

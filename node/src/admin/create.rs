@@ -9,8 +9,8 @@ use ollin_drop_in::database_name;
 use ollin_evidence::listen::{Before, Hearing, UNHEARD};
 use ollin_guard::interchange::{Doubt, Interchange};
 use ollin_protocol::official::Family;
-use ollin_rpc::view::DutiesImported;
-use ollin_rpc::{ClusterCreated, CommandRefused, CreateOrder, DropInOrder};
+use ollin_schema::view::DutiesImported;
+use ollin_schema::{ClusterCreated, CommandRefused, CreateOrder, DropInOrder};
 
 use super::node_settings;
 use super::refusal::{UNREACHABLE, of_creation, refused};

@@ -6,8 +6,8 @@ use alloy_primitives::Address;
 use ollin_journal::list::Held;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
-use ollin_rpc::view::DutyList;
-use ollin_rpc::{CommandRefused, DutiesAnswer, DutiesRequest};
+use ollin_schema::view::DutyList;
+use ollin_schema::{CommandRefused, DutiesAnswer, DutiesRequest};
 
 use super::refusal::refused;
 use super::sources::Sources;

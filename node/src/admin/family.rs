@@ -3,7 +3,7 @@
 use ollin_consensus::DropInRefusal;
 use ollin_evidence::listen::DEVELOPMENT_CHAIN;
 use ollin_protocol::official::Family;
-use ollin_rpc::{CommandRefused, DropInOrder};
+use ollin_schema::{CommandRefused, DropInOrder};
 
 use super::refusal::refused;
 use super::sources::Sources;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use ollin_consensus::{MemberChanged, MemberError, MemberKind, MemberOrder, MemberRefusal, SigningLog};
 use ollin_lead::{Answer, Ask, LeadHandle};
 use ollin_protocol::units::ReplicaId;
-use ollin_rpc::{CommandRefused, MemberChange, MembersChanged};
+use ollin_schema::{CommandRefused, MemberChange, MembersChanged};
 
 use super::refusal::{not_done, refused};
 

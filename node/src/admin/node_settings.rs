@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use ollin_consensus::{ClusterView, MemberKind, MemberView};
 use ollin_drop_in::{CompanionConfig, PortsConfig, database_name};
-use ollin_rpc::CompanionSetup;
+use ollin_schema::CompanionSetup;
 
 /// Returns the database's URL at this replica alone, with a `query_timeout` above the longest wait of a statement.
 pub(super) fn database_url(ports: &PortsConfig, view: &ClusterView) -> Option<String> {

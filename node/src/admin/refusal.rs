@@ -1,7 +1,7 @@
 //! The log's errors as refusals of the admin port.
 
 use ollin_consensus::{CommandError, CreateError, LogError, in_full};
-use ollin_rpc::CommandRefused;
+use ollin_schema::CommandRefused;
 
 /// Code of a creation that found a replica missing.
 pub(super) const UNREACHABLE: &str = "unreachable";

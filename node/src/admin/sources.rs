@@ -11,7 +11,7 @@ use ollin_gossip::Gossip;
 use ollin_journal::missed::MissedFeed;
 use ollin_lead::Chain;
 use ollin_protocol::units::{SigningRoot, Slot};
-use ollin_rpc::CommandRefused;
+use ollin_schema::CommandRefused;
 
 use super::refusal::refused;
 

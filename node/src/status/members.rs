@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use ollin_consensus::{ClusterFile, ClusterView, MemberView};
 use ollin_lead::{Shortfall, Stragglers};
-use ollin_rpc::view::Warning;
+use ollin_schema::view::Warning;
 use tokio::sync::watch;
 
 /// So often `cluster.json` is read: a corrected file ends the warning without a restart.

@@ -6,7 +6,7 @@ use ollin_consensus::{SigningLog, Usage};
 use ollin_drop_in::{Activity, ActivitySnapshot, NodeHeard, Refusals, database_name};
 use ollin_lead::Chain;
 use ollin_protocol::official::Family;
-use ollin_rpc::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, Warning};
+use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, Warning};
 
 /// Refusals that go on until an operator acts. The others pass by themselves, have a warning of their own, or can be caused by any stranger.
 const LASTING: [&str; 10] = [
@@ -84,7 +84,7 @@ fn millis(time: Duration) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use ollin_rpc::view::ClusterStatus;
+    use ollin_schema::view::ClusterStatus;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use ollin_archiver::ArchiverView;
 use ollin_consensus::{ClusterView, Evidence, Memory, Phase};
 use ollin_guard::Duty;
 use ollin_lead::signers::Faults;
-use ollin_rpc::view::{L1Section, Warning};
+use ollin_schema::view::{L1Section, Warning};
 
 use super::StatusFeed;
 

@@ -25,7 +25,7 @@ use ollin_protocol::header::CheckpointHeader;
 use ollin_protocol::payload::{AttestationPayload, DutyPayload};
 use ollin_protocol::signature::RawSignature;
 use ollin_protocol::units::{CheckpointNumber, Slot};
-use ollin_rpc::view::{DutyList, MissReason, MissedDuties};
+use ollin_schema::view::{DutyList, MissReason, MissedDuties};
 use serde_json::Value;
 
 use cluster::Cluster;

@@ -21,7 +21,7 @@ use ollin_protocol::payload::{AttestationPayload, DutyPayload};
 use ollin_protocol::signature::eip191;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, ReplicaId, Slot};
-use ollin_rpc::view::{DutyList, MissReason, MissedDuties};
+use ollin_schema::view::{DutyList, MissReason, MissedDuties};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ollin_rpc::view::DutyState;
+use ollin_schema::view::DutyState;
 use rand::Rng;
 
 use super::stage::{Stage, WELL};
@@ -112,7 +112,7 @@ async fn watched(copy: &mut Child, admin: &Rpc) -> Result<()> {
     let look = || {
         let ended = copy.ended().is_some();
         async move {
-            let status = admin.get::<ollin_rpc::view::ClusterStatus>("/cluster/status").await.ok();
+            let status = admin.get::<ollin_schema::view::ClusterStatus>("/cluster/status").await.ok();
             let acts = status.is_some_and(|status| status.replica.duty_state == DutyState::Active);
             (acts || ended || now_ms() >= end).then_some(acts)
         }

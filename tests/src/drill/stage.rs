@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
-use ollin_rpc::view::{ClusterStatus, DutyState};
+use ollin_schema::view::{ClusterStatus, DutyState};
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

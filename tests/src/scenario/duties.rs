@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use ollin_chaos::{Emitted, History};
 use ollin_guard::interchange::Interchange;
-use ollin_rpc::view::{DutyWord, MissReason, MissedDuty};
+use ollin_schema::view::{DutyWord, MissReason, MissedDuty};
 
 use super::missed::{self, recorded};
 use crate::child::run;

@@ -11,7 +11,7 @@ mod unfit;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ollin_rpc::view::{ClusterStatus, DutyState};
+use ollin_schema::view::{ClusterStatus, DutyState};
 
 use crate::clock::now_ms;
 use crate::wait::until;

@@ -141,6 +141,6 @@ async fn is_so(
     Ok(())
 }
 
-fn voters(status: &ollin_rpc::view::ClusterStatus) -> BTreeSet<u64> {
+fn voters(status: &ollin_schema::view::ClusterStatus) -> BTreeSet<u64> {
     status.members.iter().filter(|member| member.voter).map(|member| member.id.get()).collect()
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ollin_rpc::view::ClusterStatus;
+use ollin_schema::view::ClusterStatus;
 use serde_json::Value;
 
 use super::failover::every_slot;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ollin_rpc::view::{MissReason, MissedDuties, MissedDuty};
+use ollin_schema::view::{MissReason, MissedDuties, MissedDuty};
 
 use crate::clock::now_ms;
 use crate::report::Outcome;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ollin_rpc::view::{DutyWord, FrozenAttester, MissReason};
+use ollin_schema::view::{DutyWord, FrozenAttester, MissReason};
 
 use super::missed::recorded;
 use crate::chain::Landed;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use ollin_rpc::view::ProtectionWord;
+use ollin_schema::view::ProtectionWord;
 
 use super::SETTLED;
 use super::members::{COMMAND, status};

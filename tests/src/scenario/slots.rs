@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use ollin_chaos::Emitted;
 use ollin_guard::DutyKind;
 use ollin_protocol::attestations::required_signatures;
-use ollin_rpc::view::ProtectionWord;
+use ollin_schema::view::ProtectionWord;
 
 use super::silent_signer;
 use crate::chain::Landed;

@@ -1,7 +1,7 @@
 //! L1 includes nothing for the rest of a slot: the missed propose does not block the next one.
 
 use anyhow::Result;
-use ollin_rpc::view::MissReason;
+use ollin_schema::view::MissReason;
 
 use super::missed::recorded;
 use super::strike::bring_to;

@@ -10,8 +10,8 @@ use ollin_consensus::{DirectoryError, OfflineError, OfflineLog};
 use ollin_journal::list::Held;
 use ollin_journal::missed::read_missed;
 use ollin_protocol::units::Slot;
-use ollin_rpc::DutiesAnswer;
-use ollin_rpc::view::MissedDuties;
+use ollin_schema::DutiesAnswer;
+use ollin_schema::view::MissedDuties;
 
 use crate::refusal::{Refusal, require_access};
 

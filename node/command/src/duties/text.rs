@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 
 use ollin_protocol::units::Slot;
-use ollin_rpc::DutiesAnswer;
-use ollin_rpc::view::{AttesterStanding, DutyList, ListedDuty, MissedDuties};
+use ollin_schema::DutiesAnswer;
+use ollin_schema::view::{AttesterStanding, DutyList, ListedDuty, MissedDuties};
 use ollin_stake::words::date;
 
 use crate::status_text::duty_word;

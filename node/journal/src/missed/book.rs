@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use ollin_protocol::units::{ReplicaId, Slot};
-use ollin_rpc::view::{MissedDuties, MissedDuty};
+use ollin_schema::view::{MissedDuties, MissedDuty};
 use serde::{Deserialize, Serialize};
 
 /// The size in bytes at which the file is rotated. Only the previous file is kept.
@@ -183,7 +183,7 @@ fn former(path: &Path) -> PathBuf {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 mod tests {
-    use ollin_rpc::view::{DutyWord, MissReason};
+    use ollin_schema::view::{DutyWord, MissReason};
 
     use super::*;
 

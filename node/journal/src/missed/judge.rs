@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use ollin_guard::{AttesterState, Duty, DutyKind, Usage};
 use ollin_protocol::units::{ReplicaId, Slot};
-use ollin_rpc::view::{DutyWord, MissReason, MissedDuty};
+use ollin_schema::view::{DutyWord, MissReason, MissedDuty};
 
 use super::seen::SlotSeen;
 

@@ -4,7 +4,7 @@
 use alloy_primitives::Address;
 use ollin_consensus::DutyRecord;
 use ollin_guard::{Duty, DutyKind, Usage};
-use ollin_rpc::view::{MissReason, MissedDuty};
+use ollin_schema::view::{MissReason, MissedDuty};
 
 use super::judge::SlotFacts;
 use crate::list::words;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ollin_guard::Refusal;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::{PublishHindrance, PublishReport};
-use ollin_rpc::view::MissReason;
+use ollin_schema::view::MissReason;
 use ollin_sequencer::{Hindrance, SlotReport};
 use ollin_validator::{Obstacle, Unattested};
 

@@ -12,8 +12,8 @@ use tokio::time::{Duration, timeout};
 
 use super::request::{BodyRefusal, read_body};
 use super::response;
-use crate::admin::{AdminCommand, CommandRefused, CommandReply};
 use crate::limit::Limits;
+use ollin_schema::{AdminCommand, CommandRefused, CommandReply};
 
 /// The timeout for an admin command. It is long enough for commands that wait for a suitable moment in a slot.
 pub(super) const DEADLINE: Duration = Duration::from_secs(180);

@@ -20,7 +20,6 @@ use tokio_util::sync::CancellationToken;
 use tower_http::compression::predicate::SizeAbove;
 use tower_http::compression::{CompressionLayer, CompressionLevel};
 
-use crate::admin::AdminCommand;
 use crate::admin_api::AdminApi;
 use crate::budget::{Budget, Share};
 use crate::envelope::{self, Answer, Api, Reply};
@@ -28,6 +27,7 @@ use crate::limit::Limits;
 use crate::listener::BoundedListener;
 use crate::node_api::NodeApi;
 use crate::port::{AdminViews, Views};
+use ollin_schema::AdminCommand;
 use request::{BodyRefusal, Route, read_within};
 
 /// The HTML page that shows the live cluster status. It is self-contained, and polls `/cluster/status` on the port that served

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use ollin_rpc::view::{DutyState, FitnessWord, ReplicaFitness};
+use ollin_schema::view::{DutyState, FitnessWord, ReplicaFitness};
 
 use super::{cluster, comes_to_lead, others, status};
 use crate::clock::now_ms;

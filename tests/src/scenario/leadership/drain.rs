@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use anyhow::Result;
-use ollin_rpc::view::FitnessWord;
+use ollin_schema::view::FitnessWord;
 
 use super::{cluster, comes_to_lead, others, status};
 use crate::failpoint::Point;

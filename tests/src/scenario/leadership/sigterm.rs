@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
-use ollin_rpc::view::DutyState;
+use ollin_schema::view::DutyState;
 
 use super::status;
 use crate::classify::slot_of;

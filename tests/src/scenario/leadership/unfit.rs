@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use ollin_rpc::view::FitnessWord;
+use ollin_schema::view::FitnessWord;
 
 use super::status;
 use crate::proxy::Proxy;

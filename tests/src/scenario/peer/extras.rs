@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use futures::future::try_join_all;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{CONTRACT_CLASS_REGISTRY, ContractClassLogFields, ContractClassLogHash, Padded};
-use ollin_rpc::view::FitnessWord;
+use ollin_schema::view::FitnessWord;
 use serde_json::{Value, json};
 
 use super::stage::Stage;

@@ -2,7 +2,7 @@
 
 use alloy_primitives::Address;
 use ollin_fuzz::Fuzz;
-use ollin_rpc::view::{DutyWord, MissReason};
+use ollin_schema::view::{DutyWord, MissReason};
 
 use super::*;
 

@@ -1,7 +1,6 @@
 //! The result of `node_getNodeInfo`, and the version headers that are added to HTTP responses.
 
 use alloy_primitives::{Address, B256};
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 
 /// The description of the node and its rollup, as returned by `node_getNodeInfo`.
@@ -105,18 +104,15 @@ pub struct VersionHeaders {
 }
 
 impl VersionHeaders {
-    /// Converts the fields to HTTP headers, skipping any value that is not valid in a header.
-    pub(crate) fn to_headers(&self) -> HeaderMap {
-        let pairs = [
+    /// Returns the name and the value of each HTTP header.
+    pub fn pairs(&self) -> [(&'static str, String); 6] {
+        [
             ("x-aztec-packageversion", self.package_version.clone()),
             ("x-aztec-l1chainid", self.l1_chain_id.to_string()),
             ("x-aztec-l1rollupaddress", format!("{:#x}", self.l1_rollup_address)),
             ("x-aztec-rollupversion", self.rollup_version.to_string()),
             ("x-aztec-l2protocolcontractshash", format!("{:#x}", self.l2_protocol_contracts_hash)),
             ("x-aztec-l2circuitsvktreeroot", format!("{:#x}", self.l2_circuits_vk_tree_root)),
-        ];
-        let valid =
-            |(name, value): (&'static str, String)| Some((HeaderName::from_static(name), HeaderValue::from_str(&value).ok()?));
-        pairs.into_iter().filter_map(valid).collect()
+        ]
     }
 }

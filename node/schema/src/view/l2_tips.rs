@@ -1,7 +1,6 @@
 //! The four tips of the L2 chain: proposed, checkpointed, proven and finalized.
 
 use alloy_primitives::B256;
-use ollin_archiver::{Tip, Tips};
 use ollin_protocol::units::{BlockNumber, CheckpointNumber};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Serialize, Serializer};
@@ -50,17 +49,6 @@ pub struct CheckpointTip {
     pub block: BlockRef,
     /// The checkpoint's number and hash.
     pub checkpoint: CheckpointRef,
-}
-
-impl From<Tips> for L2Tips {
-    fn from(tips: Tips) -> Self {
-        let block = |tip: Tip| BlockRef { number: tip.block, hash: tip.block_hash.to_word() };
-        let [proven, finalized, checkpointed] = [tips.proven, tips.finalized, tips.checkpointed].map(|tip| CheckpointTip {
-            block: block(tip),
-            checkpoint: CheckpointRef { number: tip.checkpoint, hash: tip.checkpoint_hash.to_word() },
-        });
-        Self { proposed: block(tips.proposed), proven, finalized, checkpointed }
-    }
 }
 
 impl Serialize for CheckpointTip {

@@ -1,0 +1,23 @@
+//! The JSON documents of a replica's HTTP ports, as plain types.
+//!
+//! Crates that fill in or read these documents depend on this crate, and not on the HTTP server. Field and variant names are part of the
+//! operators' interface, so they never change.
+//!
+//! An operator's `ollin cluster create` uses the types like this:
+//!
+//! 1. The command line sends a [`CreateOrder`] to the admin port.
+//! 2. The server wraps it in an [`AdminCommand`], and passes it to the replica over a channel.
+//! 3. The replica answers with [`ClusterCreated`], or with [`CommandRefused`] and a stable code.
+//! 4. From then on, `ollin status` reads the result in a [`view::ClusterStatus`].
+
+mod admin;
+mod duties;
+mod order;
+pub mod view;
+
+pub use admin::{
+    AdminCommand, ClusterCreated, CommandRefused, CommandReply, CompanionSetup, CreateOrder, MemberChange, MembersChanged,
+    RulesUpgraded,
+};
+pub use duties::{DropInOrder, DutiesAnswer, DutiesRequest};
+pub use order::{LeadershipOrder, OrderDone};
