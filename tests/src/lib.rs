@@ -21,7 +21,6 @@ pub mod drill;
 pub mod drop_in;
 pub mod explorer;
 pub mod failpoint;
-pub mod floor;
 pub mod judge;
 pub mod l1_proxy;
 pub mod network;

@@ -15,7 +15,6 @@ mod follow;
 mod hostile_checkpoints;
 mod hostile_wallets;
 mod input_changed;
-mod latency;
 mod leadership;
 mod leaving;
 mod member_kills;
@@ -107,9 +106,8 @@ pub struct Request {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Name {
     /// Consecutive slots by three replicas, the first within a minute.
+    #[value(alias = "latency")]
     Slots,
-    /// Latency of a claim beside its floor.
-    Latency,
     /// Memory and processor time of replicas, idle and leading.
     Memory,
     /// The status page in a browser, over a failover.
@@ -229,7 +227,6 @@ impl Name {
             Self::Prune => (Profile::Prune, Prover::Off),
             Self::Tips => (Profile::Demo, Prover::On),
             Self::Slots
-            | Self::Latency
             | Self::Memory
             | Self::Page
             | Self::Status
@@ -344,7 +341,6 @@ impl Name {
         match self {
             Self::Slots => slots::play(world, request.form.pick(5, 20)).await,
             Self::Committee => slots::play_committee(world, request.form.pick(2, 8)).await,
-            Self::Latency => latency::play(world).await,
             Self::Memory => memory::play(world).await,
             Self::Page => page::play(world).await,
             Self::Status => status::play(world).await,

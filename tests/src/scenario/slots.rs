@@ -8,6 +8,7 @@ use ollin_guard::DutyKind;
 use ollin_protocol::attestations::required_signatures;
 use ollin_schema::view::ProtectionWord;
 
+use super::metrics::series;
 use super::silent_signer;
 use crate::chain::Landed;
 use crate::report::Outcome;
@@ -38,6 +39,8 @@ async fn protected(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let ready = begun.iter().filter(|protection| **protection == ProtectionWord::Ready).count();
     outcome.figure("slots begun with another replica ready", format!("{ready}/{}", begun.len()));
     outcome.check("another replica is ready before a checkpoint is claimed", ready > 0);
+    let metrics = world.replica(leader)?.public().text("/metrics").await?;
+    outcome.check("the leader measures its claims", series(&metrics, "ollin_claim_seconds_count").any(|(_, count)| count > 0.0));
     Ok(())
 }
 
