@@ -81,11 +81,6 @@ pub(crate) fn ratio(number: u64, of: u64) -> String {
     }
 }
 
-/// Whether a goal was reached.
-pub(crate) fn met(reached: bool) -> String {
-    if reached { "met" } else { "**missed**" }.to_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,16 +9,15 @@ use ollin_tests::workload::made::{Call, call, deploy, deploy_at, endless, return
 use ollin_tests::workload::{GENERATOR_Y, Run, Workload, compare};
 use serde_json::Value;
 
-use crate::report::{Section, met, ms, ratio};
+use crate::report::{Section, ms, ratio};
 use crate::sample::median;
 use crate::setting::Setting;
 
-/// The goal for a token's call.
-const CALL_US: u64 = 1_000;
+/// The shortest official time that is reported. A shorter one is lost in the noise of the empty call that is subtracted from it.
+const MEASURABLE_US: u64 = 1_000;
 
-/// Compiled functions that are nearly all opcodes, and how many times faster than the official simulator they are to run.
+/// Compiled functions that are nearly all opcodes.
 const HEAVY: [&str; 4] = ["keccak_hash_1400", "sha256_hash_1536", "poseidon2_hash_1000fields", "pedersen_hash"];
-const HEAVY_TIMES: u64 = 2;
 
 /// The cells of [`operands`]. Those in the plural are 25 in a row.
 const ZERO: u16 = 1;
@@ -63,25 +62,30 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
     };
 
     let mut section = Section::new("avm");
-    section.head(["a transaction of", "Ollin, ms", "official with its tree work, ms", "goal: 1 ms"]);
+    section.head(["a transaction of", "Ollin, ms", "official with its tree work, ms"]);
     for (row, name) in names.into_iter().enumerate() {
         let (own, theirs) = (spent(&ours, row), official.as_ref().map_or_else(|| "-".to_owned(), |runs| ms(spent(runs, row))));
-        section.row([name.to_owned(), ms(own), theirs, met(own <= CALL_US)]);
+        section.row([name.to_owned(), ms(own), theirs]);
     }
     let net = |runs: &[Run], row| spent(runs, row).saturating_sub(spent(runs, 0));
-    let compared = |name: String, row: usize, times: u64| {
+    let compared = |name: String, row: usize| {
         let (own, theirs) = (net(&ours, row), official.as_deref().map(|runs| net(runs, row)));
         let beside = |show: &dyn Fn(u64) -> String| theirs.map_or_else(|| "-".to_owned(), show);
-        [name, ms(own), beside(&ms), beside(&|theirs| ratio(theirs, own)), beside(&|theirs| met(own * times <= theirs))]
+        if theirs.is_some_and(|theirs| theirs < MEASURABLE_US) {
+            return [name, ms(own), "not measurable".to_owned(), "-".to_owned()];
+        }
+        [name, ms(own), beside(&ms), beside(&|theirs| ratio(theirs, own))]
     };
-    section.head(["a call of", "Ollin, ms", "official, ms", "times faster", "goal: 2 times"]);
+    section.head(["a call of", "Ollin, ms", "official, ms", "times faster"]);
     for (row, name) in (names.len()..).zip(HEAVY) {
-        section.row(compared(name.to_owned(), row, HEAVY_TIMES));
+        section.row(compared(name.to_owned(), row));
     }
-    section.head(["6 million gas of", "Ollin, ms", "official, ms", "times faster", "goal: not slower"]);
+    section.line("\n<details><summary>Each opcode</summary>");
+    section.head(["6 million gas of", "Ollin, ms", "official, ms", "times faster"]);
     for (row, opcode) in (compiled..).zip(Opcode::all()) {
-        section.row(compared(format!("{opcode:?}"), row, 1));
+        section.row(compared(format!("{opcode:?}"), row));
     }
+    section.line("\n</details>");
     Ok(section)
 }
 

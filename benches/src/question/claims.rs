@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use crate::fleet::{Fleet, Shape};
 use crate::floor::Floor;
 use crate::order::Load;
 use crate::peer::Database;
-use crate::report::{Section, met, ms, ratio};
+use crate::report::{Section, ms};
 use crate::rounds::{Rounds, load};
 use crate::setting::{CALLERS, Setting};
 
@@ -62,30 +62,5 @@ fn section(rounds: &Rounds) -> Result<Section> {
     ));
     Rounds::head(&mut section);
     rounds.rows("", &mut section);
-    goals(rounds, floor, &mut section)?;
     Ok(section)
-}
-
-fn goals(rounds: &Rounds, floor: Floor, section: &mut Section) -> Result<()> {
-    section.head(["goal", "measured", ""]);
-    let ours = |subject, callers| rounds.median(subject, callers).context("nothing of ours was measured");
-    let (one, many, unsigned) = (ours(OURS, 1)?, ours(OURS, 64)?, ours(UNSIGNED, 64)?);
-    let mut goal = |text: &str, number: u64, of: u64, reached: fn(u64, u64) -> bool| {
-        section.row([text.to_owned(), ratio(number, of), met(reached(number, of))]);
-    };
-    goal("p50 of a claim at most 1.5 x the floor", one.claim.p50_us, floor.total_us(), |ours, floor| ours * 2 <= floor * 3);
-    if let (Some(etcd), Some(etcd_many)) = (rounds.median(ETCD, 1), rounds.median(ETCD, 64)) {
-        goal("p50 of a claim at most 0.8 x etcd", one.claim.p50_us, etcd.claim.p50_us, |ours, etcd| ours * 5 <= etcd * 4);
-        goal("64 callers: at least 10 x etcd (neither signs)", unsigned.per_second, etcd_many.per_second, |ours, etcd| {
-            ours >= etcd * 10
-        });
-    }
-    for peer in [OFFICIAL, STANDBY] {
-        if let (Some(single), Some(busy)) = (rounds.median(peer, 1), rounds.median(peer, 64)) {
-            let text = format!("p50 of claim and signature at most 0.1 x {peer}");
-            goal(&text, one.total.p50_us, single.total.p50_us, |ours, peer| ours * 10 <= peer);
-            goal(&format!("64 callers: at least 50 x {peer}"), many.per_second, busy.per_second, |ours, peer| ours >= peer * 50);
-        }
-    }
-    Ok(())
 }

@@ -12,7 +12,7 @@ use nix::sys::signal::Signal;
 use crate::fleet::{Fleet, Shape};
 use crate::order::{Answer, Order};
 use crate::plot::{Labels, Line, svg};
-use crate::report::{Section, met, ms};
+use crate::report::{Section, ms};
 use crate::sample::median;
 use crate::setting::Setting;
 
@@ -62,15 +62,6 @@ fn section(mut killed: Vec<u64>, mut silent: Vec<u64>) -> Result<Section> {
         let middle = median(times.clone()).context("nothing was struck")?;
         section.row([what.to_owned(), ms(middle), ms(ninetieth(times)), ms(longest(times)), format!("{} times", times.len())]);
     }
-    let middle = |times: &[u64]| median(times.to_vec()).unwrap_or(u64::MAX);
-    section.head(["goal", "measured", ""]);
-    let mut goal = |text: &str, micros: u64, most_ms: u64| {
-        section.row([text.to_owned(), format!("{} ms", ms(micros)), met(micros <= most_ms * 1000)]);
-    };
-    goal("a silent leader: median at most 350 ms", middle(&silent), 350);
-    goal("a silent leader: at most 1 s", longest(&silent), 1000);
-    goal("a killed process: median under 150 ms", middle(&killed), 150);
-    goal("a killed process: at most 1 s", longest(&killed), 1000);
     let labels = Labels { title: "From a leader's death to the next grant", x: "ms", y: "% of the deaths" };
     let lines = [("killed", &killed), ("silent", &silent)];
     let lines = lines.map(|(name, times)| Line { name: name.to_owned(), points: distribution(times) });

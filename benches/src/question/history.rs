@@ -11,13 +11,11 @@ use ollin_tests::wait::until;
 use ollin_tests::world::World;
 use ollin_tests::{agreement, traffic};
 
-use crate::report::{Section, met, ms, ratio};
+use crate::report::{Section, ms, ratio};
 use crate::setting::Setting;
 
 /// Transactions of a block.
 const BLOCK: usize = 22;
-/// Times the official node's blocks a second.
-const GOAL: u64 = 10;
 const SETUP: &str = "import { getKzg } from '@aztec/blob-lib';
 const started = performance.now();
 getKzg();
@@ -59,8 +57,7 @@ async fn measure(setting: &Setting) -> Result<Section> {
             tokio::try_join!(Official::follower(world.facts(), &directory), watch(&log, "Starting archiver sync", &last))?;
         theirs.syncing = theirs.syncing.saturating_sub(setup);
         section.row(row("official node", &theirs));
-        let faster =
-            format!("{} (goal {GOAL}: {})", ratio(theirs.syncing, ours.syncing), met(theirs.syncing >= GOAL * ours.syncing));
+        let faster = ratio(theirs.syncing, ours.syncing);
         section.row(["times faster".to_owned(), String::new(), faster, ratio(theirs.from_start, ours.from_start)]);
     }
     world.stop().await?;

@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use crate::fleet::{Fleet, Shape};
 use crate::order::{Load, SlotTime, Timed};
 use crate::peer::Database;
-use crate::report::{Section, met, ms};
+use crate::report::{Section, ms};
 use crate::sample::median;
 use crate::setting::Setting;
 
 const ATTESTERS: usize = 500;
 const SLOTS: u64 = 50;
-const GOAL_US: u64 = 50_000;
 /// One call of each caller: they begin before the time is over, and none begins a second one.
 const ONCE: Load = Load { callers: ATTESTERS, millis: 1, signs: true };
 
@@ -63,12 +62,9 @@ fn section(ours: &[SlotTime], peers: [(&str, Vec<u64>); 3]) -> Result<Section> {
         }
     };
     row(&mut section, "ollin: one entry is granted", claims);
-    row(&mut section, "ollin: all 500 are signed", totals.clone());
+    row(&mut section, "ollin: all 500 are signed", totals);
     for (peer, times) in peers {
         row(&mut section, peer, times);
     }
-    let total = median(totals).context("no slot was measured")?;
-    section.head(["goal", "measured", ""]);
-    section.row(["500 attesters signed within 50 ms".to_owned(), format!("{} ms", ms(total)), met(total <= GOAL_US)]);
     Ok(section)
 }

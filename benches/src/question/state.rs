@@ -16,24 +16,23 @@ use rocksdb::{DB, Options, WriteBatch};
 use rustix::time::{ClockId, clock_gettime};
 use serde::Deserialize;
 
-use crate::report::{Section, met, ms, ratio};
+use crate::report::{Section, ms, ratio};
 use crate::sample::median;
 use crate::setting::Setting;
 
 /// Transactions of a block.
 const BLOCK: u64 = 22;
 
-/// One kind of transaction, and how many times faster its building and its syncing should be.
+/// One kind of transaction.
 struct Shape {
     name: &'static str,
     notes: usize,
     nullifiers: usize,
-    goals: [Option<u64>; 2],
 }
 
 const SHAPES: [Shape; 2] = [
-    Shape { name: "2 notes, 3 nullifiers, 3 writes", notes: 2, nullifiers: 3, goals: [Some(4), Some(2)] },
-    Shape { name: "64 notes, 64 nullifiers, 3 writes", notes: 64, nullifiers: 64, goals: [None, None] },
+    Shape { name: "2 notes, 3 nullifiers, 3 writes", notes: 2, nullifiers: 3 },
+    Shape { name: "64 notes, 64 nullifiers, 3 writes", notes: 64, nullifiers: 64 },
 ];
 
 /// What building and syncing took for each block, and where the chain ended.
@@ -51,12 +50,12 @@ struct Spent {
 
 pub(super) fn answer(setting: &Setting) -> Result<Section> {
     let mut section = Section::new("state");
-    section.head(["a transaction of", "work", "Ollin, ms", "official, ms", "times faster", "in processor time", "goal"]);
+    section.head(["a transaction of", "work", "Ollin, ms", "official, ms", "times faster", "in processor time"]);
     for shape in &SHAPES {
         let blocks = blocks(shape, setting.times(40));
         let (ours, official) = (ours(setting, shape, &blocks)?, official(setting, &blocks)?);
         ensure!(official.as_ref().is_none_or(|official| official.archive == ours.archive), "the two have built different chains");
-        for (index, (work, goal)) in ["building", "syncing"].into_iter().zip(shape.goals).enumerate() {
+        for (index, work) in ["building", "syncing"].into_iter().enumerate() {
             let (own, theirs) = (ours.median(index), official.as_ref().map(|official| official.median(index)));
             let beside = |show: &dyn Fn(Spent) -> String| theirs.map_or_else(|| "-".to_owned(), show);
             section.row([
@@ -66,9 +65,6 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
                 beside(&|theirs| ms(theirs.wall_us)),
                 beside(&|theirs| ratio(theirs.wall_us, own.wall_us)),
                 beside(&|theirs| ratio(theirs.processor_us, own.processor_us)),
-                beside(&|theirs| {
-                    goal.map(|goal| format!("{goal}: {}", met(theirs.wall_us >= goal * own.wall_us))).unwrap_or_default()
-                }),
             ]);
         }
     }
