@@ -3,7 +3,6 @@
 mod etcd;
 mod official;
 mod postgres;
-mod protobuf;
 
 use std::process::Child;
 

@@ -1,5 +1,7 @@
 //! etcd: three nodes on the loopback, and a claim as one would make it there: a transaction that puts a key if it is not there.
 
+mod messages;
+
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -13,12 +15,13 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use prost::Message;
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
+use self::messages::{StatusResponse, TxnRequest, TxnResponse};
 use super::Server;
-use super::protobuf::{Message, bytes, number};
 use crate::fleet::free_ports;
 use crate::order::{Load, Timed};
 use crate::proxy::Proxy;
@@ -130,9 +133,8 @@ impl Client {
 
     /// Whether the node is the leader: `Status.leader` is its own id.
     async fn leads(&self) -> Result<bool> {
-        let status = self.call("/etcdserverpb.Maintenance/Status", Message::default()).await?;
-        let own = bytes(&status, 1).and_then(|header| number(header, 2));
-        Ok(own.is_some() && own == number(&status, 4))
+        let status: StatusResponse = self.call("/etcdserverpb.Maintenance/Status", &()).await?;
+        Ok(status.header.is_some_and(|header| header.member_id == status.leader))
     }
 
     async fn claim_until(&self, until: Instant) -> Result<Vec<u32>> {
@@ -140,33 +142,29 @@ impl Client {
         while Instant::now() < until {
             let key = format!("duty/{:012}", self.next.fetch_add(1, Ordering::Relaxed));
             let started = Instant::now();
-            let answer = self.call("/etcdserverpb.KV/Txn", put_if_absent(key.as_bytes(), &self.value)).await?;
-            ensure!(number(&answer, 2) == Some(1), "etcd did not put {key}");
+            let answer: TxnResponse =
+                self.call("/etcdserverpb.KV/Txn", &TxnRequest::put_if_absent(key.as_bytes(), &self.value)).await?;
+            ensure!(answer.succeeded, "etcd did not put {key}");
             spent.push(u32::try_from(started.elapsed().as_micros())?);
         }
         Ok(spent)
     }
 
-    async fn call(&self, path: &str, message: Message) -> Result<Bytes> {
+    async fn call<R: Message + Default>(&self, path: &str, message: &impl Message) -> Result<R> {
+        // A gRPC frame begins with a flag for compression and the length of its message.
+        let mut frame = vec![0];
+        frame.extend(u32::try_from(message.encoded_len())?.to_be_bytes());
+        message.encode(&mut frame)?;
         let request = hyper::Request::post(format!("http://{}{path}", self.authority))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
-            .body(Full::new(Bytes::from(message.framed())))?;
+            .body(Full::new(Bytes::from(frame)))?;
         let response = self.send.clone().send_request(request).await?;
         let body = response.into_body().collect().await?;
         let status = body.trailers().and_then(|trailers| trailers.get("grpc-status")).cloned();
         ensure!(status.as_ref().is_some_and(|status| status == "0"), "etcd answered {status:?} to {path}");
         let bytes = body.to_bytes();
         ensure!(bytes.len() >= 5, "etcd answered nothing to {path}");
-        Ok(bytes.slice(5..))
+        Ok(R::decode(bytes.slice(5..))?)
     }
-}
-
-/// `TxnRequest`: if the key's version is 0, put it.
-fn put_if_absent(key: &[u8], value: &[u8]) -> Message {
-    // Result and target are the enums' zeros: equal, version.
-    let compare = Message::default().bytes(3, key).number(4, 0);
-    let put = Message::default().bytes(1, key).bytes(2, value);
-    let success = Message::default().bytes(2, &put.into_bytes());
-    Message::default().bytes(1, &compare.into_bytes()).bytes(2, &success.into_bytes())
 }

@@ -65,7 +65,7 @@ fn section(mut killed: Vec<u64>, mut silent: Vec<u64>) -> Result<Section> {
     let labels = Labels { title: "From a leader's death to the next grant", x: "ms", y: "% of the deaths" };
     let lines = [("killed", &killed), ("silent", &silent)];
     let lines = lines.map(|(name, times)| Line { name: name.to_owned(), points: distribution(times) });
-    section.plot("benchmarks-failover.svg", svg(&labels, &lines));
+    section.plot("benchmarks-failover.svg", svg(&labels, &lines)?);
     Ok(section)
 }
 

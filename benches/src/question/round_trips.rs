@@ -41,7 +41,7 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
         }
     }
     let labels = Labels { title: "A claim against the round trip", x: "added round trip, ms", y: "p50 of a claim, ms" };
-    section.plot("benchmarks-round-trips.svg", svg(&labels, &lines));
+    section.plot("benchmarks-round-trips.svg", svg(&labels, &lines)?);
     Ok(section)
 }
 
