@@ -8,7 +8,7 @@ use std::process::Child;
 
 pub(crate) use etcd::Etcd;
 pub(crate) use official::{Database, Official};
-pub(crate) use postgres::Postgres;
+pub(crate) use postgres::SignerDatabase;
 
 /// A server that ends with its handle.
 struct Server {

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 
 use crate::order::Load;
-use crate::peer::{Etcd, Official, Postgres};
+use crate::peer::{Etcd, Official, SignerDatabase};
 
 /// Callers at a time.
 pub(crate) const CALLERS: [usize; 3] = [1, 16, 64];
@@ -73,7 +73,7 @@ impl Setting {
     /// The official signer and its two databases so far away, where peers are measured.
     pub(crate) fn official(&self, name: &str, round_trip: Duration) -> Result<Option<OfficialSet>> {
         let Some(peers) = &self.peers else { return Ok(None) };
-        let start = |kind, with_standby| Postgres::start(&self.at(&format!("{name}-{kind}")), with_standby);
+        let start = |kind, with_standby| SignerDatabase::start(&self.at(&format!("{name}-{kind}")), with_standby);
         let databases = [start("alone", false)?, start("with-standby", true)?];
         let urls = [databases[0].url(round_trip)?, databases[1].url(round_trip)?];
         let signer = Official::start(&self.directory, &peers.driver, &peers.modules, urls)?;
@@ -84,7 +84,7 @@ impl Setting {
 /// The official signer with its databases.
 pub(crate) struct OfficialSet {
     pub(crate) signer: Official,
-    _databases: [Postgres; 2],
+    _databases: [SignerDatabase; 2],
 }
 
 /// Processor, memory, kernel, file system and load of this machine, one line.

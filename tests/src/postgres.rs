@@ -27,20 +27,48 @@ pub struct Postgres {
     authority: Option<PathBuf>,
     /// Not below the scenario's directory, which the server's user may be unable to enter.
     directory: TempDir,
+    /// The parent of `directory`, for a server that syncs every commit.
+    durable_in: Option<PathBuf>,
 }
 
 impl Postgres {
-    /// Starts an empty server.
+    /// Starts an empty server that never syncs its disk, which is faster and enough for scenarios.
     pub async fn start() -> Result<Self> {
-        let mut postgres = Self::made_by("initdb", &["--auth=trust", "--username=postgres", "--encoding=UTF8"]).await?;
+        Self::start_empty(None).await
+    }
+
+    /// Starts an empty server that syncs every commit, with its data below `parent`. The user `postgres` must be able to enter `parent`.
+    pub async fn start_durable(parent: &Path) -> Result<Self> {
+        Self::start_empty(Some(parent)).await
+    }
+
+    async fn start_empty(durable_in: Option<&Path>) -> Result<Self> {
+        let mut postgres =
+            Self::made_by("initdb", &["--auth=trust", "--username=postgres", "--encoding=UTF8"], durable_in).await?;
         postgres.serve().await?;
         postgres.tell("CREATE ROLE aztec LOGIN").await?;
         Ok(postgres)
     }
 
-    /// A backup of this moment as a server of its own: also what a standby that lags from now on is after its promotion.
+    /// Starts an independent server from a backup taken now. It also stands for a lagging standby that has been promoted.
     pub async fn copy(&self) -> Result<Self> {
-        let mut copy = Self::made_by("pg_basebackup", &["--checkpoint=fast", "--dbname", &self.superuser().url()]).await?;
+        self.start_from_backup(&[]).await
+    }
+
+    /// Starts a standby, and returns it once every commit of this server waits for it.
+    pub async fn add_synchronous_standby(&self) -> Result<Self> {
+        let standby = self.start_from_backup(&["--write-recovery-conf"]).await?;
+        self.tell("ALTER SYSTEM SET synchronous_standby_names = '*'").await?;
+        self.tell("SELECT pg_reload_conf()").await?;
+        let is_synchronous = "DO $$ BEGIN ASSERT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'sync'); END $$";
+        until("a synchronous standby", PATIENCE, || async { self.tell(is_synchronous).await.ok() }).await?;
+        Ok(standby)
+    }
+
+    async fn start_from_backup(&self, options: &[&str]) -> Result<Self> {
+        let source = self.superuser().url();
+        let arguments = [&["--checkpoint=fast", "--dbname", &source], options].concat();
+        let mut copy = Self::made_by("pg_basebackup", &arguments, self.durable_in.as_deref()).await?;
         copy.serve().await?;
         Ok(copy)
     }
@@ -82,7 +110,8 @@ impl Postgres {
     /// Starts the server after [`Self::stop`].
     pub async fn serve(&mut self) -> Result<()> {
         let port = self.port.to_string();
-        let arguments = ["-p", &port, "-h", "127.0.0.1", "--unix_socket_directories=", "--fsync=off"];
+        let fsync = if self.durable_in.is_some() { "--fsync=on" } else { "--fsync=off" };
+        let arguments = ["-p", &port, "-h", "127.0.0.1", "--unix_socket_directories=", fsync];
         let server = Child::start(self.recipe("postgres", &arguments)?)?;
         let up = until("PostgreSQL", PATIENCE, || async { self.tell("SELECT 1").await.ok() }).await;
         up.with_context(|| server.tail(10))?;
@@ -125,8 +154,10 @@ impl Postgres {
         Access { user: "postgres".into(), ..self.access("postgres") }
     }
 
-    async fn made_by(name: &str, arguments: &[&str]) -> Result<Self> {
-        let postgres = Self { server: None, port: port::free(1)?[0], authority: None, directory: tempfile::tempdir()? };
+    async fn made_by(name: &str, arguments: &[&str], durable_in: Option<&Path>) -> Result<Self> {
+        let directory = durable_in.map_or_else(tempfile::tempdir, tempfile::tempdir_in)?;
+        let durable_in = durable_in.map(Path::to_owned);
+        let postgres = Self { server: None, port: port::free(1)?[0], authority: None, directory, durable_in };
         hand_over(postgres.directory.path())?;
         let (status, output) = run(postgres.recipe(name, &[arguments, &["--no-sync"]].concat())?, PATIENCE).await?;
         ensure!(status.success(), "{name}: {output}");
