@@ -1,7 +1,8 @@
-//! Attesters of official nodes come to a cluster that only signs, and leave it again.
+//! Tests how the attesters of official nodes join a cluster that only signs (drop-in mode), and how they leave it again.
 //!
-//! It begins on the development chain. Then L1 takes Sepolia's chain id, so that every rule of a public network holds; at last its
-//! registry gets a next rollup, of a release that Ollin does not know. The nodes are the project's own client, on a real PostgreSQL.
+//! The scenario begins on the development chain. L1 then switches to Sepolia's chain id, so that every rule for public networks
+//! applies. Finally a new rollup, of a release that Ollin does not know, is added to the registry. This project's test client
+//! stands in for the official nodes, and uses a real PostgreSQL server.
 
 mod clock;
 mod contract;

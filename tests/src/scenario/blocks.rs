@@ -1,4 +1,4 @@
-//! Checkpoints of several blocks: slots of 12 s with four sub-slots of 2 s.
+//! Tests checkpoints that contain several blocks. Each slot lasts 12 s and has four sub-slots of 2 s.
 
 mod hasher;
 mod successor;
@@ -21,11 +21,12 @@ use crate::world::World;
 use crate::{agreement, explorer};
 
 const SUB_SLOT_MS: u64 = 2_000;
-/// Where the first sub-slot begins, from the start of building.
+/// The time from the start of a slot's building to the start of its first sub-slot, in milliseconds.
 const INITIALIZATION_MS: u64 = 500;
-/// Statuses of a transaction that is in a block.
+/// The receipt statuses of a transaction that is in a block.
 const MINED: [&str; 2] = ["proposed", "checkpointed"];
-/// Slow transactions that are sent at once: their gas fits one block, their time does not.
+/// The number of slow transactions that are sent at once. Together they fit the gas limit of one block, but take too long to
+/// execute in one block.
 const SLOW: usize = 24;
 
 pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome> {
@@ -55,7 +56,8 @@ pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome>
     Ok(outcome)
 }
 
-/// A contract is published, called while its block is only proposed, and then made to hash for longer than a block may.
+/// Publishes a contract and calls it while its block is only proposed. Then sends more slow calls than one block has time for.
+/// Returns the hashes of all transactions sent.
 async fn contract(world: &World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
     let (node, (publication, address)) = (world.replicas()[0].public().patient(), hasher::publication(world)?);
     between_slots(world).await?;
@@ -94,7 +96,8 @@ async fn contract(world: &World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
     Ok(sent)
 }
 
-/// Official wallet software that goes on as soon as a receipt says `proposed`, and so anchors in blocks that L1 does not hold.
+/// Runs the official wallet in a mode in which it continues as soon as a receipt has the status `proposed`. Its transactions
+/// therefore refer to blocks that are not on L1 yet.
 async fn hasty_wallet(world: &World) -> Result<Vec<TxHash>> {
     let nodes: Vec<_> = world.replicas().iter().map(Replica::public).collect();
     let wallet = Wallet::start(&nodes[..1], &world.directory().join("wallet")).await?;
@@ -104,14 +107,15 @@ async fn hasty_wallet(world: &World) -> Result<Vec<TxHash>> {
     wallet.order("checkBalances").await
 }
 
-/// The global variables of a receipt's block.
+/// Returns the global variables from the header of the block that `receipt` names.
 async fn header(world: &World, receipt: &Value) -> Result<Value> {
     let running = world.replicas().iter().find(|replica| replica.child().is_some()).context("no replica runs")?;
     let mut header: Value = running.public().patient().call("node_getBlockHeader", json!([receipt["blockNumber"]])).await?;
     Ok(header["globalVariables"].take())
 }
 
-/// Each replica's keystore names another one, so that a block tells whose it took.
+/// Returns the coinbase address in this replica's keystore. Each replica has a different address, so a block shows which
+/// replica's coinbase was used.
 fn coinbase(replica: u64) -> Address {
     Address::left_padding_from(&replica.to_be_bytes())
 }
@@ -121,7 +125,7 @@ fn give_coinbases(world: &mut World) -> Result<()> {
     for id in 1..=3 {
         keystore["validators"][0]["coinbase"] = json!(coinbase(id));
         let path = world.directory().join(format!("keystore-{id}.json"));
-        // For its mode.
+        // Copy the original first, so that the new keystore gets the same file permissions.
         std::fs::copy(world.directory().join("keystore.json"), &path)?;
         std::fs::write(&path, keystore.to_string())?;
         world.replica_mut(id)?.set("KEY_STORE_DIRECTORY", path.display().to_string());

@@ -1,4 +1,5 @@
-//! Random programs have the official simulator's effects and gas. An official follower takes effects on trust, and could not tell.
+//! Checks that random programs have the same effects and gas in Ollin as in the official simulator. An official node that follows
+//! the chain could not detect a difference, because it does not re-execute transactions.
 
 use anyhow::Result;
 use ollin_protocol::field::Fr;

@@ -1,4 +1,4 @@
-//! All replicas killed at once and started again.
+//! Kills all replicas at once, restarts them, and checks that checkpoints land again.
 
 use anyhow::Result;
 
@@ -7,7 +7,7 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::World;
 
-/// Slots until one lands again.
+/// The number of slots after the restart within which a checkpoint must land.
 const BACK_WITHIN_SLOTS: u32 = 4;
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {

@@ -1,5 +1,5 @@
-//! Every command of an operator, by a table: its help, what it prints with `--json` when it is carried out and when it is refused, and
-//! the exit code of the refusal.
+//! Tests every operator command from a table of cases. Each case checks the command's help text, its `--json` output on success
+//! and on refusal, and the exit code of the refusal.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,36 +14,37 @@ use crate::port;
 use crate::report::Outcome;
 use crate::world::{World, command};
 
-/// How long a command may take.
+/// The timeout for one command.
 const COMMAND: Duration = Duration::from_secs(60);
-/// Exit code of what could not be done.
+/// The exit code of a command that failed, for example because it could not connect.
 const FAILED: i32 = 1;
-/// Exit code of a refusal.
+/// The exit code of a command that was refused.
 const REFUSED: i32 = 3;
-/// How often a command may meet a leader that leads no more.
+/// The maximum number of retries of a command that fails with `not_leader` because leadership has moved.
 const MOVED: usize = 5;
-/// An address that nobody holds the key of.
+/// An address whose private key nobody has.
 const NOBODY: &str = "0x00000000000000000000000000000000000000ff";
 
-/// Where a command goes.
+/// The target that a command works on.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum At {
-    /// To an admin port.
+    /// The command is sent to a replica's admin port.
     Replica,
-    /// Nowhere: it reads and writes files.
+    /// The command only reads and writes local files.
     Files,
 }
 
-/// One command.
+/// The test case for one `ollin` command.
 struct Case {
     words: Vec<String>,
     at: At,
-    /// What its help must say, beside `--json`.
+    /// Text that the command's help must contain, in addition to `--json`.
     help: &'static str,
-    /// Arguments with which it is carried out, and a field of the answer. Absent where other scenarios carry it out.
+    /// Arguments with which the command succeeds, and a field that its JSON output must have. `None` if another scenario covers
+    /// the successful case.
     done: Option<(Vec<String>, &'static str)>,
-    /// Arguments with which it is refused, and the refusal's code; none where the answer itself says what is not valid. Absent where
-    /// another scenario has it refused.
+    /// Arguments with which the command is refused, and the expected error code. The code is `None` if the command's normal
+    /// output reports the input as invalid. The whole field is `None` if another scenario covers the refusal.
     refused: Option<(Vec<String>, Option<&'static str>)>,
 }
 
@@ -71,7 +72,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
             continue;
         };
         let (mut exit, mut answer) = ask(world, leader, &case, arguments).await?;
-        // Leadership may have moved, on a slow machine.
+        // On a slow machine leadership may have moved, so retry at the new leader.
         for _ in 0..MOVED {
             if answer.pointer("/error/code").is_none_or(|code| code != "not_leader") {
                 break;
@@ -199,7 +200,7 @@ fn table(world: &World, leader: u64) -> Result<Vec<Case>> {
     ])
 }
 
-/// `ollin ... --help`.
+/// Runs the command with `--help`, and checks that the help contains the expected text.
 async fn help(world: &World, case: &Case, outcome: &mut Outcome) -> Result<bool> {
     let name = case.words.join(" ");
     let arguments = [case.words.clone(), vec!["--help".to_owned()]].concat();
@@ -209,7 +210,7 @@ async fn help(world: &World, case: &Case, outcome: &mut Outcome) -> Result<bool>
     Ok(held)
 }
 
-/// Runs a command with `--json`; returns its exit code and the one object that it printed.
+/// Runs a command with `--json`, and returns its exit code and the JSON object that it printed.
 async fn ask(world: &World, at: u64, case: &Case, arguments: &[String]) -> Result<(i32, Value)> {
     let mut words = [case.words.as_slice(), arguments, &["--json".to_owned()]].concat();
     if case.at == At::Replica && !arguments.iter().any(|word| word == "--data-directory") {
@@ -217,17 +218,18 @@ async fn ask(world: &World, at: u64, case: &Case, arguments: &[String]) -> Resul
         words.extend(["--admin-url".to_owned(), world.replica(at)?.admin().url().to_owned(), "--api-key-file".to_owned(), key]);
     }
     let name = case.words.join(" ");
-    // Of its own: a log is added to.
+    // Each run gets a new log file, because output is appended to an existing file.
     let log = world.directory().join(format!("{}-{}.log", case.words.join("-"), now_ms()));
     let (status, output) = run(command(&name, &words, log)?, COMMAND).await?;
-    // What it says on standard error stands before it or after it.
+    // The output also contains standard error, before or after the JSON, so search it for the object.
     let values = |text| serde_json::Deserializer::from_str(text).into_iter::<Value>();
     let starts = output.match_indices('{').map(|(start, _)| start);
     let json = starts.filter_map(|start| values(&output[start..]).find_map(Result::ok)).find(Value::is_object);
     Ok((status.code().unwrap_or(-1), json.with_context(|| format!("{name}: no JSON in {output:?}"))?))
 }
 
-/// A stopped replica's directory answers what its admin port did, and is not changed by it.
+/// Checks that the `duties` commands give the same information from a stopped replica's data directory as from an admin port, and
+/// do not modify the directory.
 async fn offline(world: &mut World, leader: u64, outcome: &mut Outcome) -> Result<()> {
     let follower = world.replicas().iter().map(crate::replica::Replica::id).find(|id| *id != leader).context("no follower")?;
     world.kill(follower)?;
@@ -263,7 +265,7 @@ async fn offline(world: &mut World, leader: u64, outcome: &mut Outcome) -> Resul
     world.restart(follower).await
 }
 
-/// Every file below a directory, with its bytes.
+/// Returns the path and contents of every file under `directory`.
 fn contents(directory: &Path) -> Result<BTreeMap<PathBuf, Vec<u8>>> {
     let mut found = BTreeMap::new();
     let mut open = vec![directory.to_owned()];

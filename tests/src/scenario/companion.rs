@@ -1,4 +1,5 @@
-//! The companion before three replicas of 5/6: duties through failures of the replicas, wrong settings, and bad input.
+//! Tests a companion in front of three replicas that sign for family 5/6. Covers signing while replicas fail, wrong settings, and
+//! bad input.
 
 mod bad_input;
 mod failures;
@@ -13,10 +14,10 @@ use crate::drop_in::page::Section;
 use crate::drop_in::{Client, Cluster, Companion, Duty, Kind, Site, Verdict, attester};
 use crate::report::Outcome;
 
-/// Each duty has an attester of its own, so that duties can share a slot.
+/// The number of test attesters. Each duty uses a different attester, so that many duties can be tested in one slot.
 const ATTESTERS: usize = 48;
 
-/// The cluster, and the checks that were made on it.
+/// The state that the parts of the `companion` scenario share: the test cluster and the results of the checks so far.
 struct Setup<'a> {
     site: &'a Site,
     cluster: Cluster,
@@ -75,7 +76,8 @@ async fn whole_slot(setup: &mut Setup<'_>) -> Result<()> {
 }
 
 impl Setup<'_> {
-    /// Waits until all replicas serve, and starts a companion that asks the replica `first` first, and a node before it.
+    /// Waits until all replicas are serving, and starts a companion that prefers the replica `first`. Returns the companion and a
+    /// test node that is connected to it.
     async fn node_at(&mut self, first: u64) -> Result<(Companion, Client)> {
         self.cluster.start().await?;
         self.cluster.serving().await?;
@@ -106,7 +108,7 @@ impl Setup<'_> {
         self.outcome.check(format!("{what}: {verdict:?}"), matches!(verdict, Ok(Verdict::Signed)));
     }
 
-    /// Checks that `result` is an error with all these words, and without a secret.
+    /// Checks that `result` is an error whose message contains all of `words`.
     fn refused<T>(&mut self, what: &str, result: &Result<T>, words: &[&str]) {
         let said = result.as_ref().map_or_else(|fault| format!("{fault:#}"), |_| "taken".to_owned());
         let is_clear = words.iter().all(|word| said.contains(word));

@@ -1,7 +1,7 @@
-//! Contracts are published, called and upgraded in a committee of our cluster and an official validator.
+//! Publishes, calls and upgrades contracts in a committee that consists of our cluster and an official validator.
 //!
-//! A checkpoint lands only if both sides have executed it with the same result. Every contract logs a number of its own when it is
-//! called, so the chain shows which class has run.
+//! A checkpoint lands only if both have executed it with the same result. Each test contract logs a distinct number when it is
+//! called, so the chain shows which contract class has run.
 
 use std::collections::BTreeSet;
 
@@ -21,9 +21,10 @@ use crate::traffic::{self, everywhere};
 use crate::workload::made::{Call, call, returning};
 use crate::world::World;
 
-/// The delay of an upgrade, in slots.
+/// The number of slots from the announcement of a contract upgrade until it takes effect.
 const DELAY_SLOTS: u64 = 3;
-/// Most slots that are waited for one of a given side.
+/// The maximum number of slots to wait for a slot with the wanted proposer, which is either our cluster or the official
+/// validator.
 const MAX_SLOTS_PER_WAIT: usize = 24;
 /// An address without a contract: a call to it reverts.
 const NOBODY: Fr = Fr::from_u64(99);
@@ -34,12 +35,12 @@ struct Stage<'a> {
     outcome: Outcome,
 }
 
-/// A transaction on L1.
+/// A transaction whose checkpoint has landed on L1, with its slot, proposer and block number.
 struct Mined {
     slot: u64,
     side: Side,
     block: Value,
-    /// The first field of each public log.
+    /// The first field of each public log that the transaction emitted.
     logged: Vec<u64>,
 }
 
@@ -80,7 +81,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
 }
 
 impl Stage<'_> {
-    /// Publishes a contract that logs `number`, and calls it in the same block of one side.
+    /// Publishes a contract that logs `number`, and calls it. Both transactions are timed to land in the same block, proposed by
+    /// `side`.
     async fn publish_and_call(&mut self, number: u64, side: Side) -> Result<Contract> {
         let (publication, contract) = contract::publication(self.world, &logging(number))?;
         let (publication, calling) = (traffic::with_priority_fee(publication, 1), self.calling(&[contract]));
@@ -93,7 +95,10 @@ impl Stage<'_> {
         Ok(contract)
     }
 
-    /// Announces two upgrades in two blocks of one checkpoint. The earlier one has the higher rank in its block, which officially wins.
+    /// Announces upgrades of one contract in two blocks of the same checkpoint.
+    ///
+    /// The announcement in the earlier block has the higher position within its block. Official nodes order announcements with
+    /// equal timestamps by that position, so the earlier announcement wins.
     async fn upgrade_twice_in_a_checkpoint(&mut self, contract: Contract, [first, second]: [Contract; 2]) -> Result<()> {
         let delay = self.short_delay();
         let earlier =
@@ -107,7 +112,8 @@ impl Stage<'_> {
         Ok(())
     }
 
-    /// Upgrades one contract, and the other in a phase that reverts. Calls both in every slot until after the time of change.
+    /// Announces an upgrade for both contracts, but for `reverted` in a transaction phase that reverts. Then calls both in every
+    /// slot until the upgrade has taken effect, and checks which class runs.
     async fn upgrade_in_time(&mut self, [upgraded, reverted]: [Contract; 2], new: Contract) -> Result<()> {
         let announcing = traffic::made_public(self.world, &[], &upgraded.upgrade(self.short_delay(), new));
         let failing: Vec<Call> = reverted.upgrade(self.short_delay(), new).into_iter().chain([call(NOBODY, &[])]).collect();
@@ -133,7 +139,8 @@ impl Stage<'_> {
         Ok(())
     }
 
-    /// Announces an upgrade so far ahead that the time in the registry's storage wraps around into the past.
+    /// Announces an upgrade with such a long delay that its effective time overflows in the registry's storage, and appears to be
+    /// in the past.
     async fn upgrade_with_wrapped_time(&mut self, contract: Contract, new: Contract) -> Result<()> {
         self.mined(self.send(&traffic::made_public(self.world, &[], &contract.upgrade(u32::MAX.into(), new))).await?).await?;
         let calling = self.calling(&[contract]);
@@ -150,7 +157,8 @@ impl Stage<'_> {
         Ok(())
     }
 
-    /// Returns what to ask for to get [`DELAY_SLOTS`]. The registry refuses short delays, but keeps only 32 bits of a long one.
+    /// Returns the delay, in seconds, to request for an upgrade that takes effect after [`DELAY_SLOTS`]. The registry refuses
+    /// short delays but stores only the low 32 bits, so this adds 2^32.
     fn short_delay(&self) -> u64 {
         (1 << 32) + DELAY_SLOTS * self.world.clock().slot_duration
     }
@@ -159,7 +167,7 @@ impl Stage<'_> {
         traffic::made_public(self.world, &[], &contracts.iter().map(|contract| call(contract.address, &[])).collect::<Vec<_>>())
     }
 
-    /// Waits until a slot's checkpoint has landed, and the next slot is of `side`.
+    /// Waits until the current slot's checkpoint has landed and `side` is the proposer of the next slot.
     async fn before_slot_of(&self, side: Side) -> Result<()> {
         for _ in 0..MAX_SLOTS_PER_WAIT {
             between_slots(self.world).await?;
@@ -172,7 +180,7 @@ impl Stage<'_> {
         bail!("no slot of {side:?} came")
     }
 
-    /// Sends a transaction to a replica, from which gossip takes it to the official validator.
+    /// Sends a transaction to a replica. Gossip then carries it to the official validator.
     async fn send(&self, tx: &Tx) -> Result<TxHash> {
         traffic::send(self.world.replicas()[0].public(), tx).await
     }
@@ -185,7 +193,7 @@ impl Stage<'_> {
         Ok(Mined { slot, side: proposer(self.world, slot).await?.0, block: effect["l2BlockNumber"].take(), logged })
     }
 
-    /// Does the same as [`Self::mined`], and adds a row to the table.
+    /// Waits for the transaction like [`Self::mined`], and adds a row for it to the scenario's result table.
     async fn shown(&mut self, what: &str, hash: TxHash) -> Result<Mined> {
         let mined = self.mined(hash).await?;
         self.outcome.table.row([
@@ -198,7 +206,7 @@ impl Stage<'_> {
     }
 }
 
-/// Returns code that logs and returns `number`.
+/// Returns the bytecode of a contract that logs and returns `number`.
 fn logging(number: u64) -> Vec<u8> {
     returning(|code| code.set(1, Tag::Field, number).set(3, Tag::U32, 1).op(Opcode::EmitPublicLog, &[3, 1]))
 }

@@ -1,4 +1,7 @@
-//! A dead L1 endpoint before the good one: passed over, shown, and slots land. Alone, it keeps a replica from leading and not from voting.
+//! Tests replicas that have an unreachable L1 endpoint.
+//!
+//! If a working endpoint is listed after it, replicas skip the dead endpoint, report it in their status, and keep landing slots.
+//! If it is a replica's only endpoint, that replica cannot lead but still votes.
 
 use anyhow::{Context, Result};
 
@@ -11,7 +14,7 @@ use crate::world::World;
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let mut outcome = Outcome::new("dead-endpoint", &["slot", "L1 block"]);
     let good = world.facts().rpc_url.to_string();
-    // Nothing listens there: it was free a moment ago.
+    // Nothing listens on this port, because it was free a moment ago.
     let dead = format!("http://127.0.0.1:{}", port::free(1)?[0]);
     set_hosts(world, &format!("{dead},{good}")).await?;
     for replica in world.replicas() {
@@ -38,7 +41,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// A replica that starts without L1 votes all the same: beside it one of the other two may be gone.
+/// Checks that a replica that starts without a working L1 endpoint still votes. The cluster must keep its quorum when the other
+/// follower is killed.
 async fn votes_without_l1(world: &mut World, outcome: &mut Outcome, dead: &str) -> Result<()> {
     let leader = world.settled(super::SETTLED).await?;
     let others: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).filter(|id| *id != leader).collect();
@@ -56,7 +60,7 @@ async fn votes_without_l1(world: &mut World, outcome: &mut Outcome, dead: &str) 
     let landed = world.landed_or_over(slot).await?.is_some();
     outcome.check(format!("slot {slot} is on L1 by replica {leader} and the vote of {blind}, which has no L1"), landed);
     world.restart(gone).await?;
-    // L1 comes back where there was none.
+    // Start a proxy to L1 on the dead port, so that the replica's endpoint begins to work.
     let port = dead.rsplit(':').next().and_then(|port| port.parse().ok()).context("a port")?;
     let rpc = &world.facts().rpc_url;
     let target = format!("{}:{}", rpc.host_str().context("a host")?, rpc.port().context("a port")?);
@@ -67,7 +71,7 @@ async fn votes_without_l1(world: &mut World, outcome: &mut Outcome, dead: &str) 
     Ok(())
 }
 
-/// Waits until the leader hears a replica, or does not.
+/// Waits until the leader's status shows replica `id` as reachable, or as unreachable if `is_heard` is false.
 async fn heard(world: &World, leader: u64, id: u64, is_heard: bool) -> Result<()> {
     let look = || async {
         let members = world.replica(leader).ok()?.status().await?.members;
@@ -76,7 +80,7 @@ async fn heard(world: &World, leader: u64, id: u64, is_heard: bool) -> Result<()
     Ok(until(format!("replica {id} heard by replica {leader}: {is_heard}"), super::SETTLED, look).await?)
 }
 
-/// Restarts every replica, one after the other, with other L1 endpoints.
+/// Restarts the replicas one at a time, with `hosts` as their L1 endpoints.
 pub(super) async fn set_hosts(world: &mut World, hosts: &str) -> Result<()> {
     let ids: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).collect();
     for id in ids {

@@ -1,4 +1,5 @@
-//! Keys that move from one cluster to another: released, exported, imported; both audits checked offline.
+//! Moves attesters from one cluster to another by releasing them and then exporting and importing their duties. Finally verifies
+//! the audit files of both clusters offline.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -16,11 +17,11 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::{World, command};
 
-/// How long the replicas of the new cluster may take to answer.
+/// The timeout for the replicas of the new cluster to start responding.
 const UP: Duration = Duration::from_secs(60);
-/// How long an offline check may take.
+/// The timeout for one run of `ollin duties verify`.
 const CHECKED: Duration = Duration::from_secs(20);
-/// Slots until the new cluster has a checkpoint on L1.
+/// The number of slots within which the new cluster must land a checkpoint on L1.
 const SLOTS_TO_LAND: u32 = 6;
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
@@ -31,7 +32,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let early = world.directory().join("unreleased.json").display().to_string();
 
     let at = world.replica(leader)?;
-    // Three keys move by an import, the last one later into the running cluster.
+    // Three attesters are imported before the new cluster is created. The fourth is added later, while that cluster is running.
     let (moving, late) = attesters.split_at(attesters.len() - 1);
     let late = late.first().context("no attesters")?;
     let late_file = world.directory().join("late.json").display().to_string();
@@ -118,7 +119,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// A key that comes into a running cluster: its keystores first, then the log.
+/// Adds an attester to a running cluster. Its key must be in the replicas' keystores before `ollin attester add` can bind it in
+/// the signing log.
 async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &str, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(super::SETTLED).await?;
     let add = ["attester", "add", attester, "--after", file];
@@ -137,13 +139,15 @@ async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &st
     step(world, at, "a file without the attester", &other, 3, "does not list", outcome).await?;
     let address: alloy::primitives::Address = attester.parse()?;
     for (case, reason) in [("before it is added", MissReason::Unbound), ("up to its floor", MissReason::Floor)] {
-        // Slots have gone by: another one may lead by now.
+        // Look up the leader again, because it may have changed while slots passed.
         let leader = world.settled(super::SETTLED).await?;
         if reason == MissReason::Floor {
             step(world, world.replica(leader)?, "add", &add, 0, "added", outcome).await?;
         }
         let not_signed = |missed: &MissedDuty| {
-            // Slots of others land without its signature; up to its floor its own turn may have come, and that slot has none.
+            // Before the attester is added, expect a missed attestation, because other proposers' slots land without its
+            // signature. Up to its floor, accept any kind of duty, because it may be the proposer itself, and such a slot has no
+            // attestation.
             let kind = reason == MissReason::Floor || missed.kind == DutyWord::Attestation;
             kind && missed.attesters.contains(&address) && missed.reason == reason
         };
@@ -165,7 +169,8 @@ async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &st
     Ok(())
 }
 
-/// The audits of both clusters: replicas of one agree, those of two do not.
+/// Checks that `ollin duties verify` accepts the audit files of replicas from the same cluster, and rejects a mix from the old
+/// and the new cluster.
 async fn audits(world: &World, outcome: &mut Outcome) -> Result<()> {
     let data = |replica: &crate::replica::Replica| replica.directory().join("data").display().to_string();
     let former: Vec<String> = world.former().iter().map(data).collect();
@@ -195,7 +200,8 @@ async fn step(
     let name = case.replace([' ', '\''], "-");
     let (mut found, mut output) = world.ollin(at, &name, arguments).await?;
     if exit == 0 && output.contains("(unknown)") {
-        // A busy machine held an election meanwhile. Then the command may be given again, and does the same.
+        // On a busy machine an election can interrupt the command and leave its result unknown. Repeating the command is safe and
+        // has the same effect.
         world.acting(None, super::SETTLED).await?;
         (found, output) = world.ollin(at, &name, arguments).await?;
     }

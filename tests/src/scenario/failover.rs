@@ -1,4 +1,5 @@
-//! The leader killed at every named point of a slot with transactions, in an order drawn from the seed.
+//! Kills the leader at every failpoint of a slot that has transactions, and checks that the slots still land. The seed decides
+//! the order of the failpoints.
 
 use anyhow::Result;
 use rand::SeedableRng;
@@ -12,10 +13,10 @@ use crate::report::{Outcome, median};
 use crate::traffic;
 use crate::world::World;
 
-/// Milliseconds from a kill to the next grant, in the median.
+/// The target for the median time from killing the leader to the successor's first grant, in milliseconds.
 const NEXT_GRANT_MS: u64 = 350;
 
-/// Every named point `times` times.
+/// Runs the scenario, killing the leader `times` times at each failpoint.
 pub(super) async fn play(world: &mut World, seed: u64, times: usize) -> Result<Outcome> {
     let mut order: Vec<Point> = Point::ALL.iter().flat_map(|point| std::iter::repeat_n(*point, times)).collect();
     order.shuffle(&mut StdRng::seed_from_u64(seed));
@@ -49,10 +50,10 @@ pub(super) async fn play(world: &mut World, seed: u64, times: usize) -> Result<O
     Ok(outcome)
 }
 
-/// The median, and the worst, of the times to the next leader and to its first grant.
+/// Records the median and the worst time from a kill until a new leader is active, and until that leader's first grant.
 pub(super) fn times_of(strikes: &[Strike], outcome: &mut Outcome) {
     let active: Vec<u64> = strikes.iter().map(|one| one.gap.until_ms.saturating_sub(one.gap.from_ms)).collect();
-    // A slot whose attempt was out when the leader fell may need nothing more from the successor.
+    // Leave out kills that came after the L1 transaction was sent, because the successor may need no further grant for that slot.
     let granted: Vec<u64> =
         strikes.iter().filter(|one| one.point != Point::AttemptSent).filter_map(|one| one.next_grant_ms).collect();
     let show = |numbers: &[u64]| {
@@ -65,7 +66,8 @@ pub(super) fn times_of(strikes: &[Strike], outcome: &mut Outcome) {
     outcome.goal(format!("a kill is followed by the next grant within {NEXT_GRANT_MS} ms in the median"), held);
 }
 
-/// Judges every slot from `first` to `last`: landed, not ours to keep, or lost.
+/// Checks that no slot from `first` to `last` was lost. A slot that did not land is excused only if nothing was claimed for it
+/// and no leader was active in time to start it.
 pub(super) async fn every_slot(world: &World, first: u64, last: u64, gaps: &[Gap], outcome: &mut Outcome) -> Result<()> {
     let landed = world.chain().landed().await?;
     let history = world.outlets()?;

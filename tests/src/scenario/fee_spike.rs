@@ -1,4 +1,5 @@
-//! Base fee raised over what the attempt pays, in mid-slot: the slot lands by a recorded bump.
+//! Raises L1's base fee in the middle of a slot, above the fee cap of the pending attempt. The slot must land through a new
+//! recorded attempt with higher fees.
 
 use std::time::Duration;
 
@@ -20,14 +21,14 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let transaction = world.chain().transaction(first.1).await?.context("the attempt is not at L1")?;
     let cap = parse_quantity(transaction.get("maxFeePerGas").context("an attempt without a fee cap")?)?;
     let before = world.chain().base_fee_wei().await?;
-    // Fourfold, and certainly over the first attempt's cap.
+    // Raise the base fee at least fourfold, and in any case above the first attempt's fee cap.
     let raised = before.saturating_mul(4).max(cap.saturating_add(cap / 2));
     world.l1().set_next_base_fee(raised.into()).await?;
     world.l1().resume_mining().await?;
     world.replica(leader)?.failpoints().release(Point::AttemptSent)?;
     let end = world.clock().slot_end(slot);
     let look = || async {
-        // Empty blocks would let it fall again by an eighth each.
+        // Set the base fee again on every poll, because each empty L1 block lowers it by an eighth.
         world.l1().set_next_base_fee(raised.into()).await.ok()?;
         let now = world.chain().head_timestamp().await.ok()?;
         let landed = world.chain().landed().await.ok()?.remove(&slot);

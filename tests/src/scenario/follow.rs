@@ -1,4 +1,5 @@
-//! An official node that starts empty and sees only L1 and the blob store agrees with us at every height, then follows live.
+//! Checks that an official node agrees with our replicas at every block height. The node starts empty, reads only L1 and the blob
+//! store, and keeps following while new slots land.
 
 use alloy::primitives::B256;
 use anyhow::Result;
@@ -13,7 +14,7 @@ use crate::report::Outcome;
 use crate::world::World;
 use crate::{agreement, explorer, traffic};
 
-/// `live` is how many further slots it follows, each with transactions.
+/// Runs the scenario. The official node follows `live` new slots, each of which has transactions.
 pub(super) async fn play(world: &mut World, live: u64) -> Result<Outcome> {
     let mut outcome = Outcome::new("follower", &[]);
     let start = agreement::height(world).await?;
@@ -22,7 +23,8 @@ pub(super) async fn play(world: &mut World, live: u64) -> Result<Outcome> {
     let follower = Official::sentinel(world.facts(), &world.directory().join("follower")).await?;
     let message = L2ToL1Message { recipient: world.facts().inbox, content: Fr::from_u64(3), contract_address: Fr::from_u64(9) };
     let messages = Padded::new(vec![message; 3])?;
-    // All of one tag: a page ends inside a transaction, and the next one goes on into another.
+    // All logs have the same tag. When they are queried by tag, one page of results therefore ends inside a transaction, and the
+    // next page continues into another transaction.
     let logs = Padded::new(
         (1..=13)
             .map(|length| {

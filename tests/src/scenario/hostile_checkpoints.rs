@@ -1,5 +1,7 @@
-//! The fourth member of a committee proposes checkpoints with its own attestation only, each with one word that no node can follow. The
-//! cluster holds the other three keys, and invalidates each of them in its next slot.
+//! Tests that the cluster recovers from invalid checkpoints that another committee member sends to L1.
+//!
+//! That member proposes checkpoints with only its own attestation, each with one 32-byte value that no node can process. The
+//! cluster holds the committee's other three keys, and must invalidate each such checkpoint in its own next slot.
 
 mod proposal;
 
@@ -17,7 +19,7 @@ use crate::world::World;
 use crate::{agreement, peering};
 
 const OUR_KEYS: usize = 3;
-/// Most slots that are waited for one of a given proposer.
+/// The maximum number of slots to wait for a slot with the wanted proposer.
 const MAX_SLOTS_PER_WAIT: u64 = 60;
 
 pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome> {
@@ -64,7 +66,8 @@ pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome>
         until("the same height", SETTLED, || async { agreement::height(world).await.ok().filter(|now| *now >= height) }).await;
     outcome.check("a replica with an empty archive reads past all of them", caught_up.is_ok());
 
-    // Two signatures of four are still too few, and one of them is a foreign signature of a key of ours.
+    // Add an attestation by one of the cluster's own keys. Two signatures out of four are still too few for a valid checkpoint,
+    // but the cluster did not make that signature and must freeze the attester.
     let further_key = Some(world.facts().validators[0].private_key);
     propose(world, Hostile { word: Word::Archive(B256::repeat_byte(0xff)), route: Route::Assembled, further_key }).await?;
     for replica in world.replicas() {
@@ -79,14 +82,15 @@ fn stranger_key(world: &World) -> B256 {
     world.facts().validators[OUR_KEYS].private_key
 }
 
-/// Proposes in the stranger's next slot, and returns that slot and the checkpoint's number.
+/// Sends the invalid proposal in the next slot of the hostile committee member. Returns that slot and the checkpoint's number.
 async fn propose(world: &World, hostile: Hostile) -> Result<(u64, u64)> {
     let slot = next_slot(world, world.clock().slot_now() + 1, |key| key == stranger_key(world)).await?;
     world.slot_over(slot - 1).await?;
     Ok((slot, hostile.send(world, slot, stranger_key(world)).await.with_context(|| format!("the proposal of slot {slot}"))?))
 }
 
-/// Returns the first slot from `first` on whose proposer's key is wanted. It waits, because L1 knows proposers only a little ahead.
+/// Returns the first slot, starting at `first`, whose proposer's key satisfies `is_wanted`. Waits for slots to pass while it
+/// searches, because L1 knows proposers only a short time ahead.
 async fn next_slot(world: &World, first: u64, is_wanted: impl Fn(B256) -> bool) -> Result<u64> {
     let mut slot = first;
     while !is_wanted(peering::proposer(world, slot).await?.1) {

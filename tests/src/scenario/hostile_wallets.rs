@@ -1,4 +1,5 @@
-//! Ordinary transactions land within two slots, while others with a higher priority fee waste as much time or room as they can.
+//! Checks that ordinary transactions land within two slots while hostile transactions with a higher priority fee waste as much
+//! execution time or block space as they can.
 
 use anyhow::Result;
 use futures::future::try_join_all;
@@ -13,20 +14,21 @@ use crate::workload::made::{Call, call, endless, padded, returning};
 use crate::world::World;
 use crate::{contract, traffic};
 
-/// Number of transactions in one attack. Any of the attacks fills several blocks with that many, if it can fill one.
+/// The number of transactions in one attack. Any attack that can fill a block fills several blocks with this many.
 const HOSTILE: usize = 40;
 const PAYERS: u64 = 10;
-/// Number of the longest classes that one transaction calls.
+/// The number of contract classes of maximum size that one hostile transaction calls.
 const CLASSES: u64 = 18;
 const LONGEST_CODE_BYTES: usize = 92_969;
 
-/// The contracts that the attacks call.
+/// The calls that the attacks make to their published contracts.
 struct Contracts {
-    /// It hashes for 3.5 million gas and then writes one slot too many, so that it fails and pays nothing.
+    /// A call that hashes for 3.5 million gas and then exceeds the limit on storage writes by one. Its transaction fails and pays
+    /// no fee.
     unpaid: Call,
-    /// It hashes until its gas is gone.
+    /// A call that hashes until it runs out of gas.
     slow: Call,
-    /// They are as long as a class can be, and return at once.
+    /// Calls to contracts that have bytecode of the maximum size and return immediately.
     long: Vec<Call>,
 }
 
@@ -41,7 +43,8 @@ pub(super) async fn play(world: &World) -> Result<Outcome> {
         let log = PrivateLog { fields: [Fr::from_u64(1); 16], emitted_length: 16 };
         traffic::made(world, |tx| traffic::side_effects(tx).private_logs = padded(vec![log; 64]))
     };
-    // This one comes first: a call of a shared payer waits for all untried calls of payers that have wasted time.
+    // Run the attack with a shared fee payer first. A call whose payer has wasted time waits behind all untried calls of such
+    // payers, so the leftovers of other attacks would delay it.
     let shared = payer(PAYERS);
     let sharing = (0..HOSTILE / 4).map(|_| paid_by(shared, public(std::slice::from_ref(&unpaid)))).collect();
     attack(world, "unpaid, with the transfers' own payer", sharing, Some(shared), &mut outcome).await?;
@@ -58,8 +61,8 @@ pub(super) async fn play(world: &World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Sends the hostile transactions with a priority fee of 1, and then ordinary ones with none. Those have a test account's payer, unless
-/// they share one with the attacker.
+/// Sends the `hostile` transactions with a priority fee of 1, then ordinary transactions without one, and checks how soon the
+/// ordinary transactions land. Their fee payer is a test account, or the attacker's payer `shared` if that is given.
 async fn attack(world: &World, name: &str, hostile: Vec<Tx>, shared: Option<Fr>, outcome: &mut Outcome) -> Result<()> {
     let node = world.replicas()[0].public();
     let hostile: Vec<Tx> = hostile.into_iter().map(|tx| traffic::with_priority_fee(tx, 1)).collect();
@@ -121,7 +124,7 @@ async fn send_all(world: &World, transactions: &[Tx]) -> Result<()> {
     Ok(())
 }
 
-/// Makes the transactions of one attack, which the attacker's payers pay for in turn.
+/// Builds the transactions of one attack, and assigns the attacker's fee payers to them in rotation.
 fn of_own_payers(make: impl Fn() -> Tx) -> Vec<Tx> {
     (0..PAYERS).cycle().take(HOSTILE).map(|number| paid_by(payer(number), make())).collect()
 }

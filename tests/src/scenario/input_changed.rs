@@ -1,4 +1,5 @@
-//! An input changed between a claim and its resumption: what lands is what was claimed, or nothing with a reason.
+//! Changes an L1 input after the leader has made a claim and before the successor resumes the slot. Either the claimed checkpoint
+//! lands unchanged, or the successor gives up the slot and reports why.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,8 @@ use crate::failpoint::Point;
 use crate::report::Outcome;
 use crate::world::World;
 
-/// A new inbox message with a claimed block; another base fee with a claimed bundle.
+/// Runs two cases: a new inbox message arrives after the checkpoint is claimed, and the base fee doubles after the bundle is
+/// claimed.
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let mut outcome = Outcome::new("input-changed", &Strike::HEADS);
     let before = strike(world, Point::CheckpointClaimed, Meanwhile::InboxMessage).await?;
@@ -34,7 +36,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Every root under which an attestation for `slot` left a replica.
+/// Returns the signing roots of all attestations for `slot` in the replicas' outlet records.
 fn attestation_roots(history: &History, slot: u64) -> BTreeSet<SigningRoot> {
     let roots = history.emissions.iter().filter_map(|emission| match &emission.emitted {
         Emitted::Signature(one) if one.key.duty.kind == DutyKind::Attestation && one.key.duty.slot.get() == slot => {

@@ -1,4 +1,5 @@
-//! Leadership that moves without a death: by an operator, by SIGTERM, away from an unfit replica and from a disk that hangs.
+//! Scenarios in which leadership moves without a crash: on an operator's command, on SIGTERM, or because the leader is unfit or
+//! its disk hangs.
 
 mod cured;
 mod drain;
@@ -17,7 +18,7 @@ use crate::clock::now_ms;
 use crate::wait::until;
 use crate::world::World;
 
-/// How long a new leader may take to show that it acts.
+/// The timeout for a replica's status to show that it has become, or is no longer, the active leader.
 const LEADS: Duration = Duration::from_secs(20);
 
 pub(super) use cured::play as play_cured;
@@ -28,13 +29,14 @@ pub(super) use timers::play as play_timers;
 pub(super) use transfer::play as play_transfer;
 pub(super) use unfit::play as play_unfit;
 
-/// The replicas other than `leader`, by id.
+/// Returns the ids of the two replicas other than `leader`.
 pub(super) fn others(world: &World, leader: u64) -> Result<[u64; 2]> {
     let ids: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).filter(|id| *id != leader).collect();
     ids.try_into().ok().context("three replicas")
 }
 
-/// Runs `ollin cluster ...` at a replica's admin port, with a log of its own.
+/// Runs `ollin cluster` with the arguments `words` against the admin port of replica `at`. Returns the exit code and the output,
+/// which also goes to a new log file.
 async fn cluster(world: &World, at: u64, words: &[&str]) -> Result<(Option<i32>, String)> {
     let name = format!("{}-{}", words.join("-"), now_ms());
     let arguments: Vec<&str> = ["cluster"].iter().chain(words).copied().collect();
@@ -42,7 +44,8 @@ async fn cluster(world: &World, at: u64, words: &[&str]) -> Result<(Option<i32>,
     Ok((exit, said.trim().to_owned()))
 }
 
-/// Whether replica `id` acts within a moment: a status is up to a quarter of a second old.
+/// Checks whether replica `id` becomes the active leader before a timeout. Polling is needed because a status can be up to 250 ms
+/// old.
 async fn comes_to_lead(world: &World, id: u64) -> bool {
     let acts = || async {
         let status = world.replica(id).ok()?.status().await?;
@@ -51,7 +54,7 @@ async fn comes_to_lead(world: &World, id: u64) -> bool {
     until(format!("replica {id} acts"), LEADS, acts).await.is_ok()
 }
 
-/// Whether replica `id` shows within a moment that it does not act.
+/// Checks whether the status of replica `id` shows it on standby before a timeout.
 async fn stands_by(world: &World, id: u64) -> bool {
     let stands = || async {
         let status = world.replica(id).ok()?.status().await?;

@@ -1,4 +1,4 @@
-//! The leader itself demoted, replaced and removed, by one command each, while slots go on.
+//! Demotes, replaces and removes the current leader, each with a single command, while the cluster keeps building slots.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -8,12 +8,12 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::{Part, World};
 
-/// Returns the Raft ids that were given.
+/// Demotes, replaces and removes the leader in turn. Returns the Raft ids that were assigned to the two new replicas.
 pub(super) async fn leaders_leave(world: &mut World, outcome: &mut Outcome) -> Result<Vec<u64>> {
     demoted(world, outcome).await?;
     let file = world.cluster_file().display().to_string();
 
-    // By another replica's admin port: 7 comes in its place.
+    // Replace the leader with the new replica 7, sending the command to a follower's admin port.
     let leader = world.settled(super::SETTLED).await?;
     let via = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
     world.lay_out_replica(7, Part::Full).await?;
@@ -27,7 +27,7 @@ pub(super) async fn leaders_leave(world: &mut World, outcome: &mut Outcome) -> R
     let again = run(world, outcome, via, &words).await?;
     outcome.check("to replace it again changes nothing", is_already(&again));
 
-    // By its own admin port; 8 makes four voters before.
+    // Remove the leader through its own admin port. Replica 8 is first added as a fourth voter, so that three voters remain.
     world.lay_out_replica(8, Part::Full).await?;
     world.replica_mut(8)?.start()?;
     let added = run(world, outcome, 7, &["add", "8", "--cluster-file", &file]).await?;
@@ -44,7 +44,7 @@ pub(super) async fn leaders_leave(world: &mut World, outcome: &mut Outcome) -> R
     Ok(vec![raft_id(&replaced)?, raft_id(&added)?])
 }
 
-/// The leader becomes a learner, stays up as one, and comes back.
+/// Demotes the leader to a learner, checks that it keeps running, and promotes it to a voter again.
 async fn demoted(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(super::SETTLED).await?;
     let name = leader.to_string();
@@ -60,7 +60,7 @@ async fn demoted(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     Ok(())
 }
 
-/// A replica that was taken out says so, and is ended.
+/// Checks that the status of replica `id` reports its removal from the cluster, and then stops the replica.
 async fn gone(world: &mut World, id: u64, outcome: &mut Outcome) -> Result<()> {
     let halted = || async { status(world, id).await.ok()?.halted.filter(|reason| reason.contains("was removed")) };
     let says = until("the former leader to say that it was removed", NOTICE, halted).await;

@@ -1,5 +1,7 @@
-//! The leader killed in the middle of a change of the members: the change is made or it is not, a joint one is ended by the successor,
-//! and the same command given again ends where it should.
+//! Kills the leader in the middle of a membership change.
+//!
+//! The change must take effect either fully or not at all, and the successor must complete a change that is in joint consensus.
+//! Repeating the same command must then lead to the intended membership.
 
 use std::collections::BTreeSet;
 
@@ -17,9 +19,10 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::{Part, World};
 
-/// What a command may end with when the leader that it was passed on to dies.
+/// The exit codes that a command may return when the leader to which it was forwarded dies: 0 for success, and 1 for an unknown
+/// result.
 const ENDS: [i32; 2] = [0, 1];
-/// The replica that comes in.
+/// The id of the replica that joins the cluster.
 const NEW: u64 = 9;
 const NAME: &str = "9";
 
@@ -83,7 +86,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Kills the leader at `point` of `words`, which another replica passed on to it, and starts it again. Returns that other replica.
+/// Sends the membership command `words` through a follower, kills the leader at the failpoint `point`, and restarts it. Returns
+/// that follower's id and the period without a leader.
 async fn killed(world: &mut World, outcome: &mut Outcome, words: &[&str], point: Point) -> Result<(u64, Gap)> {
     let (mut leader, _) = world.acting(None, super::SETTLED).await?;
     if words.contains(&leader.to_string().as_str()) {
@@ -91,7 +95,7 @@ async fn killed(world: &mut World, outcome: &mut Outcome, words: &[&str], point:
         ensure!(exit == 0, "ollin cluster transfer: exit {exit}, {answer}");
         (leader, _) = world.acting(Some(leader), TAKEOVER).await?;
     }
-    // Not one that the command takes out.
+    // Send the command through a follower that the command does not name, because a named replica may be removed.
     let candidates = others(&status(world, leader).await?, leader);
     let via = candidates.into_iter().find(|id| !words.contains(&id.to_string().as_str())).context("no replica to ask")?;
     world.caught_up(via, super::SETTLED).await?;
@@ -121,7 +125,8 @@ async fn killed(world: &mut World, outcome: &mut Outcome, words: &[&str], point:
     Ok((via, Gap { from_ms, until_ms }))
 }
 
-/// Gives the command again: it is carried out, or was before, and the members are as they should be.
+/// Repeats the membership command `words`, which must succeed even if it has already taken effect. Then checks that the voters
+/// and learners satisfy `holds`.
 async fn is_so(
     world: &World,
     outcome: &mut Outcome,

@@ -1,4 +1,5 @@
-//! The members changed while slots go on: by the commands that an operator has, through replicas that do not lead.
+//! Changes the cluster's membership with the operator commands while the cluster keeps building slots. Commands are also sent to
+//! followers, which forward them to the leader.
 
 use std::time::Duration;
 
@@ -12,13 +13,13 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::{Part, World};
 
-/// How long a command may take, catching up included.
+/// The timeout for a membership command, including the time that a new replica needs to catch up.
 pub(super) const COMMAND: Duration = Duration::from_secs(90);
-/// How long a replica may take to notice what became of it.
+/// The timeout for a replica's status to reflect a change to its own membership.
 pub(super) const NOTICE: Duration = Duration::from_secs(30);
-/// Exit code of a change that a rule forbids.
+/// The exit code of a membership change that a rule forbids.
 const REFUSED: i32 = 3;
-/// Exit code of what was waited for in vain.
+/// The exit code of a command that timed out while waiting.
 const TOO_LONG: i32 = 4;
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
@@ -30,7 +31,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let mut ids = Vec::new();
 
     ids.extend(added_promoted_demoted_removed(world, &mut outcome, follower).await?);
-    // An election on a slow machine is no fault here; what is asked next depends on who leads.
+    // Look up the leader again, because the next commands depend on it. An election on a slow machine is not a failure here.
     let leader = world.settled(super::SETTLED).await?;
     let follower = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
     refusals(world, &mut outcome, leader, follower).await?;
@@ -51,7 +52,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// The replica 4 is added, promoted, demoted and removed; removed it stays up, says so, and never campaigns.
+/// Adds, promotes, demotes and removes replica 4, and returns its Raft id. After its removal, the replica must keep running and
+/// report the removal, and it never starts an election.
 async fn added_promoted_demoted_removed(world: &mut World, outcome: &mut Outcome, via: u64) -> Result<Vec<u64>> {
     world.lay_out_replica(4, Part::Full).await?;
     let file = world.cluster_file().display().to_string();
@@ -63,7 +65,7 @@ async fn added_promoted_demoted_removed(world: &mut World, outcome: &mut Outcome
     world.replica_mut(4)?.start()?;
     let promoted = run(world, outcome, via, &["promote", "4"]).await?;
     outcome.check("4 voters after the promotion", voters(&promoted) == 4);
-    // Its log runs before its ports are open.
+    // Wait for replica 4 to respond, because it joins the signing log before it opens its ports.
     world.caught_up(4, NOTICE).await?;
     let own = status(world, 4).await?;
     outcome.check("a replica that was added bears the id from the log", own.replica.raft_id == raft_id(&added)?);
@@ -102,7 +104,8 @@ async fn refusals(world: &World, outcome: &mut Outcome, leader: u64, via: u64) -
     Ok(())
 }
 
-/// The replica 5 takes a voter's place in one joint change. It was started before it was a member.
+/// Replaces the voter `old` with replica 5 in a single joint-consensus change. Replica 5 is started before it is a member.
+/// Returns its Raft id.
 async fn replaced(world: &mut World, outcome: &mut Outcome, old: u64) -> Result<Vec<u64>> {
     world.lay_out_replica(5, Part::Full).await?;
     world.replica_mut(5)?.start()?;
@@ -126,14 +129,16 @@ async fn replaced(world: &mut World, outcome: &mut Outcome, old: u64) -> Result<
     Ok(vec![raft_id(&replaced)?])
 }
 
-/// A follower's disk is lost: it says what heals it, and one command on another replica brings it back under a new Raft id.
+/// Deletes a follower's signing log, and checks that its status recommends `ollin cluster heal`. That command, sent to another
+/// replica, must bring the follower back under a new Raft id, which is returned.
 async fn healed(world: &mut World, outcome: &mut Outcome) -> Result<Vec<u64>> {
     let leader = world.settled(super::SETTLED).await?;
     let victim = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
     let old_id = status(world, victim).await?.replica.raft_id;
     world.replica_mut(victim)?.kill()?;
     std::fs::remove_dir_all(world.replica(victim)?.directory().join("data").join("consensus"))?;
-    // All that its own file lists may have been replaced meanwhile: without its store it would know nobody to ask.
+    // Update the replica's `cluster.json` first. All members in its old file may have been replaced by now, and without its store
+    // it would know no other replica to contact.
     world.refresh_cluster_file(victim)?;
     world.replica_mut(victim)?.start()?;
     let remedy = format!("ollin cluster heal {victim}");
@@ -152,7 +157,8 @@ async fn healed(world: &mut World, outcome: &mut Outcome) -> Result<Vec<u64>> {
     Ok(vec![new_id])
 }
 
-/// A witness, without a keystore, takes a voter's place: the cluster goes on, and the witness may not lead.
+/// Replaces a voter with a witness that has no keystore. Checks that the witness votes but cannot be made leader, and returns its
+/// Raft id.
 async fn witnessed(world: &mut World, outcome: &mut Outcome) -> Result<Vec<u64>> {
     let leader = world.settled(super::SETTLED).await?;
     let old = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
@@ -175,7 +181,7 @@ async fn witnessed(world: &mut World, outcome: &mut Outcome) -> Result<Vec<u64>>
     Ok(vec![raft_id(&replaced)?])
 }
 
-/// Runs a command that must succeed, and notes it.
+/// Runs an `ollin cluster` command that must succeed, adds it to the scenario's result table, and returns its JSON output.
 pub(super) async fn run(world: &World, outcome: &mut Outcome, via: u64, words: &[&str]) -> Result<Value> {
     let (exit, answer) = world.cluster_command(via, words, COMMAND).await?;
     outcome.table.row([
@@ -188,13 +194,13 @@ pub(super) async fn run(world: &World, outcome: &mut Outcome, via: u64, words: &
     Ok(answer)
 }
 
-/// What a replica shows. One question may get lost on a busy machine; a replica that shows nothing for long is a fault.
+/// Returns the status of replica `id`. Retries until a timeout, because a single request can fail on a busy machine.
 pub(super) async fn status(world: &World, id: u64) -> Result<ClusterStatus> {
     let replica = world.replica(id)?;
     Ok(until(format!("the status of replica {id}"), NOTICE, || replica.status()).await?)
 }
 
-/// The other voters, as a replica shows them.
+/// Returns the ids of all voters in `status` except `own`.
 pub(super) fn others(status: &ClusterStatus, own: u64) -> Vec<u64> {
     status.members.iter().filter(|member| member.voter && member.id.get() != own).map(|member| member.id.get()).collect()
 }

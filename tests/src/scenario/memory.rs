@@ -1,4 +1,4 @@
-//! Memory and processor time of whole replicas, as they show them at `/metrics`.
+//! Measures the memory and CPU time of each replica process, as reported at `/metrics`.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -9,9 +9,9 @@ use super::metrics::series;
 use crate::report::Outcome;
 use crate::world::World;
 
-/// Resident MiB of an idle replica.
+/// The limit on the resident memory of an idle replica, in MiB.
 const LIMIT_MIB: f64 = 150.0;
-/// Over so many slots the processor time is taken.
+/// The number of slots over which CPU time is measured.
 const SLOTS: u64 = 2;
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
@@ -37,7 +37,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// What each replica shows under `metric`.
+/// Returns each replica's value of `metric`, keyed by replica id.
 async fn shown(world: &World, metric: &str) -> Result<BTreeMap<u64, f64>> {
     let mut values = BTreeMap::new();
     for replica in world.replicas() {

@@ -1,6 +1,6 @@
-//! Reading what a replica shows at `/metrics`.
+//! Parses the Prometheus text that a replica serves at `/metrics`.
 
-/// Labels and values of the lines of the metric `name`.
+/// Returns the labels and the value of every series of the metric `name`.
 pub(super) fn series<'a>(metrics: &'a str, name: &str) -> impl Iterator<Item = (&'a str, f64)> {
     let name = name.to_owned();
     metrics.lines().filter_map(move |line| {

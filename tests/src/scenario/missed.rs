@@ -1,4 +1,4 @@
-//! A slot that is missed on purpose: each replica says why, as it saw it.
+//! Makes the cluster miss a slot on purpose, and checks the reason that each replica records for the miss.
 
 use std::time::Duration;
 
@@ -10,10 +10,11 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::{World, last_json};
 
-/// How long a replica may take to judge a slot that is over.
+/// The timeout for a replica to record a missed duty after its slot has ended.
 const JUDGED: Duration = Duration::from_secs(60);
 
-/// Two replicas dead for a slot: the third one found no quorum, and those two did not run.
+/// Kills both followers for a whole slot. The leader must record the reason `NoQuorum` for that slot, and a restarted follower
+/// the reason `NotRunning`.
 pub(super) async fn without_quorum(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(super::SETTLED).await?;
     let others = others(world, leader);
@@ -30,7 +31,7 @@ pub(super) async fn without_quorum(world: &mut World, outcome: &mut Outcome) -> 
     says(world, outcome, *others.first().context("no others")?, slot, MissReason::NotRunning).await
 }
 
-/// What `ollin duties missed` shows at `id` comes to say of `slot` that it was missed for `reason`.
+/// Waits until `ollin duties missed` at replica `id` lists `slot`, and checks that it gives `reason`.
 async fn says(world: &World, outcome: &mut Outcome, id: u64, slot: u64, reason: MissReason) -> Result<()> {
     let of_slot = |missed: &MissedDuty| missed.slot.get() == slot;
     let found = recorded(world, id, of_slot).await?;
@@ -39,7 +40,7 @@ async fn says(world: &World, outcome: &mut Outcome, id: u64, slot: u64, reason: 
     Ok(())
 }
 
-/// The first missed duty of a kind that `ollin duties missed` shows at `id`, newest first, as soon as there is one.
+/// Waits until `ollin duties missed` at replica `id` lists a duty that satisfies `wanted`, and returns the newest such duty.
 pub(super) async fn recorded(world: &World, id: u64, wanted: impl Fn(&MissedDuty) -> bool) -> Result<MissedDuty> {
     let look = || async {
         let (_, output) = world.ollin(world.replica(id).ok()?, "missed", &["duties", "missed", "--json"]).await.ok()?;

@@ -1,4 +1,5 @@
-//! The scenarios, and the order in which they share worlds.
+//! Lists the scenarios, which are end-to-end tests on real processes, and runs them in order. Consecutive scenarios that need the
+//! same setup share one `World`, which is a test cluster with its L1.
 
 mod adoption;
 mod blocks;
@@ -69,22 +70,22 @@ use crate::judge;
 use crate::report::Outcome;
 use crate::world::World;
 
-/// How long a world may take to have a leader and nobody behind it.
+/// The timeout for a test cluster to have an active leader, with all other replicas caught up.
 const SETTLED: Duration = Duration::from_secs(60);
 
 type OnSite = fn(&Site, Request) -> LocalBoxFuture<'_, Result<Outcome>>;
 
-/// How much is done.
+/// The length of a run: the short form or the full form of each scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Form {
-    /// For every push.
+    /// The short form, which runs for every push.
     Push,
-    /// The figures of the closing table.
+    /// The long form, which measures the figures for the final summary and also enforces the timing goals.
     Full,
 }
 
 impl Form {
-    /// `push` or `full`, whichever this is.
+    /// Returns `push` in the short form, and `full` in the full form.
     pub fn pick<T>(self, push: T, full: T) -> T {
         match self {
             Self::Push => push,
@@ -93,131 +94,139 @@ impl Form {
     }
 }
 
-/// What a run was asked for.
+/// The options for a run of scenarios.
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
-    /// How much is done.
+    /// The choice between the short and the full form of each scenario.
     pub form: Form,
-    /// Orders points and chooses instants.
+    /// The seed for random choices, such as the order of failpoints and the times of kills.
     pub seed: u64,
 }
 
-/// A scenario, in the order in which they run.
+/// The name of a scenario. Scenarios run in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Name {
-    /// Consecutive slots by three replicas, the first within a minute.
+    /// Three replicas land consecutive slots on L1, the first within a minute.
     #[value(alias = "latency")]
     Slots,
-    /// Memory and processor time of replicas, idle and leading.
+    /// The memory and CPU time of idle and leading replicas are measured.
     Memory,
-    /// The status page in a browser, over a failover.
+    /// The status page renders in a browser and follows a failover.
     Page,
-    /// Exit codes and reasons of `ollin status`.
+    /// `ollin status` gives the right exit codes and reasons.
     Status,
-    /// The leader killed at every named point.
+    /// The leader is killed at every failpoint of a slot.
     Failover,
-    /// The leader killed at random instants.
+    /// The leader is killed at random times.
     RandomKills,
-    /// The leader stopped, woken a slot later.
+    /// The leader's process is paused and resumed a slot later. It must emit nothing new.
     Pause,
-    /// An input changed between a claim and its resumption.
+    /// An L1 input changes after a claim, before the successor resumes the slot.
     InputChanged,
-    /// Base fee raised over the attempt's cap in mid-slot.
+    /// L1's base fee rises above the fee cap of the pending transaction in the middle of a slot.
     FeeSpike,
-    /// No L1 block for the rest of a slot.
+    /// L1 includes no transaction for the rest of a slot. The next slot must still land.
     Withheld,
-    /// A dead L1 endpoint before the good one.
+    /// An unreachable L1 endpoint is listed before the working endpoint.
     DeadEndpoint,
-    /// `ollin cluster transfer` while slots are worked.
+    /// `ollin cluster transfer` moves leadership while the cluster builds slots.
     Transfer,
-    /// `ollin cluster drain` of one replica and of all.
+    /// `ollin cluster drain` drains one replica, and then all replicas.
     Drain,
-    /// SIGTERM in the middle of a slot.
+    /// The leader receives SIGTERM in the middle of a slot.
     Sigterm,
-    /// L1 lost by the leader alone.
+    /// The leader alone loses its connection to L1, and must hand over.
     Unfit,
-    /// A leader's clock, then its archiver, unfit and cured.
+    /// The leader becomes unfit through a wrong clock, and then through a stalled archiver. It may lead again after each fault is
+    /// fixed.
     Cured,
-    /// A log that does not reach the disk.
+    /// A disk sync of the leader's signing log hangs.
     HungDisk,
-    /// A replica too far away for Raft's timers.
+    /// A replica's network latency, and then a disk, is too slow for Raft's timers.
     Timers,
-    /// A member at another address, which nobody reaches until `ollin cluster move`.
+    /// A replica restarts at a new address, and is unreachable until `ollin cluster move` is run.
     Moved,
-    /// All replicas killed at once.
+    /// All replicas are killed at once and restarted.
     ColdRestart,
-    /// A second holder of the key signs while the cluster is down.
+    /// Someone else signs with the attester's key while the cluster is down. The cluster must freeze the attester.
     Rogue,
-    /// What must not start.
+    /// Replicas must refuse to start with an invalid setup, and report why.
     Refusals,
-    /// Every command: its help, its JSON, its refusal.
+    /// Every operator command is checked for its help text, its JSON output and its refusal.
     Commands,
-    /// A fresh checkpoint taken away by a shallow L1 reorg.
+    /// A shallow L1 reorg removes a checkpoint that has just landed.
     Reorg,
-    /// The parent of a claimed checkpoint gone from L1.
+    /// The parent of a claimed checkpoint disappears from L1 before the successor resumes the slot.
     ParentLost,
-    /// Rivals in the pools, a replica that was away, the death of all, a failover under load, a block that L1 drops.
+    /// The transaction pools face conflicting transactions, an absent replica, a kill of all replicas, a failover under load, and
+    /// an L1 reorg.
     Pool,
-    /// Official wallet software transfers through three replicas while leaders are killed.
+    /// The official wallet sends transfers through three replicas while leaders are killed.
     Wallet,
-    /// Official wallet software deploys tokens and an exchange, mints, transfers and swaps.
+    /// The official wallet deploys tokens and an exchange, and then mints, transfers and swaps.
     Swap,
-    /// Random programs, here and in the official simulator.
+    /// Random programs must have the same results in Ollin and in the official simulator.
     Bytecode,
-    /// An official node that follows L1 only, from empty.
+    /// An official node starts empty, follows only L1, and must agree with our replicas.
     Follower,
-    /// Keys and staker output beside the official tools, and an official node on our keystore.
+    /// `ollin keys` must produce the same keys and staker output as the official tools, and an official node must start with our
+    /// keystore.
     OfficialKeys,
-    /// Stores that were rolled back and exchanged, and a replica that is gone for good while the other machines restart.
+    /// Replicas' stores are rolled back or swapped, and machines restart while one replica is permanently lost.
     Stores,
-    /// The leader killed at every named point of a change of the members.
+    /// The leader is killed at every failpoint of a membership change.
     MemberKills,
-    /// Replicas added, promoted, demoted, removed, replaced and healed while slots go on.
+    /// Replicas are added, promoted, demoted, removed, replaced and healed while the cluster builds slots.
     Members,
-    /// Programs exchanged one by one, and the version of the rules raised when all are.
+    /// The replicas' binaries are upgraded one at a time, and then the rules version is raised.
     Upgrade,
-    /// Two of three replicas lost for good: the third goes on as a new cluster.
+    /// Two of three replicas are permanently lost, and the third continues as a new cluster.
     Survivor,
-    /// A committee of four attesters, all ours; then one of their signers does not answer.
+    /// The cluster holds all four attesters of a committee. Later one attester's signer stops responding.
     Committee,
-    /// Keys that move from one cluster to another by an interchange file.
+    /// Attesters move from one cluster to another through an exported file of their duties.
     Duties,
-    /// A chain that L1 prunes, since nobody proves it.
+    /// L1 prunes the chain because nobody proves it, and the cluster continues from the proven tip.
     Prune,
-    /// A cluster of the first release, exchanged for today's program one replica at a time.
+    /// A running cluster of Ollin's first release is upgraded to the current build, one replica at a time.
     Rolling,
-    /// Checkpoints of several blocks: proposed receipts, the leader killed in each block and between them.
+    /// Checkpoints have several blocks. Receipts must show proposed blocks, and the leader is killed in each block and between
+    /// blocks.
     Blocks,
-    /// Proven and finalized tips under a prover.
+    /// The proven and finalized tips advance while a prover runs.
     Tips,
-    /// A chain of an official node and wallet: followed, with kills on the way, and then continued.
+    /// An official node and wallet build a chain. Our replicas sync it, with kills along the way, and then continue it.
     OfficialHistory,
-    /// What the ports for official nodes take and refuse.
+    /// The database port and the signer port must accept valid requests from official nodes and refuse all others.
     Ports,
-    /// The official signer on PostgreSQL and on three replicas, hazard by hazard.
+    /// The official signing code runs against PostgreSQL and against three replicas, and the results are compared for each
+    /// failure case.
     OfficialSigner,
-    /// The ports while replicas lag, die, lose their clock or their memory.
+    /// The database and signer ports are used while replicas lag, die, have a wrong clock or lose their disk.
     PortFaults,
-    /// A committee of official nodes, two of them an HA pair with their keys in our cluster.
+    /// Official nodes form a committee. Two of them are a high-availability pair whose keys are in our cluster.
     OfficialNodes,
-    /// An official HA pair moves from PostgreSQL to our cluster and back, by the manual.
+    /// A high-availability pair of official nodes moves from PostgreSQL to our cluster and back, following the manual.
     OfficialMove,
-    /// Attesters come to a cluster that only signs: imports, public chains, the next rollup, a silent L1.
+    /// Attesters of official nodes join a cluster that only signs. Covers imports, public chains, a new rollup and an
+    /// unresponsive L1.
     Adoption,
-    /// A node behind its companion while replicas fail; wrong settings and bad input at the companion.
+    /// A node signs through its companion while replicas fail. Also covers wrong settings and bad input at the companion.
     Companion,
-    /// Our replicas and an official validator in one committee.
+    /// Our cluster and an official validator work in one committee.
     Peer,
-    /// Contracts are published and upgraded in blocks of ours and of an official validator, and each side attests the other's.
+    /// Our cluster and an official validator both build blocks that publish and upgrade contracts, and each attests the other's
+    /// blocks.
     Contracts,
-    /// A committee member proposes words that no node can follow, and loses only its own slot.
+    /// Another committee member proposes checkpoints that no node can process. Only that member's slots may be lost.
     HostileCheckpoints,
-    /// Transfers land within two slots while expensive transactions pay little or nothing.
+    /// Transfers must land within two slots while hostile wallets send expensive transactions that pay little or nothing.
     HostileWallets,
 }
 
 impl Name {
-    /// The development L1 that it needs. Neighbours with the same share one world.
+    /// Returns the profile of the development L1 that this scenario needs, and whether a prover runs. Consecutive scenarios with
+    /// the same result can share a test cluster.
     fn l1(self) -> (Profile, Prover) {
         match self {
             Self::Committee | Self::Duties | Self::OfficialNodes | Self::Peer | Self::Contracts | Self::HostileCheckpoints => {
@@ -273,12 +282,12 @@ impl Name {
         }
     }
 
-    /// Whether our cluster signs before it begins.
+    /// Checks whether our cluster must already be created and signing when this scenario starts.
     fn needs_cluster(self) -> bool {
         self != Self::OfficialHistory && !self.starts_replicas()
     }
 
-    /// Tells whether it configures and starts the replicas itself.
+    /// Checks whether this scenario configures and starts the replicas itself.
     fn starts_replicas(self) -> bool {
         matches!(self, Self::Peer | Self::Contracts | Self::HostileCheckpoints)
     }
@@ -302,22 +311,26 @@ impl Name {
         }
     }
 
-    /// What Ollin exists for is shown for every commit: a failover signs nothing twice and keeps the slot, and an official node agrees.
+    /// Checks whether this scenario is part of every sampled run, and so runs for every commit. Such scenarios test Ollin's main
+    /// promises: a failover signs nothing twice and keeps the slot, and an official node agrees with our chain.
     pub const fn is_always_played(self) -> bool {
         matches!(self, Self::Failover | Self::Follower | Self::Peer)
     }
 
-    /// Tells whether it is left out of every sample, and played only by name or in the full form.
+    /// Checks whether this scenario is left out of every sampled run. Such a scenario runs only when it is named, or in the full
+    /// form.
     pub const fn is_never_sampled(self) -> bool {
         matches!(self, Self::Blocks | Self::Contracts | Self::HostileCheckpoints | Self::HostileWallets)
     }
 
-    /// Whether whole official nodes must keep their timetable in it, which they cannot beside a compiler.
+    /// Checks whether this scenario needs an otherwise idle machine. Full official nodes, for example, cannot keep their
+    /// timetable while a compiler is running.
     pub const fn needs_idle_machine(self) -> bool {
         matches!(self, Self::OfficialNodes | Self::OfficialMove | Self::Peer | Self::Contracts | Self::HostileWallets)
     }
 
-    /// How it is played, if it makes its own clusters of replicas that only sign.
+    /// Returns the function that runs this scenario, if the scenario creates its own clusters of replicas that only sign. Returns
+    /// `None` if it runs in a `World`.
     #[allow(clippy::wildcard_enum_match_arm, reason = "`play` lists every name")]
     fn on_site(self) -> Option<OnSite> {
         Some(match self {
@@ -332,7 +345,7 @@ impl Name {
         })
     }
 
-    /// Its name on the command line.
+    /// Returns the scenario's name on the command line.
     pub fn word(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
     }
@@ -399,8 +412,8 @@ impl Name {
     }
 }
 
-/// Plays `names` in their order and prints each outcome as it comes. Worlds keep their files under `directory`; those of worlds
-/// in which everything held are removed.
+/// Runs the scenarios in `names` in order, and prints each outcome as soon as it is known. Each test cluster keeps its files
+/// under `directory`. The files are removed if all of that cluster's scenarios passed.
 pub async fn play_all(names: &[Name], request: Request, directory: &Path) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     for group in names.chunk_by(|one, next| one.shares_world_with(*next)) {
@@ -471,7 +484,8 @@ fn clear_up(place: &Path, outcomes: &[Outcome]) {
     }
 }
 
-/// Lets the world settle, plays the scenario, and has the oracles judge everything that ever left the replicas.
+/// Waits until the test cluster is ready, runs the scenario, and then has the oracles check every signature and transaction that
+/// has left the replicas.
 async fn play_one(name: Name, world: &mut World, request: Request) -> Result<Outcome> {
     if name.needs_cluster() {
         world.settled(SETTLED).await.context("before the scenario")?;

@@ -1,4 +1,5 @@
-//! A member at another address: its own frames arrive, and nobody reaches it until it is moved.
+//! Restarts a replica at a new address. Its messages still reach the other replicas, but they cannot connect to it until `ollin
+//! cluster move` records the new address.
 
 use std::path::Path;
 
@@ -44,7 +45,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Changes `cluster.json` on all hosts, and restarts the replica, which listens where its file says.
+/// Replaces the address `old` with `new` in every replica's `cluster.json`, and restarts replica `id` so that it listens at the
+/// new address.
 async fn restart_at(world: &mut World, id: u64, old: &str, new: &str) -> Result<()> {
     world.kill(id)?;
     for replica in world.replicas() {
@@ -61,7 +63,7 @@ async fn order(world: &World, via: u64, id: u64, address: &str) -> Result<Value>
     Ok(world.cluster_command(via, &["move", &id.to_string(), address], COMMAND).await?.1)
 }
 
-/// Whether the replica comes to give exactly these warnings about members.
+/// Checks whether, before a timeout, the membership warnings in the status of replica `id` become exactly the `expected` codes.
 async fn tells(world: &World, id: u64, expected: &[&str]) -> bool {
     let look = || async {
         let warnings = world.replica(id).ok()?.status().await?.warnings;

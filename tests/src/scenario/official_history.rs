@@ -1,4 +1,5 @@
-//! An official node and an official wallet make a chain; our replicas follow it, killed on the way, and then go on with it.
+//! Tests syncing a chain that an official node and an official wallet have built. Our replicas follow that chain while one of
+//! them is killed repeatedly, and then build on top of it.
 
 use std::time::Duration;
 
@@ -15,11 +16,12 @@ use crate::{agreement, explorer, traffic};
 
 const PATIENCE: Duration = Duration::from_secs(180);
 
-/// The official node builds until `blocks` of them hold transactions; a replica is killed `kills` times while it reads them.
+/// Runs the scenario. The official node builds until `blocks` blocks contain transactions. A replica is then killed `kills` times
+/// while it syncs them.
 pub(super) async fn play(world: &mut World, blocks: usize, kills: usize) -> Result<Outcome> {
     let mut outcome = Outcome::new("official-history", &["kill", "state at block"]);
     let directory = world.directory().to_owned();
-    // It begins late, so that every kill finds it at work.
+    // Keep replica 1 down while the chain is built, so that it still has blocks to sync at every later kill.
     world.kill(1)?;
     let sequencer = Official::sequencer(world.facts(), &directory.join("sequencer")).await?;
     world.l1().send_inbox_message(B256::with_last_byte(7), B256::with_last_byte(1), B256::with_last_byte(2)).await?;
@@ -53,7 +55,8 @@ async fn use_wallet(world: &World, sequencer: &Official) -> Result<()> {
     wallet.order("usePublicToken").await.map(drop)
 }
 
-/// Sends one test transaction whenever the last is in a block, until they are in so many blocks on L1.
+/// Sends test transactions one at a time, each after the previous one is in a block, until they are spread over `blocks`
+/// checkpointed blocks.
 async fn fill(world: &World, sequencer: &Official, blocks: usize) -> Result<()> {
     let node = sequencer.rpc();
     let receipt = async |hash| node.call::<serde_json::Value>("node_getTxReceipt", json!([hash])).await;
@@ -74,7 +77,7 @@ async fn fill(world: &World, sequencer: &Official, blocks: usize) -> Result<()> 
     anyhow::bail!("the official node's blocks do not reach L1: {}", sequencer.log().display())
 }
 
-/// Starts replica 1, and kills it as soon as its state has moved.
+/// Starts replica 1, and kills it as soon as its block height has increased. Returns the height that it reached.
 async fn kill_at_work(world: &mut World) -> Result<u64> {
     world.replica_mut(1)?.start()?;
     let first = until("replica 1", PATIENCE, || async { agreement::height(world).await.ok() })

@@ -1,4 +1,5 @@
-//! `ollin keys` beside the official tools: the same keys and staker output, the official tool opens our files, and the official node starts.
+//! Compares `ollin keys` with the official tools. Both must produce the same keys and staker output, the official tool must open
+//! our files, and an official node must start with our keystore.
 
 use std::path::Path;
 use std::time::Duration;
@@ -55,7 +56,7 @@ pub(super) async fn play(world: &World) -> Result<Outcome> {
     aztec(folder, &["staker", "--from", &at("keys/keystore.json"), "--output", &at(""), &gse, &l1]).await?;
     outcome.check("the official tool opens our encrypted ETH and BLS keys", read("keystore_staker_output.json")? == expected);
 
-    // A plain keystore beside the encrypted one.
+    // Put an unencrypted keystore next to the encrypted one, so that the official node has to load both.
     ollin(folder, &["keys", "new", RECIPIENT, "--out", &at("plain")]).await?;
     std::fs::rename(at("plain/keystore.json"), at("keys/plain.json"))?;
     let node = Official::with_keystore(world.facts(), &folder.join("node"), &keys).await?;
@@ -71,7 +72,7 @@ pub(super) async fn play(world: &World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// The JSON of a command that needs no replica.
+/// Runs an `ollin` command that needs no replica, and returns its JSON output.
 pub(super) async fn ollin(folder: &Path, words: &[&str]) -> Result<Value> {
     last_json(&succeed(recipe(folder, &[words, &["--json"]].concat())?).await?).context("no JSON")
 }

@@ -1,4 +1,5 @@
-//! The manual's page on official nodes, block by block: a running HA pair moves from PostgreSQL to Ollin and back.
+//! Runs the code blocks of the manual page about official nodes. Following that page, a running high-availability (HA) pair moves
+//! from PostgreSQL to Ollin and back.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,8 @@ use crate::world::program;
 
 const PAIR: [&str; 2] = ["node-1", "node-2"];
 
-/// The two programs of the page. Its commands run on a replica's host, where the admin port needs no address.
+/// Shell functions for `ollin` and `aztec`, the two programs that the manual page calls. The page assumes a replica's host and
+/// gives no admin address, so the `ollin` function adds `--admin-url`.
 const PROGRAMS: &str = r#"
 ollin() { if [[ $* == *--api-key-file* ]]; then "$OLLIN" "$@" --admin-url "$ADMIN_URL"; else "$OLLIN" "$@"; fi; }
 aztec() { "$AZTEC" "$@"; }
@@ -30,7 +32,7 @@ aztec() { "$AZTEC" "$@"; }
 struct Operator<'a> {
     site: &'a Site,
     cluster: Cluster,
-    /// The variables that the page asks the reader to set.
+    /// The shell variables that the manual page tells the reader to set.
     variables: BTreeMap<String, String>,
     outcome: Outcome,
 }
@@ -59,7 +61,8 @@ impl Operator<'_> {
         self.set("L1_CHAIN_ID", facts.chain_id);
         self.set("ETHEREUM_HOSTS", &facts.rpc_url);
         self.set("REGISTRY_CONTRACT_ADDRESS", facts.registry);
-        // The other blocks name the machines and use Docker: `tests/manual official` follows those.
+        // Run only the code block that creates the files. The section's other blocks name the machines and use Docker, and
+        // `tests/manual official` tests them.
         let [_, files, _, _] = section.blocks("sh")?;
         self.type_in(&files.replace(":7000", &format!(":{replica_port}"))).await?;
         std::fs::copy(directory.join("admin-key"), directory.join("admin.key"))?;
@@ -73,7 +76,9 @@ impl Operator<'_> {
             ];
             let replica = self.cluster.replica_mut(id);
             let settings = variables(&std::fs::read_to_string(format!("{folder}/.env"))?, &own);
-            // The harness keeps its own admin key, and has already set L1, whose numbers may contain a port of the page.
+            // Take only the `OLLIN_` settings from the page. The harness keeps its own admin key, and has already set the L1
+            // settings. The port substitution above could corrupt those, because their numbers may contain one of the page's
+            // ports.
             settings
                 .into_iter()
                 .filter(|(name, _)| name.starts_with("OLLIN_"))
@@ -128,7 +133,7 @@ impl Operator<'_> {
     async fn go_back(&mut self, pair: Vec<Official>, access: Access, new: &Access) -> Result<()> {
         let (site, section) = (self.site, Section::read("Go back to PostgreSQL")?);
         self.stop(pair).await;
-        // A node that was only paused, with a grant for the latest slot.
+        // Simulate a node that was only paused, not stopped, and that still holds a grant for the latest slot.
         let (mut paused, held) = (Client::new(access, Family::V4, site.rollup)?, self.block(site.clock.slot_now()));
         ensure!(paused.insist(&held, &token()).await?["is_new"] == "t", "the paused node has no grant");
         self.set("ADMIN_URL", self.cluster.replica(self.cluster.leader().await?).admin().url().to_owned());
@@ -158,7 +163,7 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// Starts the pair on PostgreSQL, and waits for its first checkpoint.
+    /// Starts the two official nodes with the PostgreSQL `database`, and waits for their first checkpoint.
     async fn pair_on(&self, database: &Access) -> Result<Vec<Official>> {
         let facts = self.site.facts();
         let pair = start_pair(self.site, |index| {
@@ -177,7 +182,8 @@ impl Operator<'_> {
         );
     }
 
-    /// Starts a node's companion in the folder that the page has made, with the very settings that `create` has printed.
+    /// Starts the companion of `node` in the folder that the manual's commands have created. Uses exactly the settings in
+    /// `created`, which is the output of `ollin cluster create`.
     async fn companion(&self, node: &str, created: &str) -> Result<Companion> {
         let folder = self.cluster.directory.join(node).join("companion");
         let settings: BTreeMap<_, _> =
@@ -196,12 +202,13 @@ impl Operator<'_> {
         Ok(companion)
     }
 
-    /// The second at which a section's pause is over, counted from now.
+    /// Returns the Unix time, in seconds, at which the pause in signing that the manual's `section` announces would end if it
+    /// began now.
     fn pause_end_s(&self, section: &Section) -> Result<u64> {
         Ok(now_ms() / 1000 + section.pause_slots()? * self.site.clock.slot_duration + self.site.clock.ethereum_slot_duration)
     }
 
-    /// A block with an index that the nodes never reach.
+    /// Returns a block duty in `slot` whose block index is too high for the official nodes ever to use.
     fn block(&self, slot: u64) -> Duty {
         Duty::new(&self.site.facts().validators[0], slot, Kind::Block(9))
     }
@@ -227,7 +234,7 @@ async fn start_pair(site: &Site, setup: impl Fn(usize) -> Result<Setup>) -> Resu
     try_join_all([start(0), start(1)]).await
 }
 
-/// The `min` or `max` of the slots in a table.
+/// Returns the lowest or highest slot in the `validator_duties` table. `end` is the SQL function to use, `min` or `max`.
 async fn slot_in(database: &Access, end: &str) -> Result<u64> {
     let rows = Connection::open(database).await?.query(&format!("SELECT {end}(slot) FROM validator_duties"), &[]).await?.rows;
     Ok(rows.first().and_then(|row| row.get(end)).context("the table is empty")?.parse()?)

@@ -1,5 +1,7 @@
-//! A committee of four in three official nodes. Two nodes are an HA pair with companions, for two attesters whose keys are only in our
-//! cluster, so no checkpoint gets its three signatures without it.
+//! Runs a committee of four attesters on three official nodes.
+//!
+//! Two of the nodes are a high-availability (HA) pair with companions. They sign for two attesters whose keys are only in our
+//! cluster, so no checkpoint can get its three signatures without the cluster.
 
 use std::collections::BTreeSet;
 
@@ -22,12 +24,12 @@ use crate::wait::until;
 use crate::wallet::Wallet;
 
 const PAIR: [&str; 2] = ["node-1", "node-2"];
-/// How many more slots the slower node of the pair gets to win a duty.
+/// The number of extra slots to wait for the slower node of the HA pair to sign a duty before its partner does.
 const CHANCES: usize = 4;
 
 struct Committee<'a> {
     site: &'a Site,
-    /// The node with keys of its own, then the pair.
+    /// The running official nodes: first the node that holds its own keys, then the two nodes of the HA pair.
     nodes: Vec<Official>,
     sent: Vec<TxHash>,
     outcome: Outcome,
@@ -58,7 +60,8 @@ pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
     }
     let leader = cluster.leader().await?;
     let kill = async {
-        // The next entry after a slot has begun is a claim: the leader dies while the pair signs.
+        // The first log entry after the start of a slot is a claim. Killing the leader right after that entry interrupts the HA
+        // pair while it signs.
         site.reach(site.clock.slot_now() + 1).await?;
         let before = cluster.status(leader).await["log"]["last"].as_u64();
         cluster.shows(leader, "a claim", |status| status["log"]["last"].as_u64() > before).await?;
@@ -84,7 +87,8 @@ pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
 }
 
 impl Committee<'_> {
-    /// The pair on PostgreSQL with its keys, and then its table's move into the cluster; returns how many slots landed.
+    /// Runs the HA pair on PostgreSQL with local keys for `slots` slots, and then imports its duty table into `cluster`. Returns
+    /// the number of slots that landed.
     async fn on_postgres(&mut self, cluster: &mut Cluster, slots: u64) -> Result<usize> {
         let (facts, postgres) = (self.site.facts(), Postgres::start().await?);
         let database = postgres.create_database("duties").await?;
@@ -101,13 +105,14 @@ impl Committee<'_> {
             cluster.ollin(1, words).await?.done()?;
         }
         self.nodes.truncate(1);
-        // The pair comes back on other ports, where the first node would not find its old peer ids.
+        // Delete the pair's data, so that its nodes get new peer ids. They restart on different ports, where the first node would
+        // not find them under their old ids.
         PAIR.iter().try_for_each(|name| std::fs::remove_dir_all(self.site.directory.join(name).join("data")))?;
         self.sent.clear();
         Ok(landed)
     }
 
-    /// Starts the pair, and waits for a checkpoint that it has signed.
+    /// Starts the HA pair, and waits for a checkpoint that the pair has signed.
     async fn start_pair(&mut self, setup: impl Fn(usize) -> Result<Setup>) -> Result<()> {
         let record: String = self.nodes[0].rpc().call("node_getEncodedEnr", json!([])).await?;
         let start = async |index: usize| setup(index)?.start(self.site, PAIR[index], Peers::Through(&record)).await;
@@ -116,7 +121,8 @@ impl Committee<'_> {
         self.site.checkpoint_from(self.site.clock.slot_now()).await.map(drop)
     }
 
-    /// Sends a transaction for each of the next slots, and counts those slots that land. The last or a later one must land.
+    /// Sends one transaction for each of the next `slots` slots, and returns how many of those slots land. Fails unless the last
+    /// of them, or a later slot, lands.
     async fn watch(&mut self, what: &str, slots: u64) -> Result<usize> {
         let first = self.site.clock.slot_now() + 1;
         for slot in first..first + slots {
@@ -140,7 +146,8 @@ impl Committee<'_> {
         Ok(())
     }
 
-    /// By the last query of the manual. Which node wins a duty is a race.
+    /// Checks that both nodes of the HA pair have signed a duty, using the last SQL query in the manual. The nodes race for each
+    /// duty, so this may take several slots.
     async fn both_sign(&mut self, access: &Access) -> Result<()> {
         let [queries] = Section::read("Look at the duties")?.blocks("sql")?;
         let query = queries.trim().split_inclusive(';').next_back().context("no query")?;

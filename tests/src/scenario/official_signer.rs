@@ -1,4 +1,5 @@
-//! The official signer classes against PostgreSQL and against three replicas, directly and behind companions, case by case; the project's own client for 5 and 6.
+//! Runs the official node's signing code through the same cases against PostgreSQL and against three replicas, both directly and
+//! through companions. Families 5 and 6 are tested with this project's own test client instead.
 
 mod bout;
 mod case;
@@ -20,7 +21,8 @@ use crate::drop_in::page::Section;
 use crate::drop_in::{Cluster, Site, attester, statement};
 use crate::report::Outcome;
 
-/// A case depends on the 2 s of a take-over and the 3 s of a statement, which a stalled machine can use up.
+/// The maximum number of tries for one case. Cases depend on the 2 s timeout for replacing a silent holder and the 3 s timeout of
+/// a statement, which a stalled machine can exceed.
 const TRIES: usize = 3;
 
 pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
@@ -58,7 +60,7 @@ pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
 struct Case<'a> {
     name: &'a str,
     steps: &'a [Step],
-    /// The result at each of [`Side::ALL`].
+    /// The expected result for each backend, in the order of [`Side::ALL`].
     expected: [&'a str; 3],
     told: fn(&Played) -> String,
 }
@@ -73,7 +75,7 @@ impl Case<'_> {
                 if told != expected {
                     outcome.goal(format!("{}, {side:?}: '{expected}' at the first try, not {played:?}", self.name), false);
                 }
-                // No stall excuses an equivocation.
+                // An equivocation is never retried, because a stalled machine is no excuse for it.
                 if told == expected || played.has_equivocated() || left == 0 {
                     row.push(told);
                     break;
@@ -86,7 +88,8 @@ impl Case<'_> {
     }
 }
 
-/// The scenario `ports` sends the own client's statements, so a release that has another one is noticed here.
+/// Checks that the installed official package uses exactly the SQL statements that the database port accepts. The `ports`
+/// scenario sends only our test client's statements, so it would not notice a release that changes them.
 async fn same_statements(ring: &Ring<'_>, outcome: &mut Outcome) -> Result<()> {
     use statement::{DELETE, DELETE_OLD_SIGNED, DELETE_OTHER_ROLLUPS, DELETE_STUCK, UPDATE};
     let plain = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -1,4 +1,5 @@
-//! Clocks that differ: that of an old node, and that of an L1 which falls silent and then runs ahead.
+//! Tests a drop-in cluster when clocks disagree. First the node that signed before the cluster has a fast clock. Then L1 stops
+//! responding, and later reports a time in the future.
 
 use anyhow::Result;
 use ollin_dev_l1::Account;
@@ -10,7 +11,7 @@ use crate::clock::now_ms;
 use crate::drop_in::{Cluster, Duty, Kind, attester};
 use crate::l1_proxy::{L1Proxy, Mode};
 
-/// By so many seconds the old node's clock is ahead.
+/// The number of seconds by which the clock of the old node, which signed before the cluster took over, is ahead.
 const AHEAD_S: u64 = 5;
 const SILENT_SLOTS: u64 = 10;
 
@@ -28,10 +29,14 @@ pub(super) async fn play(stage: &mut Stage<'_>) -> Result<()> {
     silence(stage, &cluster, &endpoint, &keys[0]).await
 }
 
-/// A node without HA has signed as early as 5/6 does, by a clock that is ahead, and is stopped. At once its attester is bound by `command`.
+/// Checks that the cluster refuses the last slot that an old node with a fast clock may already have signed.
+///
+/// The test assumes a node without high availability (HA) that signs one slot ahead, as families 5 and 6 do, and has just been
+/// stopped. `command` binds its attester to the cluster immediately afterwards.
 async fn after_a_fast_node(stage: &mut Stage<'_>, cluster: &Cluster, key: &Account, command: &str) -> Result<()> {
     let clock = stage.site.clock;
-    // At a slot's start the two clocks differ on the slot of the next L1 block.
+    // Wait for the start of a slot. At that moment, the fast clock and the correct clock put the next L1 block in different
+    // slots.
     stage.site.reach(clock.slot_now() + 1).await?;
     let slot = clock.slot_at(now_ms() / 1000 + AHEAD_S + clock.ethereum_slot_duration).unwrap_or_default() + 1;
     done(cluster, &format!("{command} --drop-in {} --family 5/6 --accept unheard", key.address)).await?;

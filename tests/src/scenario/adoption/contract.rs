@@ -1,4 +1,5 @@
-//! Contracts that answer a few getters and revert at every other call: whoever starts on one has asked for nothing else.
+//! Deploys stub contracts on L1 that implement a few getters and revert on every other call. If a replica starts against such a
+//! stub, that proves it needs no other function.
 
 use alloy::primitives::{Address, Bytes, U256, hex, keccak256};
 use anyhow::Result;
@@ -7,24 +8,27 @@ use serde_json::{Value, json};
 use super::stage::Stage;
 use crate::rpc::Rpc;
 
-/// Bytes of the code for one getter.
+/// The size in bytes of the EVM code for one getter.
 const GETTER_BYTES: usize = 56;
 
-/// Puts a contract at `address` that answers each signature with its word.
+/// Installs a stub contract at `address`. Each entry of `getters` is a function signature and the 32-byte value that the function
+/// returns.
 pub(super) async fn deploy(l1: &Rpc, address: Address, getters: &[(&str, U256)]) -> Result<()> {
     let mut code = String::from("0x");
     for (count, (signature, word)) in (1..).zip(getters) {
         let (selector, next) = (hex::encode(call(signature, &[])), count * GETTER_BYTES - 1);
+        // Jump to the next getter unless the selector matches:
         // PUSH0 CALLDATALOAD PUSH1 224 SHR PUSH4 selector EQ ISZERO PUSH2 next JUMPI
         code += &format!("5f3560e01c63{selector}141561{next:04x}57");
+        // Return the getter's value, and mark where the next getter begins:
         // PUSH32 word PUSH0 MSTORE PUSH1 32 PUSH0 RETURN JUMPDEST
         code += &format!("7f{word:064x}5f5260205ff35b");
     }
-    // PUSH0 PUSH0 REVERT
+    // Revert if no selector has matched: PUSH0 PUSH0 REVERT
     l1.call::<Value>("anvil_setCode", json!([address, code + "5f5ffd"])).await.map(drop)
 }
 
-/// Puts a rollup of four getters at `address`, with slots as long as the site's.
+/// Installs a stub rollup with only four getters at `address`. Its slots are as long as those of the test's real rollup.
 pub(super) async fn deploy_rollup(stage: &Stage<'_>, address: Address, genesis_time: u64) -> Result<()> {
     let getters = [
         ("getVersion()", 6),
@@ -35,7 +39,7 @@ pub(super) async fn deploy_rollup(stage: &Stage<'_>, address: Address, genesis_t
     deploy(&stage.l1, address, &getters.map(|(signature, number)| (signature, U256::from(number)))).await
 }
 
-/// The data of a call.
+/// Returns the calldata for the function with this `signature`: its selector, followed by `arguments`.
 pub(super) fn call(signature: &str, arguments: &[u8]) -> Bytes {
     [&keccak256(signature)[..4], arguments].concat().into()
 }

@@ -1,4 +1,5 @@
-//! From official nodes to our own engines, which then work beside the ports.
+//! Tests moving an attester from official nodes (drop-in) to Ollin's own sequencer (native). The native cluster then builds
+//! checkpoints while it also signs for an official node.
 
 use std::time::Instant;
 
@@ -11,12 +12,14 @@ use crate::drop_in::{Access, Client, Cluster, Duty, Kind, PATIENCE, Site, Verdic
 use crate::replica::Replica;
 use crate::wait::until;
 
-/// Returns the cluster that has built, stopped.
+/// Moves the validator from a drop-in cluster to a native cluster, and checks that the native cluster lands a checkpoint. Returns
+/// the native cluster, stopped.
 pub(super) async fn take_over(stage: &mut Stage<'_>) -> Result<Cluster> {
     let (site, validator) = (stage.site, &stage.site.facts().validators[0]);
     let file = site.directory.join("released.json").display().to_string();
     let mut unaware = Cluster::lay_out(site, "unaware", &[]).await?;
-    // A publisher that did not pass this attester over would find its bundle first.
+    // Choose a drop-in attester whose address sorts before the native validator's. A publisher that wrongly did not skip drop-in
+    // attesters would then find this attester's bundle first.
     let guest =
         (0..).map(attester).find(|guest| guest.address < validator.address).context("an address below the validator's")?;
     let mut own = Cluster::lay_out(site, "own", std::slice::from_ref(validator)).await?;
@@ -37,7 +40,8 @@ pub(super) async fn take_over(stage: &mut Stage<'_>) -> Result<Cluster> {
     let mut bundles = Vec::new();
     while !site.landed().await?.keys().any(|slot| bundles.contains(slot)) {
         ensure!(Instant::now() < deadline, "no checkpoint in the slots {bundles:?}, which have an official node's bundle too");
-        // Asked for early, it is bound as soon as the horizon admits it: before our own.
+        // The official node requests its bundle early, so the log binds it as soon as the horizon allows, and before the bundle
+        // of Ollin's own sequencer.
         let bundle = Duty::new(&guest, site.clock.slot_now() + 1, Kind::Bundle);
         bundles.extend((verdict(&mut node, &bundle).await? == Verdict::Signed).then_some(bundle.slot));
         site.reach(bundle.slot).await?;
@@ -53,7 +57,8 @@ pub(super) async fn take_over(stage: &mut Stage<'_>) -> Result<Cluster> {
     Ok(own)
 }
 
-/// The rollup's only validator is drop-in, misses duties, and is released into `file`. Returns its last slot.
+/// Runs the rollup's only validator as a drop-in attester that misses some duties, then releases it and exports its duties to
+/// `file`. Returns the last slot that the release covers.
 async fn released(stage: &mut Stage<'_>, file: &str) -> Result<u64> {
     let (site, validator) = (stage.site, &stage.site.facts().validators[0]);
     let mut cluster = Cluster::lay_out(site, "released", std::slice::from_ref(validator)).await?;
@@ -102,7 +107,7 @@ fn with_sequencer(replica: &mut Replica, site: &Site) {
     replica.set("BLOB_FILE_STORE_URLS", site.facts().blob_url.as_str());
 }
 
-/// Waits for a missed duty with these fields; returns all.
+/// Waits until `ollin duties missed` lists a duty with these `fields`, and returns the whole list.
 async fn missed(cluster: &Cluster, fields: Value) -> Result<Value> {
     let look =
         || async { Some(done(cluster, "duties missed").await.ok()?["missed"].take()).filter(|missed| lists(missed, &fields)) };

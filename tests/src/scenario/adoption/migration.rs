@@ -1,4 +1,5 @@
-//! The move from PostgreSQL on a public chain, with the keys staying on the nodes; and imports that must leave the old nodes alone.
+//! Tests the migration from PostgreSQL to Ollin on a public chain, with the keys staying on the official nodes. Also checks that
+//! a refused import leaves the old nodes able to sign.
 
 use alloy::primitives::Address;
 use anyhow::{Context, Result, ensure};
@@ -12,7 +13,8 @@ use crate::child::run;
 use crate::drop_in::{Client, Cluster, Duty, HOST_NAME, Kind, PATIENCE, Verdict, attester};
 use crate::world::command;
 
-/// Schema 1, on the rollup of 4.1.2. Returns the cluster, which signs for attester 1.
+/// Migrates a node of family 4.x (database schema 1) on the rollup of release 4.1.2. Returns the new cluster, which signs for
+/// test attester 1.
 pub(super) async fn of_4(stage: &mut Stage<'_>) -> Result<Cluster> {
     let mut cluster = stage.lay_out("four", &[]).await?;
     cluster.start().await?;
@@ -58,7 +60,7 @@ pub(super) async fn of_4(stage: &mut Stage<'_>) -> Result<Cluster> {
     Ok(cluster)
 }
 
-/// Schema 2, on a rollup whose checkpoints cannot be read.
+/// Migrates a node of families 5 and 6 (database schema 2), on a rollup whose checkpoints Ollin cannot read.
 pub(super) async fn of_5(stage: &mut Stage<'_>) -> Result<()> {
     let mut cluster = stage.lay_out("five", &[]).await?;
     renew_certificates(&cluster).await?;
@@ -80,7 +82,8 @@ pub(super) async fn of_5(stage: &mut Stage<'_>) -> Result<()> {
     Ok(())
 }
 
-/// A rollup that is two days old, and a table that ends in its first slots.
+/// Imports a duty table whose last row is from the first slots of a rollup that is two days old. The import must be refused
+/// unless the operator adds `--accept unheard`.
 pub(super) async fn of_long_ago(stage: &mut Stage<'_>) -> Result<()> {
     stage.rollup.address = Address::repeat_byte(0x88);
     deploy_rollup(stage, stage.rollup.address, stage.site.facts().genesis_time - 2 * 86_400).await?;
@@ -94,7 +97,9 @@ pub(super) async fn of_long_ago(stage: &mut Stage<'_>) -> Result<()> {
     done(&cluster, "cluster create --accept unheard").await.map(drop)
 }
 
-/// The table of `old` ends in slot 1, for which `create` would refuse it with `code`.
+/// Checks that a refused import does not lock the PostgreSQL table, so that the node `old` can still sign.
+///
+/// The table ends in slot 1. `cluster create` would refuse such a table with the error `code`, so the import must already do so.
 async fn stays_unlocked(
     stage: &mut Stage<'_>,
     cluster: &Cluster,
@@ -108,7 +113,8 @@ async fn stays_unlocked(
     Ok(())
 }
 
-/// As for a cluster whose folders were made without certificates for the ports.
+/// Deletes the certificates of the database and signer ports, and issues new ones with `ollin cluster certificates --ports`. This
+/// imitates a cluster that was set up without those certificates.
 async fn renew_certificates(cluster: &Cluster) -> Result<()> {
     let out = cluster.directory.join("cluster").display().to_string();
     for id in 1..=3 {
@@ -120,7 +126,8 @@ async fn renew_certificates(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// One node gets the new URL, and one keeps the old. Returns what the status says of official nodes.
+/// Imports the table of the node `old` and creates the cluster. Checks that a node with the new database URL can sign, and that
+/// `old` no longer can. Returns the `official_nodes` section of the cluster's status.
 async fn moves(stage: &mut Stage<'_>, cluster: &mut Cluster, mut old: Client, import: &str) -> Result<Value> {
     let (family, key) = (old.family, attester(1));
     let last = stage.signed(&mut old, &key, Kind::Block(0)).await?;
@@ -154,7 +161,7 @@ async fn moves(stage: &mut Stage<'_>, cluster: &mut Cluster, mut old: Client, im
         .take())
 }
 
-/// A further key, which signs by another database.
+/// Adds a second attester to the running cluster. Until then, that attester signs through a separate PostgreSQL database.
 pub(super) async fn add(stage: &mut Stage<'_>, cluster: &Cluster) -> Result<()> {
     let (key, clock) = (attester(2), stage.site.clock);
     let mut new = Client::new(cluster.access("node-1", &[1]), Family::V4, stage.rollup)?;
@@ -166,7 +173,7 @@ pub(super) async fn add(stage: &mut Stage<'_>, cluster: &Cluster) -> Result<()> 
     stage.outcome.check("the status names a node that asks for an unbound attester, and the remedy", is_named);
 
     let (mut old, import) = stage.old_node("other", Family::V4).await?;
-    // Beyond the floor that the clock gives.
+    // This slot is above the floor that the cluster would derive from its clock alone.
     let last = Duty::new(&key, clock.slot_now() + 4, Kind::Block(0));
     old.sign(&last).await?;
     let add = format!("attester add {} --drop-in", key.address);

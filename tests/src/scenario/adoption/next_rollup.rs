@@ -1,4 +1,4 @@
-//! Governance makes the next rollup canonical under a running cluster.
+//! Tests a running cluster while governance makes a new rollup the canonical one.
 
 use alloy::primitives::{Address, U256};
 use anyhow::Result;
@@ -12,10 +12,11 @@ use crate::drop_in::{Client, Cluster, Kind, PATIENCE, Rollup, attester};
 use crate::wait::until;
 
 const NEXT: Address = Address::repeat_byte(0x66);
-/// A registry that knows only the next rollup.
+/// The address of a stub registry that lists only the new rollup.
 const OTHER_REGISTRY: Address = Address::repeat_byte(0x77);
 
-/// `cluster` signs for attester 1 on the rollup of before. From here on the stage's rollup is the next one.
+/// Makes the new rollup canonical, and checks that `cluster` still signs for test attester 1 on the previous rollup. Afterwards
+/// `stage.rollup` refers to the new rollup.
 pub(super) async fn becomes_canonical(stage: &mut Stage<'_>, cluster: &mut Cluster) -> Result<()> {
     let second = created_before(stage).await?;
     register(stage).await?;
@@ -28,7 +29,7 @@ pub(super) async fn becomes_canonical(stage: &mut Stage<'_>, cluster: &mut Clust
     let status = cluster.shows(2, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
     let mut node = Client::new(cluster.access("node-2", &[2]), Family::V4, stage.rollup)?;
     stage.signed(&mut node, &attester(1), Kind::Attestation).await?;
-    // Only the rollup of before has checkpoints that can be read.
+    // Ollin can read the checkpoints of the previous rollup only, so this flag shows which rollup the replica follows.
     let reads_bound = status["official_nodes"]["looks_for_foreign"] == true;
     stage.outcome.check("restarted under the next canonical rollup, a replica reads the bound one, and serves", reads_bound);
 
@@ -54,7 +55,7 @@ pub(super) async fn becomes_canonical(stage: &mut Stage<'_>, cluster: &mut Clust
     Ok(())
 }
 
-/// The cluster for the next rollup, which is deployed and in no registry yet.
+/// Deploys the new rollup, and returns a running cluster that is bound to it. No registry lists that rollup yet.
 async fn created_before(stage: &mut Stage<'_>) -> Result<Cluster> {
     let mut cluster = stage.lay_out_for("next", NEXT).await?;
     let what = "a replica whose ROLLUP_CONTRACT_ADDRESS has no contract";
@@ -66,7 +67,7 @@ async fn created_before(stage: &mut Stage<'_>) -> Result<Cluster> {
     Ok(cluster)
 }
 
-/// Adds the next rollup to the real registry, as its owner. That makes it canonical.
+/// Adds the new rollup to the real registry by impersonating the registry's owner. This makes the rollup canonical.
 async fn register(Stage { l1, site, .. }: &Stage<'_>) -> Result<()> {
     let facts = site.facts();
     let ask = async |getter| {

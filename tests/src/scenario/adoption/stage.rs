@@ -1,4 +1,4 @@
-//! What the parts of the scenario share.
+//! The state and the helper functions that all parts of the `adoption` scenario share.
 
 use std::time::{Duration, Instant};
 
@@ -16,13 +16,14 @@ use crate::report::Outcome;
 use crate::rpc::Rpc;
 
 pub(super) const SEPOLIA: u64 = 11_155_111;
-/// Pause before a node or an operator tries again.
+/// The delay before a failed signing request or operator command is retried.
 const AGAIN: Duration = Duration::from_millis(200);
 
 pub(super) struct Stage<'a> {
     pub(super) site: &'a Site,
     pub(super) l1: Rpc,
-    /// The canonical rollup, on the chain that L1 is now. All have the site's slots.
+    /// The rollup that is currently canonical, with L1's current chain id. Every rollup in this scenario has the same slot
+    /// duration.
     pub(super) rollup: Rollup,
     pub(super) postgres: Postgres,
     pub(super) outcome: Outcome,
@@ -39,26 +40,27 @@ impl<'a> Stage<'a> {
         self.l1.call::<Value>("anvil_setChainId", json!([SEPOLIA])).await.map(drop)
     }
 
-    /// Three replicas for testnet, not started yet.
+    /// Prepares three replicas that are configured for testnet, without starting them.
     pub(super) async fn lay_out(&self, name: &str, keys: &[Account]) -> Result<Cluster> {
         let mut cluster = Cluster::lay_out(self.site, name, keys).await?;
         cluster.replicas.iter_mut().for_each(on_testnet);
         Ok(cluster)
     }
 
-    /// The same without keys, for a rollup that the registry need not list.
+    /// Prepares three testnet replicas without keys, and points them at `rollup`. The registry need not list that rollup.
     pub(super) async fn lay_out_for(&self, name: &str, rollup: Address) -> Result<Cluster> {
         let mut cluster = self.lay_out(name, &[]).await?;
         cluster.replicas.iter_mut().for_each(|replica| replica.set("ROLLUP_CONTRACT_ADDRESS", rollup.to_string()));
         Ok(cluster)
     }
 
-    /// A node that has the cluster's URL.
+    /// Returns a test client that acts as an official node and uses `cluster` as its database.
     pub(super) fn node(&self, cluster: &Cluster, family: Family) -> Result<Client> {
         Client::new(cluster.access("node-1", &[1, 2, 3]), family, self.rollup)
     }
 
-    /// A node on a new database of PostgreSQL, and the command that takes its table over.
+    /// Creates a PostgreSQL database. Returns a test node that uses it, and the `ollin duties import` command line that imports
+    /// its table.
     pub(super) async fn old_node(&self, database: &str, family: Family) -> Result<(Client, String)> {
         let access = self.postgres.create_database(database).await?;
         let import = format!("duties import --from-postgres {} --l1-chain-id {}", access.url(), self.rollup.chain_id);
@@ -67,7 +69,7 @@ impl<'a> Stage<'a> {
         Ok((node, import))
     }
 
-    /// Tries the duty of each slot until one is signed, and returns it.
+    /// Has `node` retry a duty of this `kind`, moving on with the current slot, until it is signed. Returns the signed duty.
     pub(super) async fn signed(&self, node: &mut Client, attester: &Account, kind: Kind) -> Result<Duty> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -81,7 +83,7 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Checks that a command is refused with `code`.
+    /// Checks that the `ollin` command `line` is refused with the error `code`.
     pub(super) async fn refuses(&mut self, cluster: &Cluster, line: &str, code: &str, what: &str) -> Result<()> {
         let said = ollin(cluster, line).await?;
         ensure!(said.code == Some(3) && said.json["error"]["code"] == code, "{what} is not refused with {code}: {}", said.text);
@@ -89,7 +91,7 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Checks that a replica ends at its start, and says `why`.
+    /// Checks that `replica` exits at startup with code 1, and that its output contains `why`.
     pub(super) async fn does_not_start(&mut self, replica: &Replica, why: &str, what: &str) -> Result<()> {
         let (status, output) = run(replica.recipe("refused.log"), PATIENCE).await?;
         self.outcome.check(format!("{what} does not start, and says why"), status.code() == Some(1) && output.contains(why));
@@ -102,7 +104,8 @@ pub(super) fn on_testnet(replica: &mut Replica) {
     replica.set("L1_CHAIN_ID", SEPOLIA.to_string());
 }
 
-/// Runs a command line without quotes, at the leader if it needs one. What an election or a stalled L1 refuses is asked for again.
+/// Runs an `ollin` command, against the leader if the command needs it. Retries errors that an election or a stalled L1 can
+/// cause. `line` is split at spaces, so it cannot contain quoted arguments.
 pub(super) async fn ollin(cluster: &Cluster, line: &str) -> Result<Said> {
     let (words, deadline) = (Vec::from_iter(line.split(' ').chain(["--json"])), Instant::now() + PATIENCE);
     loop {
@@ -118,12 +121,13 @@ pub(super) async fn ollin(cluster: &Cluster, line: &str) -> Result<Said> {
     }
 }
 
-/// The answer of a command that has to succeed.
+/// Runs an `ollin` command that must succeed, and returns its JSON output.
 pub(super) async fn done(cluster: &Cluster, line: &str) -> Result<Value> {
     Ok(ollin(cluster, line).await?.done()?.json)
 }
 
-/// How a duty ends once the cluster answers: errors are for what may pass, as a slot beyond the horizon.
+/// Has `node` try to sign `duty`, and returns the cluster's verdict. Errors are retried until a timeout, because they report
+/// temporary conditions such as a slot beyond the horizon.
 pub(super) async fn verdict(node: &mut Client, duty: &Duty) -> Result<Verdict> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -134,7 +138,7 @@ pub(super) async fn verdict(node: &mut Client, duty: &Duty) -> Result<Verdict> {
     }
 }
 
-/// Whether a list holds an object with these fields.
+/// Checks whether the JSON array `list` contains an object that has all of these `fields`.
 pub(super) fn lists(list: &Value, fields: &Value) -> bool {
     let fits = |item: &Value| fields.as_object().into_iter().flatten().all(|(name, value)| item[name] == *value);
     list.as_array().is_some_and(|list| list.iter().any(fits))

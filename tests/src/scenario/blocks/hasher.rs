@@ -1,4 +1,4 @@
-//! A contract that does nothing but the slowest instruction, and ends well.
+//! A test contract that only repeats the slowest instruction, the Poseidon2 permutation, and then returns successfully.
 
 use anyhow::{Context, Result};
 use ollin_avm::Opcode;
@@ -12,7 +12,7 @@ use crate::{contract, traffic};
 
 const PERMUTATIONS: usize = 4_000;
 
-/// The transaction that publishes class and instance, and the contract's address.
+/// Returns the transaction that publishes the contract's class and instance, and the contract's address.
 pub(super) fn publication(world: &World) -> Result<(Tx, Fr)> {
     let code = returning(|code| (0..PERMUTATIONS).fold(code, |code, _| code.op(Opcode::Poseidon2, &[8, 8])));
     contract::publication(world, &code).map(|(tx, contract)| (tx, contract.address))
@@ -22,7 +22,7 @@ pub(super) fn call(world: &World, address: Fr) -> Tx {
     traffic::made_public(world, &[], &[made::call(address, &[])])
 }
 
-/// The longest that a replica has taken to execute and hash a block, by its log.
+/// Returns the longest time, in milliseconds, that `replica` took to execute and hash a block, according to its log file.
 pub(super) fn slowest_block_ms(replica: &Replica) -> Result<u64> {
     let log = std::fs::read_to_string(replica.log_path())?;
     let took = |line: &str| line.split_once("took_ms=")?.1.split_whitespace().next()?.parse().ok();

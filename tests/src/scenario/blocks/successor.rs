@@ -1,4 +1,4 @@
-//! Another replica goes on with a checkpoint that the leader has begun.
+//! Tests that a successor finishes a checkpoint of several blocks that the previous leader has begun.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,14 +23,17 @@ use crate::traffic::{self, everywhere};
 use crate::wait::until;
 use crate::world::World;
 
-/// The most transactions of a block.
+/// The maximum number of transactions in a block.
 pub(super) const PER_BLOCK: usize = 2;
 const SUB_SLOTS: usize = 4;
 const TRIES: usize = 5;
-/// How long a follower may take to show a claimed block.
+/// The maximum time for a follower to report a claimed block as `proposed`.
 const SHOWN: Duration = Duration::from_secs(2);
 
-/// Where the leader is stopped, in a slot for whose `blocks` transactions wait. With `index` behind them it is closing the checkpoint.
+/// A place at which the leader is paused: the failpoint `point` in the block with this `index`.
+///
+/// Enough transactions are sent to fill `blocks` blocks. If `index` equals `blocks`, the leader has built them all and is closing
+/// the checkpoint.
 #[derive(Clone, Copy, Debug)]
 struct Stop {
     point: Point,
@@ -38,30 +41,35 @@ struct Stop {
     blocks: usize,
 }
 
-/// A leader that stands at its stop.
+/// A leader that is paused at a failpoint, with the slot it is building and the transactions sent for it.
 struct Held {
     leader: u64,
     slot: u64,
     sent: Vec<TxHash>,
-    /// The hashes of the blocks that a follower shows as proposed.
+    /// The hashes of the blocks that a follower reports as `proposed`.
     shown: BTreeSet<String>,
 }
 
 impl Stop {
-    /// Each point of each block, of which the last lies between it and the next; and those of a checkpoint without a block of its own.
+    /// Returns every place at which the test pauses the leader.
+    ///
+    /// These are all failpoints of every block, where a block's last failpoint comes just before the next block. Two more cover a
+    /// checkpoint that is closed without a final block of its own.
     fn all() -> Vec<Self> {
         let of_block = |index| Point::OF_BLOCK.map(|point| Self { point, index, blocks: SUB_SLOTS });
         let closing = [Point::BlockRehearsed, Point::ClaimCommitted].map(|point| Self { point, index: 2, blocks: 2 });
         (0..SUB_SLOTS).flat_map(of_block).chain(closing).collect()
     }
 
-    /// How many blocks the log binds by then.
+    /// Returns the number of blocks that the signing log has bound when the leader reaches this failpoint.
     fn claimed(self) -> usize {
         (self.index + usize::from(self.point.claimed())).min(self.blocks)
     }
 
-    /// On a busy machine a sub-slot may pass unused, so that the stop is missed or is another one: then it is tried again. A replica that
-    /// shows other blocks than the claimed ones fails every try.
+    /// Sends transactions, and waits until the leader is paused at this failpoint and a follower reports the claimed blocks.
+    ///
+    /// On a busy machine a sub-slot may pass unused, so that the leader misses the failpoint or reaches it in a different state.
+    /// The function therefore tries several times. A follower that reports blocks other than the claimed ones fails every try.
     async fn reach(self, world: &mut World) -> Result<Held> {
         let (mut sent, mut seen) = (Vec::new(), Vec::new());
         for _ in 0..TRIES {
@@ -88,7 +96,8 @@ impl Stop {
     }
 }
 
-/// The leader is killed at every stop, or at a few that the seed draws.
+/// Kills the leader at each failpoint in turn, and checks that the slot lands with the blocks that were already claimed. The
+/// short form uses only three failpoints, chosen by the seed.
 pub(super) async fn of_kills(world: &mut World, request: Request, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
     let all = Stop::all();
     let (mut accepted, mut strikes) = (Vec::new(), Vec::new());
@@ -125,7 +134,8 @@ pub(super) async fn of_kills(world: &mut World, request: Request, outcome: &mut 
     Ok(accepted)
 }
 
-/// The leader of a slot without transactions dies before its first claim, in the last sub-slot, and nobody acts until that one is over.
+/// Tests that a slot without transactions lands even if the successor takes over late. The leader is paused before its first
+/// claim, which comes in the last sub-slot, and is killed only after that sub-slot has ended.
 pub(super) async fn of_idle_slot(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(SETTLED).await?;
     let slot = bring_to(world, leader, Point::BeforeFirstClaim).await?;
@@ -136,7 +146,8 @@ pub(super) async fn of_idle_slot(world: &mut World, outcome: &mut Outcome) -> Re
     Ok(())
 }
 
-/// Between two blocks a hand-over need not wait for the slot's end.
+/// Tests a hand-over between two blocks of a checkpoint. The hand-over need not wait for the end of the slot, and the successor
+/// builds the remaining blocks.
 pub(super) async fn of_transfer(world: &mut World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
     let stop = Stop { point: Point::BlockSigned, index: 0, blocks: SUB_SLOTS };
     let Held { leader, slot, sent, .. } = stop.reach(world).await?;
@@ -150,7 +161,8 @@ pub(super) async fn of_transfer(world: &mut World, outcome: &mut Outcome) -> Res
     Ok(sent)
 }
 
-/// The only replica that has the bodies of the second block dies. The first is empty, and needs none.
+/// Tests the loss of the only replica that has the transaction bodies of the claimed second block. The checkpoint should still
+/// land with only its first block, which is empty and needs no bodies.
 pub(super) async fn without_bodies(world: &mut World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
     let leader = world.settled(SETTLED).await?;
     between_slots(world).await?;
@@ -176,7 +188,8 @@ pub(super) async fn without_bodies(world: &mut World, outcome: &mut Outcome) -> 
     Ok(sent)
 }
 
-/// The hashes of the blocks that a follower's receipts name as `proposed`, once there are `count` or a moment has passed.
+/// Returns the hashes of the blocks that a follower's receipts report as `proposed`. Waits until there are `count` of them, or
+/// until a short timeout.
 async fn proposed(world: &World, leader: u64, sent: &[TxHash], count: usize) -> Result<BTreeSet<String>> {
     let follower = world.replica(leader % 3 + 1)?.public().patient();
     let look = || async {
@@ -193,7 +206,7 @@ async fn proposed(world: &World, leader: u64, sent: &[TxHash], count: usize) -> 
     }
 }
 
-/// How many blocks of a slot have left a replica with its signature.
+/// Returns the number of blocks in `slot` for which the outlet record of `replica` shows a signature.
 fn signed_blocks(world: &World, replica: u64, slot: u64) -> Result<usize> {
     let history = world.outlets()?;
     let own = history.emissions.iter().filter(|one| one.origin.replica.get() == replica);

@@ -1,4 +1,4 @@
-//! Strangers and malformed requests at the companion's ports.
+//! Tests that the companion's ports reject wrong credentials and malformed requests.
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use crate::drop_in::{Access, Client, statement};
 pub(super) async fn play(setup: &mut Setup<'_>) -> Result<()> {
     let (companion, mut node) = setup.node_at(1).await?;
     let access = &companion.access;
-    // The replicas know the second node, and this companion does not.
+    // The replicas accept the credentials of `node-2`, but this companion knows only those of `node-1`.
     let other_node = Access { user: "node-2".into(), secret: setup.cluster.access("node-2", &[1]).secret, ..access.clone() };
     setup.refused("another node's log-in", &Connection::open(&other_node).await, &["28P01"]);
     let stranger = Client::new(other_node, node.family, node.rollup)?;

@@ -1,4 +1,5 @@
-//! Replicas and companions that die, freeze, drain and stop while a node signs.
+//! Tests signing through a companion while replicas are killed, paused, drained or stopped, and while the companion itself stops
+//! or dies.
 
 use std::time::{Duration, Instant};
 
@@ -11,10 +12,11 @@ use crate::drop_in::wire::{Connection, Format, request};
 use crate::drop_in::{Client, Cluster, Companion, Kind, PATIENCE, Verdict, statement, token};
 use crate::wait::until;
 
-/// A replica waits for 11 s if it takes a companion's connections for a node's.
+/// The time within which a replica should exit after SIGTERM. A replica that mistook a companion's connections for a node's would
+/// wait 11 s for them to close, and exceed this limit.
 const PROMPT_STOP: Duration = Duration::from_secs(8);
 
-/// The harm that is done to the replica that a companion prefers.
+/// The fault that is injected into the companion's preferred replica.
 #[derive(Clone, Copy, Debug)]
 enum Fault {
     Kill,
@@ -35,7 +37,8 @@ pub(super) async fn play(setup: &mut Setup<'_>) -> Result<()> {
     no_quorum(setup).await
 }
 
-/// The signer's call and the update are sent once, as an official node sends them.
+/// Injects `fault` into the replica `victim` after a node has inserted a duty, and checks that the duty is still signed. Like an
+/// official node, the test sends the signing request and the update only once.
 async fn fails_after_the_insert(setup: &mut Setup<'_>, victim: u64, fault: Fault, role: &str) -> Result<()> {
     let (_companion, mut node) = setup.node_at(victim).await?;
     setup.signs(&mut node, "a duty before the fault").await;
@@ -64,7 +67,7 @@ async fn fails_after_the_insert(setup: &mut Setup<'_>, victim: u64, fault: Fault
 
 async fn drained(setup: &mut Setup<'_>) -> Result<()> {
     let [_, follower, _] = Cluster::order(setup.cluster.serving().await?);
-    // A new process has refused nothing yet.
+    // Restart the follower to reset its refusal counters, which are checked below.
     setup.cluster.restart(follower).await?;
     let (companion, mut node) = setup.node_at(follower).await?;
     setup.cluster.ollin(follower, &["cluster", "drain"]).await?.done()?;

@@ -1,4 +1,4 @@
-//! Companions with wrong settings, and a secret that is replaced.
+//! Tests companions with wrong settings, and the rotation of a node's secret.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::time::{Duration, Instant};
@@ -11,7 +11,8 @@ use crate::drop_in::wire::Connection;
 use crate::drop_in::{Access, Client, Cluster, Companion, PATIENCE, statement};
 use crate::wait::until;
 
-/// A replica answers a wrong password after a second. A companion that waited for its whole 10 s would exceed this.
+/// The time within which a companion should report a wrong setting to its node. A replica rejects a wrong password after one
+/// second. A companion that kept trying for its full 10 s would exceed this limit.
 const AT_ONCE: Duration = Duration::from_secs(5);
 
 pub(super) async fn play(setup: &mut Setup<'_>) -> Result<()> {
@@ -71,7 +72,8 @@ async fn no_replica_accepts(setup: &mut Setup<'_>) -> Result<()> {
         let (mut node, started) = (setup.node(&companion)?, Instant::now());
         setup.refused(what, &node.query(statement::VERSION, &[]).await, &["08001", words]);
         setup.outcome.goal(format!("{what} is told at once"), started.elapsed() < AT_ONCE);
-        // The replicas' signer ports would take this call where only the database's name is wrong.
+        // The companion must refuse this call itself. If only the database name is wrong, the replicas' signer ports would accept
+        // it.
         setup.refused(&format!("{what}, at the signer"), &node.call("eth_accounts", json!([])).await, &["-32002", words]);
         let codes = (companion.get("/status").await?.0, node.upcheck("/upcheck").await?.0);
         setup.outcome.check(format!("{what}: /status and /upcheck answer {codes:?}"), codes == (503, 503));
@@ -79,7 +81,7 @@ async fn no_replica_accepts(setup: &mut Setup<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The first replica has lost this node's secret, and the second one the attesters' keys.
+/// Checks that a node can still sign when replica 1 lacks the node's secret and replica 2 lacks the attesters' keys.
 async fn one_replica_does_not_fit(setup: &mut Setup<'_>) -> Result<()> {
     let directory = setup.cluster.directory.clone();
     std::fs::write(directory.join("fewer-secrets"), format!("node-2 {}\n", "y".repeat(32)))?;

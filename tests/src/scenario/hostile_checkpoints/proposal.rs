@@ -1,4 +1,5 @@
-//! A proposal that the rollup takes although it lacks attestations, and holds a word that no honest proposer would choose.
+//! Builds and sends an invalid checkpoint proposal that the rollup contract still accepts. The proposal has too few attestations,
+//! and contains one 32-byte value that no honest proposer would choose.
 
 use std::time::Duration;
 
@@ -29,10 +30,10 @@ alloy::sol! {
     function getRoot(uint256 checkpoint) external returns (bytes32);
 }
 
-/// The storage slot of the rollup's switch `checkBlob`. Without that check a proposal needs no blob.
+/// The storage slot of the rollup contract's `checkBlob` flag. The test clears the flag, so that a proposal needs no blob.
 const CHECK_BLOB_SLOT: &str = "0x4";
 
-/// The word that is changed. The rollup checks every other word of a proposal.
+/// The 32-byte field of a proposal that is overwritten with an invalid value. The rollup contract validates all other fields.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Word {
     Archive(B256),
@@ -42,11 +43,11 @@ pub(super) enum Word {
     FeeRecipient(B256),
 }
 
-/// The way by which the call reaches the rollup.
+/// The path by which the `propose` call reaches the rollup contract.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Route {
     Direct,
-    /// Through a contract that assembles it, so that only a trace shows it.
+    /// A helper contract assembles the calldata and calls the rollup, so the call is visible only in a trace of the transaction.
     Assembled,
 }
 
@@ -54,12 +55,13 @@ pub(super) enum Route {
 pub(super) struct Hostile {
     pub(super) word: Word,
     pub(super) route: Route,
-    /// The key of a second member that attests it.
+    /// The private key of a second committee member that also attests the proposal, if any.
     pub(super) further_key: Option<B256>,
 }
 
 impl Hostile {
-    /// Sends the proposal in `slot`, which has begun and belongs to `key`. Returns the number that the rollup gave it.
+    /// Sends the proposal to L1 in `slot`, which must have begun and have `key` as its proposer. Returns the checkpoint number
+    /// that the rollup assigned.
     pub(super) async fn send(self, world: &World, slot: u64, key: B256) -> Result<u64> {
         let (l1, rollup) = (Rpc::new(world.facts().rpc_url.as_str())?.patient(), world.facts().rollup);
         l1.call::<Value>("anvil_setStorageAt", json!([rollup, CHECK_BLOB_SLOT, B256::ZERO])).await?;
@@ -101,7 +103,8 @@ impl Hostile {
         Ok(call)
     }
 
-    /// Encodes the call, and overwrites one word of it. The places count from the selector's end.
+    /// Encodes the call, and overwrites one 32-byte word with the invalid value. Positions are counted in words from the end of
+    /// the function selector.
     fn encode(self, call: &ProposeCall) -> Vec<u8> {
         let (place, word) = match self.word {
             Word::Archive(word) => (0, word),
@@ -116,7 +119,7 @@ impl Hostile {
     }
 }
 
-/// Returns a call with the values that the rollup requires, and without signatures.
+/// Returns an unsigned `propose` call with the values that the rollup contract requires for `slot`.
 async fn unsigned(world: &World, l1: &Rpc, slot: u64, number: u64) -> Result<ProposeCall> {
     let (rollup, timestamp) = (world.facts().rollup, world.clock().slot_start(slot));
     let fee_per_l2_gas = read(l1, rollup, getManaMinFeeAtCall { timestamp: U256::from(timestamp), inFeeAsset: true }).await?;

@@ -1,5 +1,5 @@
-//! A leader whose clock is wrong, then one whose archiver cannot read L1: leadership goes to a fit replica, stays away for as long as that
-//! lasts, and may come back once it is cured.
+//! Makes the leader unfit, first with a wrong clock and then with an archiver that cannot read L1. Leadership must move to a fit
+//! replica, stay away while the fault lasts, and be allowed back once the fault is fixed.
 
 use std::time::{Duration, Instant};
 
@@ -15,9 +15,10 @@ use crate::scenario::SETTLED;
 use crate::wait::until;
 use crate::world::World;
 
-/// How wrong the clock is, in seconds: by more than a slot, so that nothing is begun by it.
+/// The offset of the wrong clock, in seconds. It exceeds one slot, so that the replica starts no slot by that clock.
 const CLOCK_S: i64 = -20;
-/// For an archiver: a slot until there is something to read, twelve seconds behind it, an election, and what a loaded machine adds.
+/// The timeout for leadership to leave an unfit replica. It is sized for an archiver fault: one slot until L1 has something new,
+/// 12 s of lag, an election, and a margin for a busy machine.
 const HANDED: Duration = Duration::from_secs(45);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +27,7 @@ enum Ailment {
     Archiver,
 }
 
-/// A replica that can be made unfit, and fit again, while it runs.
+/// A replica whose clock and L1 endpoint the test controls, so that it can be made unfit and fit again while it runs.
 struct Patient {
     id: u64,
     clock: Dial,
@@ -50,15 +51,16 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Leadership leaves the replica, which leads, and cannot be given back to it. Returns who leads instead.
+/// Checks that leadership leaves the unfit leader `id`, and that a transfer back to it is refused. Returns the new leader.
 async fn is_relieved(world: &World, outcome: &mut Outcome, id: u64, ailment: Ailment) -> Result<u64> {
     let started = Instant::now();
-    // It leads until then, whatever others still say of themselves.
+    // Wait for the old leader's own status to change first. Until then it is still the leader, even if another replica's outdated
+    // status shows that replica as active.
     let gives_up = || async { (status(world, id).await.ok()?.replica.duty_state != DutyState::Active).then_some(()) };
     until(format!("replica {id} to give up leadership"), HANDED, gives_up).await.with_context(|| format!("{ailment:?}"))?;
     let (next, _) = world.acting(Some(id), HANDED).await.with_context(|| format!("{ailment:?}: leadership stayed"))?;
     let (took, clock) = (started.elapsed(), world.clock());
-    // The first one whose work had not begun.
+    // Find the first slot whose building had not started when leadership moved.
     let slot = (clock.slot_now()..).find(|slot| clock.build_start_ms(*slot) > now_ms()).context("slots without end")?;
     let unable = |one: &ReplicaFitness| one.class == Some(FitnessWord::Unable);
     let why = fitness(world, next, id, unable).await?.reasons.join("; ");
@@ -80,9 +82,9 @@ async fn is_relieved(world: &World, outcome: &mut Outcome, id: u64, ailment: Ail
     Ok(next)
 }
 
-/// Replica `at` takes `id` for fit within a moment, and an order to lead is carried out.
+/// Waits until replica `at` rates replica `id` as fit, and checks that a transfer of leadership to `id` succeeds.
 async fn may_lead(world: &World, outcome: &mut Outcome, at: u64, id: u64) -> Result<()> {
-    // What it said of itself before its last start may still be on show.
+    // The transfer is retried, because the status may still show the fitness that the replica reported before its last restart.
     let deadline = Instant::now() + SETTLED;
     let (exit, said) = loop {
         fitness(world, at, id, |one| one.class == Some(FitnessWord::Fit)).await?;
@@ -95,7 +97,7 @@ async fn may_lead(world: &World, outcome: &mut Outcome, at: u64, id: u64) -> Res
     Ok(())
 }
 
-/// What replica `at` makes of `id`, once that is as it `should_be`.
+/// Waits until the fitness of replica `id`, as shown in the status of replica `at`, satisfies `should_be`, and returns it.
 async fn fitness(world: &World, at: u64, id: u64, should_be: impl Fn(&ReplicaFitness) -> bool) -> Result<ReplicaFitness> {
     let look = || async {
         let replicas = status(world, at).await.ok()?.leadership.replicas;
@@ -105,7 +107,8 @@ async fn fitness(world: &World, at: u64, id: u64, should_be: impl Fn(&ReplicaFit
 }
 
 impl Patient {
-    /// Starts a follower again with a dial and an L1 endpoint of its own. Its next start is an ordinary one, whatever happens here.
+    /// Restarts the follower `id` with an adjustable clock and its own L1 proxy. Its settings are restored straight away, so its
+    /// next start is a normal one even if this scenario fails.
     async fn admit(world: &mut World, id: u64) -> Result<Self> {
         let endpoint = L1Proxy::start(world.facts().rpc_url.as_str()).await?;
         let replica = world.replica_mut(id)?;

@@ -1,4 +1,4 @@
-//! `ollin cluster drain`: one replica, then all three, and back.
+//! Tests `ollin cluster drain`: drains one replica, then all three, and then undoes the drains.
 
 use std::time::Instant;
 
@@ -16,13 +16,13 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     let mut outcome = Outcome::new("drain", &["step", "exit", "answer"]);
     let leader = world.settled(SETTLED).await?;
     let [first, second] = others(world, leader)?;
-    // Who was started a moment ago does not count as fit yet.
+    // Wait until all replicas are fit, because a replica that has just started does not count as fit yet.
     let fit = || async {
         let replicas = status(world, leader).await.ok()?.leadership.replicas;
         replicas.iter().all(|one| one.class == Some(FitnessWord::Fit)).then_some(())
     };
     until("three replicas that are fit to lead", SETTLED, fit).await?;
-    // Asked of another replica, by name.
+    // Drain the leader through a follower's admin port, naming the leader with `--replica`.
     let named = ["--replica".to_owned(), leader.to_string()];
     let exit = step(world, &mut outcome, first, &named).await?;
     let (next, _) = world.acting(Some(leader), SETTLED).await?;
@@ -35,7 +35,8 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     let exit = step(world, &mut outcome, other, &[]).await?;
     outcome.check(format!("replica {other}, a follower, is drained at once"), exit == Some(0));
     let (mut next, mut exit) = (next, step(world, &mut outcome, next, &[]).await?);
-    // The last ones hand over to each other until each has heard that the other one is drained too.
+    // The last two replicas hand leadership back and forth until each has learned that the other is drained too. Repeat the
+    // command until it is refused.
     let deadline = Instant::now() + SETTLED;
     while exit == Some(0) && Instant::now() < deadline {
         (next, _) = world.acting(None, SETTLED).await?;
@@ -53,7 +54,8 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// A drain that waits for its moment in the slot is undone: the leader goes on, with the next slot, too.
+/// Undoes a drain whose hand-over is still waiting for a suitable moment in the slot. Checks that the leader keeps leading and
+/// that the next slot lands.
 async fn called_off(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(SETTLED).await?;
     let [asked, _] = others(world, leader)?;
@@ -88,7 +90,7 @@ async fn step(world: &World, outcome: &mut Outcome, at: u64, words: &[String]) -
     Ok(exit)
 }
 
-/// Whether a replica's status comes to say that it is drained, or that it is not.
+/// Checks whether the `draining` flag in the status of replica `id` becomes equal to `drained` before a timeout.
 async fn comes_to_be(world: &World, id: u64, drained: bool) -> bool {
     let look = || async { (status(world, id).await.ok()?.leadership.draining == drained).then_some(()) };
     until("a drain in the status", SETTLED, look).await.is_ok()

@@ -1,4 +1,5 @@
-//! A log that does not reach the disk: leadership goes at once, the process after ten seconds.
+//! Makes a disk sync of the leader's signing log hang. Leadership must move promptly, and the process must exit after ten
+//! seconds.
 
 use std::time::{Duration, Instant};
 
@@ -10,9 +11,11 @@ use crate::scenario::SETTLED;
 use crate::wait::until;
 use crate::world::World;
 
-/// The watchdog's second, an election, and what a loaded machine adds.
+/// The target time for leadership to move after a sync hangs: one second for the disk watchdog, an election, and a margin for a
+/// busy machine.
 const HANDED: Duration = Duration::from_secs(6);
-/// The watchdog's ten seconds, and what a loaded machine adds.
+/// The target time for the process to exit after a sync hangs: ten seconds for the disk watchdog, and a margin for a busy
+/// machine.
 const ENDED: Duration = Duration::from_secs(16);
 
 pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {

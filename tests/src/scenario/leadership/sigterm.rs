@@ -1,4 +1,5 @@
-//! SIGTERM in the middle of a slot: the leader finishes what it has claimed if it can, hands over, and ends.
+//! Sends SIGTERM to the leader in the middle of a slot. The leader must finish the slot that it has claimed if it can, hand over,
+//! and exit.
 
 use std::time::{Duration, Instant};
 
@@ -16,9 +17,10 @@ use crate::scenario::strike::{TAKEOVER, bring_to};
 use crate::wait::until;
 use crate::world::World;
 
-/// What `docs/reference.md#timers` promises, and what `stop_grace_period` allows.
+/// The maximum time from SIGTERM to the exit of the process. `docs/reference.md#timers` promises this limit, and Docker's
+/// `stop_grace_period` allows it.
 const BOUND: Duration = Duration::from_secs(30);
-/// How long the leader is seen to hold on to a slot that it has claimed.
+/// The time after SIGTERM for which the test keeps the leader paused after its claim, and checks that it is still the leader.
 const HELD: Duration = Duration::from_secs(1);
 
 pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
@@ -29,7 +31,8 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Claimed, and free to go on a second later: the old leader itself brings the slot to L1.
+/// Sends SIGTERM to a leader that is paused after a claim, and resumes it a second later. That leader must send the slot to L1
+/// itself before it exits.
 async fn finishes(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(SETTLED).await?;
     let slot = bring_to(world, leader, Point::ClaimCommitted).await?;
@@ -60,7 +63,8 @@ async fn finishes(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     world.restart(leader).await
 }
 
-/// Claimed, and held for ever: the wait ends, and the successor brings the slot to L1 or the slot is over.
+/// Sends SIGTERM to a leader that is paused after a claim and never resumed. The leader must still exit in time. The successor
+/// then publishes the slot, unless the slot is already over.
 async fn cannot_finish(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(SETTLED).await?;
     let slot = bring_to(world, leader, Point::ClaimCommitted).await?;
@@ -77,7 +81,7 @@ async fn cannot_finish(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     world.restart(leader).await
 }
 
-/// All three: nobody waits for a successor that is stopping too.
+/// Sends SIGTERM to all three replicas at once. Each must exit in time instead of waiting for a successor that is also stopping.
 async fn all_at_once(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(SETTLED).await?;
     let ids: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).collect();
@@ -103,7 +107,7 @@ async fn all_at_once(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     next_slot(world, world.clock().slot_now(), outcome).await
 }
 
-/// Whether it ended by itself with exit code 0.
+/// Waits until the replica's process has exited, and returns whether its exit code was 0.
 async fn ended(world: &mut World, leader: u64) -> Result<bool> {
     let replica = world.replica_mut(leader)?;
     let look = || std::future::ready((!replica.alive()).then_some(()));
@@ -111,7 +115,7 @@ async fn ended(world: &mut World, leader: u64) -> Result<bool> {
     Ok(world.replica_mut(leader)?.exit_code() == Some(0))
 }
 
-/// How long nobody acted, as the successor saw it.
+/// Returns the time without an active leader, in milliseconds, as reported by the successor of replica `old`.
 async fn gap(world: &World, old: u64) -> Result<u64> {
     let (next, _) = world.acting(Some(old), TAKEOVER).await?;
     let change = status(world, next).await?.last_failover.context("a change of leader in the status")?;

@@ -1,4 +1,5 @@
-//! A voter that moves away is warned about and holds nobody up; a disk that is too slow for the timers is refused at a replica's start.
+//! Tests the checks of Raft's timers. High latency to one voter causes a warning but blocks no replica. A replica whose disk is
+//! too slow for the timers refuses to start.
 
 use std::time::Duration;
 
@@ -14,18 +15,20 @@ use crate::scenario::SETTLED;
 use crate::wait::until;
 use crate::world::World;
 
-/// Each way: with a heartbeat of 100 ms a round trip may take 67 ms.
+/// The one-way network delay to the distant replica. With a heartbeat of 100 ms, a round trip may take at most 67 ms, which twice
+/// this delay exceeds.
 const FAR: Duration = Duration::from_millis(45);
-/// What a sync takes on a slow disk: with an election timeout of 300 ms two of them may take 150 ms each.
+/// The duration of one sync on the slow disk, in milliseconds. An election timeout of 300 ms must cover two syncs, so the limit
+/// is 150 ms.
 const SYNC_MS: u64 = 160;
-/// A replica measures for some seconds before it refuses.
+/// The timeout for a replica on a slow disk to refuse to start. The replica first measures the disk for several seconds.
 const REFUSED: Duration = Duration::from_secs(60);
 
 pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     let mut outcome = Outcome::new("timers", &["what", "said"]);
     let leader = world.settled(SETTLED).await?;
     let [far, near] = others(world, leader)?;
-    // The far replica listens elsewhere; at its address in the membership is a proxy.
+    // Move the `far` replica to another port, and put a proxy that can add latency at its advertised address.
     let (advertised, behind) = (world.replica(far)?.ports().cluster, port::free(1)?[0]);
     world.kill(far)?;
     let proxy = Proxy::start_at(advertised, format!("127.0.0.1:{behind}")).await?;
@@ -45,7 +48,7 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     outcome
         .check("the status warns and names what was measured", said.contains(&format!("the round trip to replica {far} takes")));
 
-    // The leader is near, and with it a quorum.
+    // The `near` replica can still start, because its latency to the leader is low and the two form a quorum.
     world.kill(near)?;
     world.restart(near).await.context("with one far voter and a near one")?;
     outcome.check("a replica starts all the same where a quorum is near", true);
@@ -61,7 +64,8 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// The network fits again, and the disk does not.
+/// Checks that replica `id` refuses to start when its disk syncs are too slow for the election timeout. The network has no added
+/// latency here.
 async fn slow_disk(world: &World, outcome: &mut Outcome, id: u64) -> Result<()> {
     let replica = world.replica(id)?;
     replica.failpoints().slow(Point::LogSync, SYNC_MS)?;

@@ -1,4 +1,5 @@
-//! `ollin cluster transfer` while slots are worked: refused where it must be, and no slot is lost.
+//! Tests `ollin cluster transfer` while the cluster builds slots. Invalid transfers must be refused, and valid transfers must
+//! lose no slot.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +14,7 @@ use crate::scenario::SETTLED;
 use crate::wait::until;
 use crate::world::World;
 
-/// `count` transfers at instants drawn from the seed, each asked of a follower.
+/// Runs `count` leadership transfers at random times chosen by the seed. Each command is sent to a follower.
 pub(in crate::scenario) async fn play(world: &mut World, seed: u64, count: usize) -> Result<Outcome> {
     let mut outcome = Outcome::new("transfer", &["slot", "from", "to", "ms", "answer"]);
     outcome.figure("seed", seed.to_string());

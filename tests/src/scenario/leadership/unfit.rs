@@ -1,4 +1,5 @@
-//! L1 lost by the leader alone: leadership goes to a replica that has it, once, and does not come back by itself.
+//! Cuts only the leader's connection to L1. Leadership must move exactly once, to a replica that can reach L1, and must not move
+//! back automatically.
 
 use std::time::{Duration, Instant};
 
@@ -12,9 +13,10 @@ use crate::scenario::SETTLED;
 use crate::wait::until;
 use crate::world::World;
 
-/// Unable for three seconds, a moment in the slot, an election, and what a loaded machine adds.
+/// The timeout for leadership to leave a replica without L1. It covers three seconds with the fitness `unable`, the wait for a
+/// suitable moment in the slot, an election, and a margin for a busy machine.
 const HANDED: Duration = Duration::from_secs(15);
-/// Slots in which leadership must not move again.
+/// The number of slots after the hand-over in which leadership must not move again.
 const QUIET_SLOTS: u64 = 2;
 
 pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
@@ -53,7 +55,7 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
         after.term == term + 1 && after.leader.is_some_and(|id| id.get() == next),
     );
     let landed = world.chain().landed().await?;
-    // The slot in which L1 was lost is the one exception: its leader could not see whether it had landed.
+    // Skip the slot in which the L1 connection was cut, because its leader could not see whether that slot had landed.
     let lost: Vec<u64> = (first + 2..=last).filter(|slot| !landed.contains_key(slot)).collect();
     outcome.check(format!("every slot of {}..={last} is on L1 (lost: {lost:?})", first + 2), lost.is_empty());
     for (id, proxy) in proxies {
@@ -63,7 +65,7 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Restarts a replica with another L1 endpoint.
+/// Restarts replica `id` with `hosts` as its L1 endpoints.
 async fn set_hosts(world: &mut World, id: u64, hosts: &str) -> Result<()> {
     world.kill(id)?;
     world.replica_mut(id)?.set("ETHEREUM_HOSTS", hosts);

@@ -1,4 +1,4 @@
-//! Playing the steps of one case against one database.
+//! Runs the steps of one `official-signer` test case against one backend, which is PostgreSQL or Ollin.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,25 +14,26 @@ use super::server::{Servers, Side};
 use crate::drop_in::{Classes, Companion, Duty, Kind, Setup, Site, signer_of};
 
 const URL: &str = "VALIDATOR_HA_DATABASE_URL";
-/// The last answer of a case in which a step failed.
+/// The entry that is added to a case's responses when one of its steps fails.
 const BROKEN_OFF: &str = "broken off";
 
-/// Two nodes and both databases.
+/// The fixture on which the cases run: two processes with the official signing code, a PostgreSQL server and an Ollin cluster.
 pub(super) struct Ring<'a> {
     pub(super) nodes: [Classes; 2],
     site: &'a Site,
     servers: Servers,
-    /// Each bout takes the next two, so that bouts can share a slot.
+    /// The test attesters. Each run of a case takes the next two, so that several runs can use the same slot.
     attesters: Vec<Account>,
 }
 
-/// What came of a case.
+/// The result of running one test case against one backend.
 #[derive(Debug, Default)]
 pub(super) struct Played {
     answers: Vec<String>,
-    /// The words of the errors, for a failure's message.
+    /// The error messages that the nodes received, kept for the report of a failed case.
     errors: Vec<String>,
-    /// The roots for which a node could send a valid signature, by type and index of each duty that was asked for.
+    /// The signing roots for which a node obtained a valid signature that it could send, keyed by the type and block index of
+    /// each requested duty.
     signed: BTreeMap<(&'static str, i32), BTreeSet<B256>>,
     has_lost_a_node: bool,
 }
@@ -40,9 +41,9 @@ pub(super) struct Played {
 struct Bout<'a, 'site> {
     ring: &'a mut Ring<'site>,
     side: Side,
-    /// The companion of each node; empty on the other sides.
+    /// The companion of each node. Empty unless the case runs through companions.
     companions: Vec<Companion>,
-    /// Taken when the first duty is asked for.
+    /// The slot of this case's duties. It is set to the current slot when the first duty is requested.
     slot: Option<u64>,
     started: [bool; 2],
     begun: [Option<Duty>; 2],
@@ -67,7 +68,7 @@ impl<'a> Ring<'a> {
         let (started, begun, played) = ([false; 2], [None, None], Played::default());
         let mut bout = Bout { ring: self, side, companions, slot: None, started, begun, played };
         let ended = bout.take_all(steps).await;
-        // The companions must outlive their nodes' connections.
+        // Keep the companions running until the nodes below have closed their connections.
         let Bout { mut played, companions: _companions, .. } = bout;
         for (index, node) in self.nodes.iter_mut().enumerate() {
             if node.died_of_its_pool().await {
@@ -86,13 +87,13 @@ impl<'a> Ring<'a> {
 }
 
 impl Played {
-    /// What the nodes were answered, in order.
+    /// Returns the responses that the nodes received, in order, as one line. Repeats are shortened, as in `2 x signs`.
     pub(super) fn answers(&self) -> String {
         let counted = |run: &[String]| if run.len() == 1 { run[0].clone() } else { format!("{} x {}", run.len(), run[0]) };
         self.answers.chunk_by(String::eq).map(counted).collect::<Vec<_>>().join(", ")
     }
 
-    /// What became of the duty, in the manual's words.
+    /// Returns the outcome of the duty in the words of the manual's tables, such as `one signed` or `lost`.
     pub(super) fn fate(&self) -> String {
         let fates = [
             (self.has_equivocated(), "two signed"),
@@ -171,7 +172,8 @@ impl Bout<'_, '_> {
         let rivals = std::iter::successors(Some(self.duty(Payload::Block)), |duty| Some(duty.rival()));
         let duties: Vec<Duty> = rivals.take(payloads).cycle().take(10).collect();
         let stated: Vec<Value> = duties.iter().map(|duty| self.stated(duty)).collect();
-        // Ten nodes share one process here, which a handshake for each poll would keep busy for seconds.
+        // Use the default idle timeout, so that connections stay open. Ten nodes share one process here, and a new handshake for
+        // every poll would keep it busy for seconds.
         let setup = self.setup(1, &[Variant::DefaultIdleTimeout])?;
         let results: Vec<Value> = self.ring.nodes[1].order("race", json!([setup, self.ring.site.rollup.address, stated])).await?;
         duties.iter().zip(&results).try_for_each(|(duty, result)| self.note(duty, result))?;
@@ -233,7 +235,7 @@ impl Bout<'_, '_> {
         }
     }
 
-    /// A duty as `classes.mjs` takes it.
+    /// Returns `duty` in the JSON form that the test script `classes.mjs` expects.
     fn stated(&self, duty: &Duty) -> Value {
         Classes::stated(duty, &self.ring.site.rollup)
     }

@@ -1,31 +1,31 @@
-//! What is played against both databases.
+//! The cases of the `official-signer` scenario. Each is a list of steps that runs against both PostgreSQL and Ollin.
 
 use self::Payload::{Attestation, Block, Bundle, Checkpoint, OtherAttestation, OtherBlock, OtherCheckpoint, Stale};
 use self::Step::{Begin, CleanUp, Fault, Finish, Harm, Migrate, Race, Sign, Start, Unsent, WholeSlot};
 use self::Variant::{DefaultIdleTimeout, KeysOnNode, NoHa, NoRetention, OtherRollup, SharedId, TwoAttesters};
 use super::server::Harm::{Backup, Crash, FailOver, Freeze, PowerCut, Restart, Restore, Revive, Split, WakeAlone};
 
-/// The node that asks our leader first.
+/// The index of the node that connects to our leader first.
 const A: usize = 0;
-/// The node that asks a follower first.
+/// The index of the node that connects to a follower first.
 const B: usize = 1;
 
-/// A node that no step has started begins with the manual's settings.
+/// One step of a test case. If a step uses a node that has not been started, that node starts with the settings from the manual.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
-    /// A node starts, or starts again.
+    /// The node starts, or restarts, with these deviations from the manual's settings.
     Start(usize, &'static [Variant]),
     Sign(usize, Payload),
-    /// A node signs, and its signature comes to nothing.
+    /// The node signs the payload, but its signature is never sent or used.
     Unsent(usize, Payload),
-    /// A node inserts, and stalls before it calls its signer.
+    /// The node inserts the duty's row, and then stalls before it calls its signer.
     Begin(usize, Payload),
     Finish(usize),
-    /// One of `faults` in `classes.mjs` strikes the node's next signing.
+    /// The node's next signing suffers the named fault, which is one of `faults` in the test script `classes.mjs`.
     Fault(usize, &'static str),
-    /// The node deletes its own stuck duties, however young.
+    /// The node deletes the rows of its own unfinished duties, regardless of their age.
     CleanUp(usize),
-    /// Ten nodes at once for one duty, with so many payloads.
+    /// Ten nodes request the same duty at once, with this many different payloads among them.
     Race(usize),
     /// One node signs all of a proposer's duties at once.
     WholeSlot,
@@ -42,11 +42,11 @@ pub(super) enum Payload {
     Checkpoint,
     OtherCheckpoint,
     Bundle,
-    /// An attestation for a slot that was over long before the cluster was created.
+    /// The payload is an attestation for a slot that ended long before the cluster was created.
     Stale,
 }
 
-/// How a node departs from the manual.
+/// A deviation of a node's configuration from the settings in the manual.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Variant {
     KeysOnNode,
@@ -58,7 +58,8 @@ pub(super) enum Variant {
     TwoAttesters,
 }
 
-/// Name, steps, PostgreSQL's answers, and Ollin's where they are meant to differ.
+/// The cases that compare the responses of PostgreSQL and Ollin. Each has a name, its steps, the expected responses from
+/// PostgreSQL, and those from Ollin if they are meant to differ.
 pub(super) const SIDE_BY_SIDE: &[(&str, &[Step], &str, Option<&str>)] = &[
     ("sign, and again", &[Sign(A, Block), Sign(A, Block), Sign(B, Block)], "signs, 2 x already signed", None),
     ("other data", &[Sign(B, Block), Sign(A, OtherBlock)], "signs, other data", None),
@@ -69,29 +70,29 @@ pub(super) const SIDE_BY_SIDE: &[(&str, &[Step], &str, Option<&str>)] = &[
     ("slow signer", &[Start(B, &[]), Begin(A, Block), Begin(B, Block), Finish(A), Finish(B)], "signs, already signed", None),
     ("clean-ups", &[Sign(A, Block), CleanUp(A), Start(B, &[]), Sign(B, OtherBlock)], "signs, other data", None),
     ("migrations up", &[Migrate("up")], "0 applied", None),
-    // A root stays bound, signed or not.
+    // Ollin keeps a duty bound to its first root, even if that root was never signed.
     (
         "signer fails, other data",
         &[Fault(A, "signerFails"), Sign(A, Block), Sign(B, OtherBlock)],
         "error, signs",
         Some("error, other data"),
     ),
-    // Every node gets an attestation of the bound root, and no other.
+    // Ollin lets every node sign an attestation for the bound root, and refuses any other root.
     (
         "an attestation, twice and with other data",
         &[Sign(A, Attestation), Sign(B, Attestation), Sign(B, OtherAttestation)],
         "signs, already signed, other data",
         Some("2 x signs, other data"),
     ),
-    // The log has a floor.
+    // Ollin refuses this duty, because its slot is below the signing log's floor.
     ("a slot long over", &[Sign(A, Stale)], "signs", Some("refused")),
-    // The holder is known by its token.
+    // Ollin recognises the holder by its lock token, so the node can retry an insert whose response was lost.
     ("lost answer", &[Fault(A, "answerLost"), Sign(A, Block)], "gives up", Some("signs")),
-    // A silent holder is replaced, for the same root.
+    // Ollin lets another node replace an unresponsive holder, but only to sign the same root.
     ("dead holder", &[Begin(A, Block), Sign(B, Block)], "gives up", Some("signs")),
-    // An update counts by its signature.
+    // Ollin accepts an update that carries a valid signature, even with a wrong lock token.
     ("wrong token", &[Fault(A, "wrongToken"), Sign(A, Block), Sign(B, Block)], "signs, gives up", Some("signs, already signed")),
-    // Nothing can be deleted.
+    // Ollin never deletes duties, so neither the clean-up by another rollup's node nor a down migration succeeds.
     ("another rollup", &[Start(A, &[OtherRollup])], "starts", Some("does not start")),
     ("migrations down and up", &[Migrate("down"), Migrate("up")], "2 x 1 applied", Some("error, 0 applied")),
 ];
@@ -99,7 +100,7 @@ pub(super) const SIDE_BY_SIDE: &[(&str, &[Step], &str, Option<&str>)] = &[
 const KEYS_A: Step = Start(A, &[KeysOnNode]);
 const KEYS_B: Step = Start(B, &[KeysOnNode]);
 
-/// The rows of the manual's table, which has the expected results.
+/// The steps for each row of the manual's table "Two nodes want different blocks". The expected results are read from that table.
 pub(super) const DIFFERENT_BLOCKS: &[(&str, &[Step])] = &[
     (
         "failover while a node signs (PostgreSQL: to a standby that lags)",
@@ -129,7 +130,7 @@ pub(super) const DIFFERENT_BLOCKS: &[(&str, &[Step])] = &[
     ),
 ];
 
-/// Likewise.
+/// The steps for each row of the manual's table "A duty is at stake". The expected results are read from that table.
 pub(super) const AT_STAKE: &[(&str, &[Step])] = &[
     ("a node dies before it signs an attestation", &[Begin(A, Attestation), Sign(B, Attestation)]),
     ("the same node restarts and tries again", &[Begin(A, Attestation), Start(A, &[]), Sign(A, Attestation)]),

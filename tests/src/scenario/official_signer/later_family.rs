@@ -1,4 +1,5 @@
-//! The cases of 5 and 6, by the project's own client against the replicas alone. Every duty is asked for a slot ahead.
+//! Tests signing for families 5 and 6, with this project's own test client and against the replicas only. Like a node of those
+//! families, the client requests duties one slot ahead.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use super::one_builder;
 use crate::drop_in::{Client, Cluster, Duty, Kind, Site, Verdict, attester, statement, token};
 use crate::report::Outcome;
 
-/// How long a holder may be silent before another node may sign the same root, unless the duty is a block.
+/// The time after which another node may replace a silent holder and sign the same root. The holder of a block is never replaced.
 const TAKE_OVER: Duration = Duration::from_secs(2);
 
 pub(super) async fn play(site: &Site, outcome: &mut Outcome) -> Result<()> {
@@ -92,7 +93,8 @@ async fn silent_holder(one: &mut Client, other: &mut Client, duty: &Duty, outcom
     let (started, own) = (Instant::now(), token());
     one.insist(duty, &own).await?;
     let mut verdict = other.sign(duty).await?;
-    // One stalled poll can span the second between the take-over and the node's giving up.
+    // This is only a goal, not a hard check. There is just one second between the earliest take-over and the node's timeout, and
+    // one stalled poll can miss it.
     outcome.goal("5/6: a silent holder is replaced before the other node gives up", verdict != Verdict::GaveUp);
     if verdict == Verdict::GaveUp {
         verdict = other.sign(duty).await?;
@@ -123,7 +125,8 @@ async fn forged_update(node: &mut Client, duty: &Duty, outcome: &mut Outcome) ->
     Ok(())
 }
 
-/// A proposer of two slots in a row: while it collects the attestations of the first, it builds the second.
+/// Checks that the proposer of two consecutive slots can sign for both at once. It builds the second slot while it collects the
+/// attestations of the first.
 async fn overlap(site: &Site, nodes: &mut [Client], first: &Duty, outcome: &mut Outcome) -> Result<()> {
     let (building, publishing) = Kind::OF_A_SLOT.split_at(5);
     let sign_in_order = async |node: &mut Client, &(slot, kinds): &(u64, &[Kind])| {

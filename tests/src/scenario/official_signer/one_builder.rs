@@ -1,4 +1,5 @@
-//! Safety rule R28 on real replicas: of two nodes of 5 and 6 that want the same blocks, exactly one builds the slot.
+//! Tests safety rule R28 on real replicas: if two nodes of family 5 or 6 want the same blocks, exactly one of them builds the
+//! slot.
 
 use anyhow::{Result, ensure};
 use ollin_chaos::invariant::{NodeSignature, one_builder};
@@ -8,10 +9,10 @@ use ollin_protocol::official::Family;
 use crate::drop_in::{Client, Cluster, Duty, Kind, Site, Verdict, token};
 use crate::report::Outcome;
 
-/// The number of attesters that [`play`] needs: one for each schedule.
+/// The number of attesters that [`play`] needs, one for each test case.
 pub(super) const ATTESTERS: usize = 4;
 
-/// Two nodes in one slot, and the signatures that they have obtained.
+/// Two test nodes that compete for one slot, and the signatures that they have obtained.
 struct Pair {
     nodes: [Client; 2],
     first_block: Duty,
@@ -35,7 +36,7 @@ pub(super) async fn play(site: &Site, cluster: &mut Cluster, attesters: &[Accoun
 }
 
 impl Pair {
-    /// Connects the nodes to the two followers.
+    /// Starts two test nodes, each connected to a different follower.
     async fn new(site: &Site, cluster: &mut Cluster, attester: &Account, second_id: &str) -> Result<Self> {
         cluster.start().await?;
         let [_, first, second] = Cluster::order(cluster.serving().await?);
@@ -47,7 +48,8 @@ impl Pair {
         Ok(Self { nodes, first_block: Duty::new(attester, site.clock.slot_now() + 1, Kind::Block(0)), signatures: Vec::new() })
     }
 
-    /// The first node stalls between its insert and its signer's call for as long as the second one waits, which is 3 s.
+    /// Stalls the first node between its insert and its signing request, while the second node waits 3 s for the same block. The
+    /// second node must give up instead of taking the block over.
     async fn holder_stalls(&mut self, outcome: &mut Outcome) -> Result<()> {
         let own = token();
         self.nodes[0].insist(&self.first_block, &own).await?;
@@ -58,7 +60,8 @@ impl Pair {
         self.build(0, &[Kind::Block(1), Kind::Checkpoint]).await.map(drop)
     }
 
-    /// A replica records an update some milliseconds after its answer, so a kill at once leaves the block with a silent holder.
+    /// Kills the first node's replica right after it has acknowledged the update of block 0. A replica records an update a few
+    /// milliseconds after it responds, so the update is lost and the block's holder appears silent.
     async fn update_is_lost(&mut self, cluster: &mut Cluster) -> Result<()> {
         let [_, asked, _] = Cluster::order(cluster.leader().await?);
         ensure!(self.build(0, &[Kind::Block(0)]).await? == Verdict::Signed, "the first node has no block 0");
@@ -68,7 +71,7 @@ impl Pair {
         self.build(0, &[Kind::Checkpoint]).await.map(drop)
     }
 
-    /// No official node asks in these orders. They are refused all the same.
+    /// Requests duties in sequences that no official node would use, and checks that the out-of-order requests are refused.
     async fn out_of_turn(&mut self, outcome: &mut Outcome) -> Result<()> {
         for (node, kind, refusal) in [
             (0, Kind::Block(1), Some("no node holds block 0")),
@@ -89,7 +92,8 @@ impl Pair {
         Ok(())
     }
 
-    /// Has a node sign these duties in order. Like an official node, it leaves the slot at the first one that it does not get.
+    /// Has `node` sign the duties `kinds` in order, and returns the last verdict. Like an official node, it abandons the slot at
+    /// the first duty that it cannot sign.
     async fn build(&mut self, node: usize, kinds: &[Kind]) -> Result<Verdict> {
         for kind in kinds {
             let verdict = self.nodes[node].sign(&Duty::new(&self.first_block.attester, self.first_block.slot, *kind)).await?;

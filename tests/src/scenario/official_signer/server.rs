@@ -1,4 +1,4 @@
-//! The two databases, and the same harm done to each.
+//! Manages the two backends under test, a PostgreSQL server and an Ollin cluster, and injects equivalent faults into each.
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal::{SIGCONT, SIGINT, SIGSTOP};
@@ -9,7 +9,8 @@ use crate::drop_in::{Access, Cluster};
 use crate::postgres::Postgres;
 
 const DATABASE: &str = "duties";
-/// Restored in place, as by a disk's snapshot: a replica would refuse a directory that was made anew.
+/// The path of the signing log within a replica's directory. Backups are restored into it in place, like a disk snapshot, because
+/// a replica would refuse a directory that was recreated.
 const LOG: &str = "data/consensus";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,31 +26,31 @@ impl Side {
     pub(super) const ALL: [Self; 3] = [Self::Postgres, Self::Ollin, Self::Companion];
 }
 
-/// What is done to the primary, or to the leader.
+/// A fault or operation that a test case applies to the server, which is PostgreSQL's primary or Ollin's leader.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Harm {
-    /// All data is copied. PostgreSQL's standby gets nothing after this.
+    /// A backup of all data is taken. For PostgreSQL the copy acts as a standby that receives no later writes.
     Backup,
-    /// It dies, and another server takes its place.
+    /// The primary or leader dies, and another server takes its place.
     FailOver,
-    /// All servers come back from the backup on fresh machines.
+    /// All servers are restored from the backup, as if on new machines.
     Restore,
-    /// All servers lose their memory, and come back with their disks.
+    /// All servers lose power, and restart with only the data on their disks.
     PowerCut,
     Crash,
     Revive,
-    /// It is asked to end, and started again.
+    /// The primary or leader is shut down cleanly and started again.
     Restart,
     Freeze,
-    /// Another server takes its place for the second node, and it is not told.
+    /// A second server becomes the primary or leader for the second node, without the old server noticing.
     Split,
-    /// After a split the first node reaches it, and it reaches no other server.
+    /// The old primary or leader is reachable by the first node after a `Split`, but cannot reach any other server.
     WakeAlone,
 }
 
 pub(super) struct Servers {
     pub(super) cluster: Cluster,
-    /// As it was when the case began.
+    /// The id of the replica that was the leader when the current case began.
     pub(super) leader: u64,
     primary: Postgres,
     standby: Option<Postgres>,
@@ -63,7 +64,8 @@ impl Servers {
         Ok(Self { leader: cluster.leader().await?, cluster, primary, standby: None, second_primary: None })
     }
 
-    /// The cluster as the node with this index knows it: each has another replica first.
+    /// Returns the connection settings with which the node of this index reaches the Ollin cluster. Each node lists a different
+    /// replica first.
     pub(super) fn ollin(&self, node: usize) -> Access {
         self.cluster.access(&format!("node-{}", node + 1), &Cluster::order(Cluster::order(self.leader)[node]))
     }
@@ -79,12 +81,12 @@ impl Servers {
         }
     }
 
-    /// The last slot that the cluster has closed.
+    /// Returns the last slot that the cluster has closed, if any.
     pub(super) async fn closed(&self) -> Result<Option<u64>> {
         Ok(self.cluster.shows(self.leader, "its status", Value::is_object).await?["closed"].as_u64())
     }
 
-    /// Undoes all harm.
+    /// Undoes all injected faults, and waits until PostgreSQL and all replicas are serving again.
     pub(super) async fn mend(&mut self) -> Result<()> {
         (self.standby, self.second_primary) = (None, None);
         if self.primary.signal(SIGCONT).is_err() {
@@ -109,7 +111,7 @@ impl Servers {
             Harm::Crash => self.primary.stop(),
             Harm::Revive => self.primary.serve().await?,
             Harm::Restart => {
-                // The fast shutdown, which Debian's service asks for.
+                // SIGINT requests PostgreSQL's fast shutdown, which is the mode that Debian's service uses.
                 self.primary.end_by(SIGINT);
                 self.primary.serve().await?;
             }
