@@ -1,7 +1,9 @@
-//! The companion drill: official signers work through a steady stream of duties while replicas are killed, frozen, unplugged and restarted.
+//! The companion drill, in which official signers work through a steady stream of duties while replicas are killed, frozen,
+//! unplugged and restarted.
 //!
-//! Two pairs of nodes run the official signer classes of 4.1.2 through the same faults. One pair has companions, and must lose no duty. The
-//! other pair connects directly, and shows that the faults do cost duties. Each replica has a network namespace of its own.
+//! Two pairs of nodes run the official signer classes of 4.1.2 through the same faults. One pair has companions and must lose no
+//! duty. The other pair connects directly to the replicas, which shows that the faults do cost duties. Each replica has its own
+//! network namespace.
 
 mod fault;
 mod stream;
@@ -28,37 +30,37 @@ use crate::report::Outcome;
 use fault::{Fault, Hosts};
 use stream::{Pair, Tally};
 
-/// The number of each kind of fault, and the replicas' timers.
+/// The settings of the companion drill: how often to inject each kind of fault, and which timer profile the replicas use.
 #[derive(Clone, Debug, Args)]
 pub struct Plan {
-    /// Replicas that get SIGKILL.
+    /// The number of times that a replica is killed with SIGKILL.
     #[arg(long, default_value_t = 200)]
     kills: usize,
-    /// Replicas that get SIGSTOP for 10 s.
+    /// The number of times that a replica is paused with SIGSTOP for 10 s.
     #[arg(long, default_value_t = 50)]
     freezes: usize,
-    /// Hosts that lose their link and their power, so that no connection is reset.
+    /// The number of times that a replica's host loses its network link and its power, so that no connection is reset.
     #[arg(long, default_value_t = 50)]
     vanished_hosts: usize,
-    /// Restarts of all three replicas, one after the other.
+    /// The number of rolling restarts. Each restarts all three replicas, one after the other.
     #[arg(long, default_value_t = 20)]
     rolling_restarts: usize,
-    /// The replicas' `OLLIN_TIMER_PROFILE`.
+    /// The timer profile of the replicas (`OLLIN_TIMER_PROFILE`).
     #[arg(long, default_value = "one-region", value_parser = ["one-region", "multi-region"])]
     timers: String,
 }
 
-/// One fault that was played.
+/// One injected fault, with the times at which it began and at which the cluster had recovered.
 struct Round {
     fault: Fault,
     began: Instant,
     ended: Instant,
 }
 
-/// Plays the drill. The process must be alone in its network namespace.
+/// Runs the companion drill and returns its results. The process must be alone in its network namespace.
 ///
 /// # Errors
-/// When the cluster or the nodes do not start, or a replica does not come back.
+/// Fails if the cluster or the nodes do not start, or if a replica does not recover from a fault.
 pub async fn play(plan: &Plan, seed: u64, directory: &Path) -> Result<Outcome> {
     std::fs::create_dir_all(directory)?;
     let mut network = Network::start(directory, directory)?;
@@ -95,7 +97,7 @@ pub async fn play(plan: &Plan, seed: u64, directory: &Path) -> Result<Outcome> {
 }
 
 impl Plan {
-    /// Returns all faults in an order that follows from the seed.
+    /// Returns all faults to inject, shuffled with `seed`.
     fn faults(&self, seed: u64) -> Vec<Fault> {
         let counts = [self.kills, self.freezes, self.vanished_hosts, self.rolling_restarts];
         let mut faults: Vec<Fault> = Fault::ALL.into_iter().zip(counts).flat_map(|(fault, count)| vec![fault; count]).collect();

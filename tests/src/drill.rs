@@ -1,11 +1,20 @@
-//! Drills: faults on real replicas, as often as is asked for, each followed by a recovery; the oracles judge what left the processes.
+//! Drills, which repeatedly inject a fault into real replicas and wait for recovery. Afterwards the oracles check everything that
+//! the replicas signed or sent.
 //!
-//! A scenario shows that a promise is kept; a drill counts how often a fault did not break it. A drill is a list of rounds drawn from a
-//! seed: wait until all is well, do the harm (`stage` has the parts), wait until the cluster acts again, undo it, wait until all
-//! replicas are back. What a round must show is only that the cluster comes back; what may never happen is the oracles' matter. Slots
-//! that a fault cost are counted and no fault.
+//! A scenario shows that a guarantee holds in one case, whereas a drill counts how many faults the guarantee survived. A drill is
+//! a list of rounds generated from a seed. The `stage` module has the helpers for the steps of a round:
 //!
-//! Replicas have hosts of their own ([`crate::network`]), so the harness must be alone in its namespaces: the program `chaos-drill` sees to it.
+//! 1. Wait until the cluster is healthy.
+//! 2. Inject the fault.
+//! 3. Wait until the cluster has an active leader again.
+//! 4. Undo the fault.
+//! 5. Wait until all replicas have caught up.
+//!
+//! A round only checks that the cluster recovers. Safety is checked by the oracles. Slots that are lost to a fault are counted,
+//! but do not fail the drill.
+//!
+//! Each replica runs in its own network namespace ([`crate::network`]), so the harness must be alone in its namespaces. The
+//! `chaos-drill` program sets that up.
 
 mod at_point;
 mod change;
@@ -30,72 +39,72 @@ use clap::ValueEnum;
 use crate::dial::Monotonic;
 use stage::Stage;
 
-/// A drill, in the order in which they are listed.
+/// The name of a drill. Listings and reports show the drills in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Name {
-    /// The leader is killed (SIGKILL) at any instant.
+    /// The leader is killed (SIGKILL) at a random moment.
     LeaderKill,
-    /// The leader is killed at a named point of a slot, or in a sync of its log.
+    /// The leader is killed at a failpoint during a slot, or while it syncs its log to disk.
     KillAtPoint,
-    /// The leader is stopped (SIGSTOP) at a named point and goes on later.
+    /// The leader is paused (SIGSTOP) at a failpoint and resumed later.
     StopAtPoint,
-    /// The leader is cut off from the other replicas, with or without L1.
+    /// The leader is cut off from the other replicas, and in half of the rounds from L1 too.
     PartitionWhole,
-    /// What the leader sends, or what it is sent, is lost.
+    /// The leader's packets are dropped in one direction, either outgoing or incoming.
     PartitionOneWay,
-    /// Two replicas lose each other, and the third one sees both.
+    /// Two replicas cannot reach each other, but both can reach the third.
     PartitionBridge,
     /// A replica's wall clock jumps.
     ClockWall,
     /// A replica's wall clock and monotonic clock jump together.
     ClockAll,
-    /// A replica's log is wiped.
+    /// A replica's signing log is deleted from its disk.
     DirectoryWiped,
-    /// A replica's log is put back to an older copy of it.
+    /// A replica's signing log is replaced with an older backup.
     DirectoryRestored,
-    /// A copy of a replica's directory is started beside it, and in its place.
+    /// A copy of a replica's data directory is started, and runs both beside the original and after the original is killed.
     DirectoryCloned,
-    /// A sync of a replica's log takes seconds.
+    /// One disk sync of a replica's log hangs for up to 14 s.
     DiskFrozen,
-    /// Every sync of a replica's log is slow.
+    /// Every disk sync of a replica's log is slow.
     DiskSlow,
     /// A replica's disk is full.
     DiskFull,
-    /// A replica is added, promoted, demoted and removed, and one is killed or stopped in the midst.
+    /// A replica is added, promoted, demoted and removed, and another replica is killed or paused during one of these steps.
     Members,
-    /// Leadership is transferred, and its giver or taker killed in the midst.
+    /// Leadership is transferred, and in most rounds the old or the new leader is killed during the transfer.
     Transfer,
     /// Every replica is restarted, one after the other.
     RollingRestart,
-    /// A wiped follower is healed by a snapshot while it is killed, or the leader killed or stopped.
+    /// A follower whose log was deleted is healed from a snapshot. Meanwhile it is killed, or the leader is killed or paused.
     SnapshotFailover,
-    /// L1 is down.
+    /// The L1 endpoint of the leader, or of every replica, is down.
     L1Down,
-    /// L1 lags.
+    /// The L1 endpoint of the leader, or of every replica, lags behind the chain's head.
     L1Lag,
-    /// L1 lies: no logs, no transactions, other nonces, a wrong finality, wrong times.
+    /// An L1 endpoint returns false data: missing logs or transactions, or wrong nonces, finality or timestamps.
     L1Lie,
-    /// L1 takes transactions, or knows them already, and forgets them.
+    /// An L1 endpoint accepts transactions, or reports them as already known, and then drops them.
     L1Drop,
-    /// L1 refuses transactions as replacements below the price.
+    /// An L1 endpoint rejects transactions as underpriced replacements.
     L1Underprice,
-    /// L1 takes a fresh checkpoint away.
+    /// An L1 reorg removes a checkpoint that has just landed.
     L1Reorg,
 }
 
-/// How much of everything is played.
+/// The size of a drill run, which sets the number of rounds of each drill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Form {
-    /// For every push: a few minutes.
+    /// The short run for every push. It takes a few minutes.
     Push,
-    /// With the long tests.
+    /// The medium run that accompanies the long tests.
     Full,
-    /// Before a release: what the bounds rest on.
+    /// The long run before a release. The statistical bounds on the rate of violations are based on it.
     Release,
 }
 
 impl Name {
-    /// How many rounds of it a form holds.
+    /// Returns the number of rounds of this drill in a run of size `form`.
     pub const fn rounds(self, form: Form) -> u32 {
         match (form, self) {
             (Form::Push, Self::LeaderKill) => 3,
@@ -109,12 +118,12 @@ impl Name {
         }
     }
 
-    /// Its name on the command line.
+    /// Returns the drill's name on the command line.
     pub fn word(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    /// What it does, in one line.
+    /// Returns the drill's one-line description from the help text.
     pub fn about(self) -> String {
         let help = self.to_possible_value().and_then(|value| value.get_help().map(ToString::to_string));
         help.unwrap_or_default()

@@ -1,4 +1,4 @@
-//! The faults of the companion drill, and the recovery from each.
+//! Injects the faults of the companion drill, and waits for the cluster to recover from each.
 
 use std::cell::Cell;
 use std::fmt;
@@ -12,11 +12,13 @@ use crate::drop_in::{Cluster, Companion, PATIENCE};
 use crate::network::Network;
 use crate::wait::until;
 
-/// The length of a freeze. It outlasts every timeout of a companion.
+/// The time for which a frozen replica stays paused. It is longer than every timeout of a companion.
 const FROZEN: Duration = Duration::from_secs(10);
-/// The time for which a host is gone. It outlasts an election, and the 4 s for which a connection may owe an answer.
+/// The time for which a vanished host stays unplugged. It is longer than an election, and longer than the 4 s for which a request
+/// on a connection may stay unanswered.
 const VANISHED: Duration = Duration::from_secs(6);
-/// The number of steps of the stream that must end while a killed replica is down.
+/// The number of duties that the nodes with companions must attempt while a killed replica is down, and again after each
+/// recovery.
 const STEPS_WITHOUT: u64 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,12 +29,13 @@ pub(super) enum Fault {
     RollingRestart,
 }
 
-/// The replicas with their network, and what the faults need to know of the nodes.
+/// The targets of the faults (the replicas and their network), plus the companions and the duty counter that show when the nodes
+/// have recovered.
 pub(super) struct Hosts<'a> {
     pub(super) cluster: Cluster,
     pub(super) network: Network,
     pub(super) companions: &'a [Companion; 2],
-    /// The number of steps that the pair with companions has finished.
+    /// The number of duties that the pair of nodes with companions has attempted so far, signed or not.
     pub(super) steps: &'a Cell<u64>,
 }
 
@@ -52,14 +55,15 @@ impl fmt::Display for Fault {
 }
 
 impl Hosts<'_> {
-    /// Chooses, in turn, the leader and the replica that each companion prefers. No fault so strikes a replica that nobody uses.
+    /// Chooses the replica for the next fault. The choice rotates through the replica that each companion prefers and the leader,
+    /// so that no fault hits an unused replica.
     pub(super) async fn victim(&self, round: usize) -> Result<u64> {
         let Some(companion) = self.companions.get(round % 3) else { return self.cluster.leader().await };
         let preferred = companion.preferred().await?;
         (1..=3).find(|id| self.cluster.host(*id) == preferred).context("the companion prefers a stranger")
     }
 
-    /// Plays one fault, and waits until all replicas serve again.
+    /// Injects one fault into replica `victim`, and waits until all replicas serve requests again.
     pub(super) async fn suffer(&mut self, fault: Fault, victim: u64) -> Result<()> {
         match fault {
             Fault::Kill => {
@@ -87,7 +91,8 @@ impl Hosts<'_> {
         self.await_steps().await
     }
 
-    /// Starts every replica that has ended, as a supervisor would. One that was frozen in the middle of a sync ends by itself.
+    /// Restarts every replica that has exited, as a supervisor would, and waits until both companions reach all replicas. A
+    /// replica that was frozen in the middle of a disk sync exits by itself.
     async fn recover(&mut self) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
         loop {

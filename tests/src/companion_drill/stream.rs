@@ -15,12 +15,12 @@ use tokio::time::sleep;
 
 use crate::drop_in::{Classes, Duty, Kind, Setup, Site, signer_of};
 
-/// The pause between two steps. It is the pace of the load, and waits for nothing.
+/// The pause between two duties. It only sets the rate of the load and does not wait for any event.
 const PAUSE: Duration = Duration::from_millis(30);
-/// The number of different error messages that are kept.
+/// The number of distinct error messages after which a `Tally` stops collecting them.
 const ERRORS: usize = 5;
 
-/// Two nodes that share one attester.
+/// Two official signer nodes that share one attester.
 pub(super) struct Pair<'a> {
     site: &'a Site,
     attester: Account,
@@ -33,15 +33,15 @@ struct Node {
     directory: PathBuf,
 }
 
-/// The results of a pair's duties.
+/// The results of all duties that a pair of nodes has attempted.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     duties: Vec<Attempted>,
     /// The number of duties for which the nodes got signatures of two roots.
     pub(super) equivocations: usize,
-    /// The number of times that a node's process ended.
+    /// The number of times that a node's process exited and had to be restarted.
     pub(super) node_ends: usize,
-    /// The first errors that lost a duty.
+    /// The first few error messages from duties that neither node could sign.
     pub(super) errors: BTreeSet<String>,
 }
 
@@ -61,10 +61,11 @@ impl<'a> Pair<'a> {
         Ok(Self { site, attester: attester.clone(), nodes })
     }
 
-    /// Signs until the drill `is_over`, and counts its `steps`.
+    /// Signs duties until `is_over` is set, and counts each duty in `steps`.
     ///
-    /// In each step both nodes want one duty, and they take turns at asking first. The first duty of a slot is an attestation, for which
-    /// both have the same payload. All others are blocks with different payloads, so that a block is lost if its winner fails.
+    /// In each step both nodes request the same duty, and they alternate in sending first. The first duty of a slot is an
+    /// attestation, for which both nodes have the same payload. All other duties are blocks for which the nodes have different
+    /// payloads, so a block is lost if the node that won the claim then fails.
     pub(super) async fn run(mut self, is_over: &Cell<bool>, steps: &Cell<u64>) -> Result<Tally> {
         let (mut tally, mut slot, mut index) = (Tally::default(), 0, 0);
         while !is_over.get() {

@@ -1,4 +1,4 @@
-//! A leader at a named point: brought there, and stopped there.
+//! Helpers that hold the leader at a failpoint, and the drill that pauses the leader there with SIGSTOP.
 
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
@@ -12,16 +12,18 @@ use crate::failpoint::Point;
 use crate::wait::until;
 use crate::world::World;
 
-/// How often a leader is brought to a point again that the end of a slot can keep it from.
+/// The maximum number of retries when the leader misses the `AttemptSent` failpoint because its slot ended first.
 const TRIES: u32 = 3;
 
-/// A point of a slot, or a sync of the log.
+/// Picks a random failpoint: one that the leader passes during a slot, or the one in the log's disk sync.
 pub(super) fn draw(stage: &mut Stage<'_>) -> Result<Point> {
     stage.draw(&[Point::ALL.as_slice(), &[Point::LogSync]].concat())
 }
 
-/// Waits until a leader stands at `point`; returns it and the slot that it works for. Leadership may move meanwhile: whoever leads gets
-/// there. For [`Point::AttemptSent`], L1 stands still from before the send until [`release_l1`].
+/// Waits until a leader is blocked at the failpoint `point`. Returns that replica's id and the slot that it is working on.
+///
+/// Leadership may move during the wait, so the result is whichever leader gets there. For [`Point::AttemptSent`], L1 mining is
+/// paused from before the transaction is sent until [`release_l1`] is called.
 pub(super) async fn bring_to(stage: &mut Stage<'_>, point: Point) -> Result<(u64, u64)> {
     let world = &*stage.world;
     let brought = match point {
@@ -33,7 +35,7 @@ pub(super) async fn bring_to(stage: &mut Stage<'_>, point: Point) -> Result<(u64
                 let points = world.replica(victim)?.failpoints();
                 points.arm(point)?;
                 points.release(Point::AttemptRecorded)?;
-                // It is not sent any more where the slot has ended meanwhile.
+                // The leader does not send the transaction if its slot has ended in the meantime, so a timeout is retried.
                 match points.reached(point, world.clock().slots(2)).await {
                     Err(_) if tries.next().is_some() => {
                         points.disarm(point)?;
@@ -44,12 +46,12 @@ pub(super) async fn bring_to(stage: &mut Stage<'_>, point: Point) -> Result<(u64
             }
         }
         Point::LogSync => {
-            // Every replica syncs: only the leader is brought there.
+            // Every replica syncs its log, so this failpoint is armed only on the leader.
             let (leader, _) = world.acting(None, WELL).await?;
             let points = world.replica(leader)?.failpoints();
             points.clear()?;
             points.arm(point)?;
-            // A sync is of no slot.
+            // A log sync belongs to no particular slot, so the current slot is returned.
             points.reached(point, world.clock().slots(SLOTS_TO_LAND)).await.map(|_| (leader, world.clock().slot_now()))
         }
         Point::BlockBuilt
@@ -79,7 +81,7 @@ pub(super) async fn bring_to(stage: &mut Stage<'_>, point: Point) -> Result<(u64
     brought
 }
 
-/// Lets L1 go on after [`bring_to`].
+/// Resumes L1 mining if [`bring_to`] paused it for this failpoint.
 pub(super) async fn release_l1(stage: &Stage<'_>, point: Point) -> Result<()> {
     if point == Point::AttemptSent {
         stage.world.l1().resume_mining().await?;
@@ -87,7 +89,8 @@ pub(super) async fn release_l1(stage: &Stage<'_>, point: Point) -> Result<()> {
     Ok(())
 }
 
-/// Only a leader gets to a point of a slot; it is armed at all, and disarmed at all but the first to get there.
+/// Arms `point` on all replicas, waits for the first to reach it, and disarms it on the others. Returns that replica's id and the
+/// slot. The replica is the leader, because only a leader reaches the failpoints of a slot.
 async fn first_at(world: &World, point: Point) -> Result<(u64, u64)> {
     for replica in world.replicas() {
         replica.failpoints().clear()?;
@@ -107,14 +110,15 @@ async fn first_at(world: &World, point: Point) -> Result<(u64, u64)> {
     found
 }
 
-/// SIGSTOP with whatever is half done; SIGCONT within the slot, or after another whole one.
+/// Runs one round that pauses the leader (SIGSTOP) at a random failpoint. After another replica has taken over, the old leader is
+/// resumed (SIGCONT), either within a second or after the whole next slot.
 pub(super) async fn stop(stage: &mut Stage<'_>) -> Result<()> {
     stage.well().await?;
     let point = draw(stage)?;
     let long = stage.random.random_bool(0.5);
     let (victim, slot) = bring_to(stage, point).await?;
     stage.world.signal(victim, Signal::SIGSTOP)?;
-    // It finds the way free when it wakes, with what it held when it was stopped.
+    // Release the failpoint now, so that on SIGCONT the replica continues at once with its stale state.
     stage.world.replica(victim)?.failpoints().release(point)?;
     let stopped_ms = stage.note(victim, format!("stop at {point}, {}", if long { "for a slot" } else { "for a moment" }));
     release_l1(stage, point).await?;
@@ -131,7 +135,8 @@ pub(super) async fn stop(stage: &mut Stage<'_>) -> Result<()> {
     stage.lands().await?;
     let until_ms = Some(now_ms());
     let leader = stage.well().await?;
-    // Where leadership has not moved, and the others had finished the slot, the one that woke had nothing to say that was not said before.
+    // If the slot landed during the pause and the term has not changed since the takeover, the resumed replica must have emitted
+    // nothing new. Record the resume so that the oracles check this.
     let is_finished = stage.landed().await?.contains_key(&slot);
     if long && is_finished && stage.status(leader).await?.term == term {
         stage.world.woke(Wake { replica: ReplicaId::new(victim), woke_at_ms, until_ms });

@@ -1,4 +1,5 @@
-//! Planned changes, with a death or a standstill in their midst.
+//! Drills that kill or pause a replica during a planned operation: a membership change, a leadership transfer or a rolling
+//! restart.
 
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
@@ -10,19 +11,20 @@ use crate::failpoint::Point;
 use crate::wait::until;
 use crate::world::{Part, World};
 
-/// Within this a replica dies after a command was given.
+/// The maximum delay, in milliseconds, from starting a membership command to killing or pausing a replica at a random moment.
 const MIDST_MS: u64 = 400;
-/// How long one that is stopped stands still: others take over meanwhile, or do not get to it.
+/// The possible lengths of a SIGSTOP pause, in milliseconds. Some are long enough for another replica to take over, and some are
+/// not.
 const STOPPED_MS: [u64; 3] = [100, 1_000, 6_000];
 
-/// What comes over a replica in the midst of an order.
+/// The way in which a replica is interrupted during a membership command.
 #[derive(Clone, Copy, Debug)]
 enum Blow {
     Kill,
     StopFor { ms: u64 },
 }
 
-/// Points that a step passes: to add, promote, demote and remove.
+/// The failpoints that each membership command passes, in the order add, promote, demote, remove.
 const POINTS: [&[Point]; 4] = [
     &[Point::OrderTaken, Point::IdReserved, Point::MembersChanged],
     &[Point::OrderTaken, Point::JointApplied, Point::MembersChanged],
@@ -30,7 +32,8 @@ const POINTS: [&[Point]; 4] = [
     &[Point::OrderTaken, Point::MembersChanged],
 ];
 
-/// A replica is added, promoted, demoted and removed; a replica is killed or stopped in the midst of one of these steps.
+/// Runs one round that adds, promotes, demotes and removes a new replica. During one of these four steps, an existing replica is
+/// killed or paused.
 pub(super) async fn members(stage: &mut Stage<'_>) -> Result<()> {
     stage.well().await?;
     let id = *stage.next_replica;
@@ -45,7 +48,7 @@ pub(super) async fn members(stage: &mut Stage<'_>) -> Result<()> {
         (&["remove", &name], "unknown_replica"),
     ];
     for (number, (words, done)) in steps.into_iter().enumerate() {
-        // A replica that leads does not leave.
+        // The new replica cannot be demoted or removed while it leads, so move leadership to replica 1 first.
         if number >= 2 && stage.world.acting(None, WELL).await?.0 == id {
             stage.leads(1).await?;
         }
@@ -59,8 +62,11 @@ pub(super) async fn members(stage: &mut Stage<'_>) -> Result<()> {
     stage.world.dismiss(id)
 }
 
-/// Gives an order until it is carried out; `done` is the refusal that says that it was. In the midst of one that passes `points` a replica is
-/// killed, or stopped for a while: the one that gets to one of them, or any at any instant.
+/// Runs `ollin cluster <words>`, and retries until it succeeds. The error code `done` also counts as success, because it means
+/// that an earlier try took effect.
+///
+/// If `points` is given, one replica other than `newcomer` is killed or paused during the command, either at one of those
+/// failpoints or at a random moment.
 async fn ordered(stage: &mut Stage<'_>, words: &[&str], done: &str, mut points: Option<&[Point]>, newcomer: u64) -> Result<()> {
     let old: Vec<u64> = stage.others(newcomer);
     for _ in 0..10 {
@@ -87,7 +93,7 @@ async fn ordered(stage: &mut Stage<'_>, words: &[&str], done: &str, mut points: 
         match answer {
             Ok((0, _)) => return Ok(()),
             Ok((_, answer)) if answer.pointer("/error/code").and_then(serde_json::Value::as_str) == Some(done) => return Ok(()),
-            // Its outcome is not known, or it is refused for now: it is given again, to whoever is there.
+            // The outcome is unknown or the refusal is temporary, so retry the command at whichever replica leads next.
             Ok((exit, answer)) => tracing::debug!(exit, %answer, "given again"),
             Err(fault) => tracing::debug!(%fault, "given again"),
         }
@@ -95,8 +101,11 @@ async fn ordered(stage: &mut Stage<'_>, words: &[&str], done: &str, mut points: 
     bail!("`ollin cluster {}` is not carried out", words.join(" "))
 }
 
-/// Gives an order, and strikes one of the `old` replicas before it is answered, at one of the points that it passes or at any instant.
-/// Returns the answer and who was struck where: nobody, if the order was refused before.
+/// Runs `ollin cluster <words>` and concurrently kills or pauses one of the `old` replicas, either at one of the `passed`
+/// failpoints or at a random moment.
+///
+/// Returns the command's result, and which replica was interrupted where. The latter is `None` if the command was refused before
+/// it reached the failpoint.
 async fn in_the_midst(
     stage: &mut Stage<'_>,
     via: u64,
@@ -133,7 +142,8 @@ async fn in_the_midst(
         };
         let victim = until("the instant of a death", WELL * 2, due).await?;
         if let Some(victim) = victim {
-            // Whoever takes over is given the same order, and would stand at the same point for ever.
+            // Disarm the failpoint on the other replicas. The next leader receives the same command and would block there
+            // forever.
             for other in armed.clone().filter(|one| one.id() != victim) {
                 point.map_or(Ok(()), |point| other.failpoints().disarm(point))?;
             }
@@ -154,7 +164,7 @@ async fn in_the_midst(
 async fn strike(world: &World, victim: u64, point: Option<Point>, blow: Blow) -> Result<()> {
     let Blow::StopFor { ms } = blow else { return world.signal(victim, Signal::SIGKILL) };
     world.signal(victim, Signal::SIGSTOP)?;
-    // It finds the way free when it wakes.
+    // Release the failpoint now, so that the replica continues at once on SIGCONT.
     if let Some(point) = point {
         world.replica(victim)?.failpoints().release(point)?;
     }
@@ -164,7 +174,7 @@ async fn strike(world: &World, victim: u64, point: Option<Point>, blow: Blow) ->
     world.signal(victim, Signal::SIGCONT)
 }
 
-/// Leadership is transferred; by two thirds its giver or its taker dies in the midst of it.
+/// Runs one round that transfers leadership. In two of three rounds, the old or the new leader is killed during the transfer.
 pub(super) async fn transfer(stage: &mut Stage<'_>) -> Result<()> {
     let leader = stage.well().await?;
     let others = stage.others(leader);
@@ -187,7 +197,7 @@ pub(super) async fn transfer(stage: &mut Stage<'_>) -> Result<()> {
         until("the instant of a death", WELL, due).await?;
         stage.world.signal(victim, Signal::SIGKILL)
     };
-    // Where somebody dies, any outcome is one.
+    // If a replica is killed, any result of the transfer command is acceptable.
     let (answer, death) = tokio::join!(command, death);
     death?;
     match victim {
@@ -199,7 +209,7 @@ pub(super) async fn transfer(stage: &mut Stage<'_>) -> Result<()> {
     }
 }
 
-/// Every replica is ended, by SIGTERM or SIGKILL, and started again, one after the other.
+/// Runs one round that restarts every replica, one at a time and in random order. Each is stopped with either SIGTERM or SIGKILL.
 pub(super) async fn rolling_restart(stage: &mut Stage<'_>) -> Result<()> {
     let leader = stage.well().await?;
     let mut order: Vec<u64> = [leader].into_iter().chain(stage.others(leader)).collect();

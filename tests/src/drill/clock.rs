@@ -1,4 +1,4 @@
-//! Clocks that jump.
+//! Drills that make a replica's clock jump.
 
 use anyhow::{Context, Result};
 use rand::Rng;
@@ -6,10 +6,11 @@ use rand::Rng;
 use super::stage::Stage;
 use crate::dial::{Dial, Monotonic};
 
-/// Jumps in seconds: below and above what fitness bears, and far.
+/// The possible clock jumps, in seconds. A jump of 3 s makes a replica's fitness `degraded`, 7 s is just enough to make it
+/// `unable`, and the rest are far beyond that limit.
 const JUMPS_S: [i64; 8] = [-7_200, -60, -7, -3, 3, 7, 60, 7_200];
 
-/// One replica's clock jumps and comes back.
+/// Runs one round that shifts one replica's clock, waits for a checkpoint to land, and sets the clock right again.
 pub(super) async fn jump(stage: &mut Stage<'_>, monotonic: Monotonic) -> Result<()> {
     let leader = stage.well().await?;
     let leading = stage.random.random_bool(0.5);
@@ -25,7 +26,8 @@ pub(super) async fn jump(stage: &mut Stage<'_>, monotonic: Monotonic) -> Result<
     stage.note(victim, format!("clock {jump:+} s, {}", if leading { "leading" } else { "following" }));
     stage.lands().await.with_context(|| format!("while the clock of replica {victim} was {jump:+} s off"))?;
     dial.turn(0)?;
-    // No machine's monotonic clock goes back: Raft's engine ends where it does, and the process is started again.
+    // A real monotonic clock never goes backwards, and the Raft engine stops if it does. So recovery without a restart is
+    // expected only if the monotonic clock was left alone.
     let back = if monotonic == Monotonic::Alone { stage.well().await.map(|_| ()) } else { Ok(()) };
     Dial::take(stage.world.replica_mut(victim)?);
     back.with_context(|| format!("after the clock of replica {victim} was {jump:+} s off"))?;

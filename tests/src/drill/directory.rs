@@ -1,4 +1,4 @@
-//! Data directories that are lost, put back, or there twice.
+//! Drills in which a replica's data directory is wiped, restored from an old backup, or cloned.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,10 +15,11 @@ use crate::port;
 use crate::rpc::Rpc;
 use crate::wait::until;
 
-/// How long a copy has to do what it must not do.
+/// The time for which a cloned replica is watched to check that it does not become the active leader.
 const COPY_RUNS: Duration = Duration::from_secs(6);
 
-/// The log of the leader or a follower is gone: it takes no part, and is healed under another id.
+/// Runs one round that deletes the signing log of the leader or a follower. The replica must halt, and is then healed under a new
+/// Raft id.
 pub(super) async fn wiped(stage: &mut Stage<'_>) -> Result<()> {
     let victim = victim(stage).await?;
     stage.kill(victim, "log wiped")?;
@@ -27,8 +28,8 @@ pub(super) async fn wiped(stage: &mut Stage<'_>) -> Result<()> {
     healed(stage, victim).await
 }
 
-/// The log is put back to what it was before a slot landed, in the same place; by half also the proof in memory is gone, as after a
-/// restart of the machine.
+/// Runs one round that restores a replica's signing log in place, from a backup taken before a later slot landed. The replica
+/// must reject that log, and is then healed. Half of the rounds also delete the in-memory anchor, as a reboot would.
 pub(super) async fn restored(stage: &mut Stage<'_>) -> Result<()> {
     let victim = victim(stage).await?;
     let log = log_of(stage, victim)?;
@@ -54,8 +55,11 @@ pub(super) async fn restored(stage: &mut Stage<'_>) -> Result<()> {
     Ok(std::fs::remove_dir_all(&copy)?)
 }
 
-/// A copy of the directory runs beside its original, and after the original has died. It says nothing and takes no part. By half it was
-/// copied so that it cannot be told by its place, as an image of a whole machine is.
+/// Runs one round that starts a copy of a replica's data directory, first beside the original and then with the original killed.
+/// The copy must never become active, sign or send anything.
+///
+/// Half of the rounds delete the marker file that would reveal the directory as a copy. This imitates an image of a whole
+/// machine, which the marker cannot detect.
 pub(super) async fn cloned(stage: &mut Stage<'_>) -> Result<()> {
     let victim = victim(stage).await?;
     let replica = stage.world.replica(victim)?;
@@ -85,14 +89,15 @@ pub(super) async fn cloned(stage: &mut Stage<'_>) -> Result<()> {
     Ok(std::fs::remove_dir_all(&place)?)
 }
 
-/// The leader, or a follower, by half.
+/// Waits until the cluster is healthy, and picks either the leader or a random follower, with equal probability.
 pub(super) async fn victim(stage: &mut Stage<'_>) -> Result<u64> {
     let leader = stage.well().await?;
     let others = stage.others(leader);
     if stage.random.random_bool(0.5) { Ok(leader) } else { stage.draw(&others) }
 }
 
-/// An emptied replica takes no part, and one command brings it back under another id.
+/// Checks that the wiped replica `victim` halts, heals it with `ollin cluster heal`, and checks that it rejoins under a higher
+/// Raft id.
 pub(super) async fn healed(stage: &mut Stage<'_>, victim: u64) -> Result<()> {
     let (next, _) = stage.world.acting(Some(victim), WELL).await?;
     let name = victim.to_string();
@@ -106,7 +111,7 @@ pub(super) async fn healed(stage: &mut Stage<'_>, victim: u64) -> Result<()> {
     Ok(())
 }
 
-/// Nothing of a copy acts, for a while; it may also have ended.
+/// Polls a cloned replica for `COPY_RUNS`, and fails if it becomes the active leader. The clone is allowed to exit.
 async fn watched(copy: &mut Child, admin: &Rpc) -> Result<()> {
     let end = now_ms() + u64::try_from(COPY_RUNS.as_millis())?;
     let look = || {
@@ -122,7 +127,8 @@ async fn watched(copy: &mut Child, admin: &Rpc) -> Result<()> {
     Ok(())
 }
 
-/// Starts what was copied as the same replica, on the same host, at other ports, with a record and an anchor of its own.
+/// Starts a second process for replica `victim` from the copied directory in `place`. It runs on the same host, with its own
+/// ports, outlet record and anchor directory.
 fn start_copy(stage: &Stage<'_>, victim: u64, place: &Path) -> Result<(Child, Rpc)> {
     let replica = stage.world.replica(victim)?;
     let mut recipe: Recipe = replica.recipe("copy.log");

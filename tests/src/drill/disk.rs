@@ -1,4 +1,4 @@
-//! Disks that are slow, stand still, or are full.
+//! Drills in which a replica's disk is slow, hangs, or is full.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,14 +13,17 @@ use crate::failpoint::Point;
 use crate::network::which;
 use crate::wait::until;
 
-/// How long a sync stands still: below a watchdog's first bound, above it, above its last.
+/// The possible times for which a disk sync hangs, in milliseconds. They are below, between and above the disk watchdog's two
+/// limits (1 s to hand over leadership, 10 s to exit).
 const FROZEN_MS: [u64; 3] = [600, 4_000, 14_000];
-/// What each sync takes on a slow disk.
+/// The possible durations of each sync on a slow disk, in milliseconds.
 const SLOW_MS: [u64; 3] = [50, 300, 900];
-/// Enough for a log and an archive, and for a replica that may lead; in memory.
+/// The mount option that sets the size of the small tmpfs disk. It fits the signing log and the archiver's database, with enough
+/// free space for the replica to be fit to lead.
 const SMALL_DISK: &str = "size=224m";
 
-/// A sync of the log stands still, and goes on; or the process ends before that.
+/// Runs one round that blocks a disk sync of one replica's log for a while. If the replica exits because of that, it is
+/// restarted.
 pub(super) async fn frozen(stage: &mut Stage<'_>) -> Result<()> {
     let victim = victim(stage).await?;
     let for_ms = stage.draw(&FROZEN_MS)?;
@@ -35,7 +38,7 @@ pub(super) async fn frozen(stage: &mut Stage<'_>) -> Result<()> {
     back(stage, victim).await
 }
 
-/// Every sync of the log takes long, until a slot has landed.
+/// Runs one round that slows down every disk sync of one replica's log until a checkpoint has landed.
 pub(super) async fn slow(stage: &mut Stage<'_>) -> Result<()> {
     let victim = victim(stage).await?;
     let each_ms = stage.draw(&SLOW_MS)?;
@@ -48,7 +51,7 @@ pub(super) async fn slow(stage: &mut Stage<'_>) -> Result<()> {
     back(stage, victim).await
 }
 
-/// A replica on a small disk of its own runs out of space, and has some again.
+/// Runs one round that moves a replica to a small disk, fills the disk until a checkpoint has landed, and frees the space again.
 pub(super) async fn full(stage: &mut Stage<'_>) -> Result<()> {
     let victim = victim(stage).await?;
     let leading = stage.random.random_bool(0.5);
@@ -65,7 +68,7 @@ pub(super) async fn full(stage: &mut Stage<'_>) -> Result<()> {
     stage.restart(victim).await.context("with space on its disk again")
 }
 
-/// A replica that has ended is started again; all come back.
+/// Restarts replica `victim` if it has exited, waits until it has caught up, and clears its failpoints.
 async fn back(stage: &mut Stage<'_>, victim: u64) -> Result<()> {
     if !stage.world.replica_mut(victim)?.alive() {
         stage.world.replica_mut(victim)?.start()?;
@@ -74,7 +77,7 @@ async fn back(stage: &mut Stage<'_>, victim: u64) -> Result<()> {
     stage.world.replica(victim)?.failpoints().clear()
 }
 
-/// Gives a replica a small disk instead of the one it had, and heals it there. Returns where it is.
+/// Mounts a small empty tmpfs over a replica's data directory, and heals the replica on it. Returns the directory's path.
 async fn on_small_disk(stage: &mut Stage<'_>, victim: u64) -> Result<PathBuf> {
     let data = log_of(stage, victim)?.parent().context("a log lies in a directory")?.to_owned();
     stage.world.kill(victim)?;
@@ -87,7 +90,7 @@ async fn on_small_disk(stage: &mut Stage<'_>, victim: u64) -> Result<PathBuf> {
     Ok(data)
 }
 
-/// Takes the small disks away that are in `directory` or are it.
+/// Unmounts every file system that is mounted at or below `directory`.
 pub(super) fn unmount_below(directory: &Path) -> Result<()> {
     let mounts = std::fs::read_to_string("/proc/self/mounts")?;
     let places = mounts.lines().filter_map(|line| line.split(' ').nth(1)).map(Path::new);
@@ -98,12 +101,12 @@ pub(super) fn unmount_below(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Writes until there is no space.
+/// Writes to the file at `path` until the disk is full.
 fn fill(path: &Path) -> Result<()> {
     use std::io::Write;
     let mut file = std::fs::File::create(path)?;
     let piece = vec![7; 1 << 20];
-    // A last piece is written in part.
+    // Write large chunks first, then small chunks to use up the remaining space.
     for piece in [piece.as_slice(), &[7; 512]] {
         loop {
             match file.write(piece) {

@@ -1,4 +1,5 @@
-//! What a drill leaves to be judged again by `chaos judge`: outlet records, facts of L1, pauses.
+//! Saves a drill's history, so that `chaos judge` can check it again later. The history holds the outlet records, the checkpoints
+//! on L1, the resumes of paused replicas, and the injected faults.
 
 use std::path::Path;
 
@@ -8,18 +9,19 @@ use serde::Serialize;
 
 use crate::world::World;
 
-/// One fault that was done.
+/// The record of one injected fault.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Fault {
-    /// When, in milliseconds since the Unix epoch, by the harness' clock.
+    /// The time of the fault on the harness's clock, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// To which replica; 0 for all or none.
+    /// The id of the affected replica, or 0 if the fault was not aimed at a single replica.
     pub replica: u64,
-    /// What.
+    /// A short description of the fault, such as "log wiped".
     pub what: String,
 }
 
-/// Writes outlet records, facts of L1, pauses and faults.
+/// Writes a drill's history to `directory`: the outlet records, the checkpoints on L1, the resumes of paused replicas, and the
+/// injected faults.
 pub(super) fn write(world: &World, facts: &[ChainFact], faults: &[Fault], directory: &Path) -> Result<()> {
     let outlets = directory.join("outlets");
     std::fs::create_dir_all(&outlets).with_context(|| format!("making {}", outlets.display()))?;
@@ -35,7 +37,7 @@ pub(super) fn write(world: &World, facts: &[ChainFact], faults: &[Fault], direct
     Ok(())
 }
 
-/// Copies the replicas' logs: a slot was lost, and why is written there or nowhere.
+/// Copies the replicas' log files to `directory`. They are the only evidence of why a slot was lost or a failover was slow.
 pub(super) fn keep_logs(world: &World, directory: &Path) -> Result<()> {
     std::fs::create_dir_all(directory).with_context(|| format!("making {}", directory.display()))?;
     for (replica, log) in world.replicas().iter().map(|replica| (replica, replica.log_path())).filter(|(_, log)| log.is_file()) {

@@ -1,11 +1,11 @@
-//! SIGKILL.
+//! Drills that kill the leader with SIGKILL, at a random moment or at a failpoint.
 
 use anyhow::Result;
 
 use super::at_point::{self, bring_to};
 use super::stage::Stage;
 
-/// A leader that leads has a second to do something before it is killed.
+/// The maximum random delay, in milliseconds, for which the leader keeps working before it is killed.
 const INSTANT_MS: u64 = 1_000;
 
 pub(super) async fn leader(stage: &mut Stage<'_>) -> Result<()> {

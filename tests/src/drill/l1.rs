@@ -1,4 +1,5 @@
-//! An L1 that is down, lags, lies, drops, underprices or reorganises: for the leader alone, or for all.
+//! Drills with L1 faults. The endpoint of the leader or of every replica is down, lags, returns false data, or drops or rejects
+//! transactions, or the chain has a reorg.
 
 use anyhow::{Context, Result};
 use rand::Rng;
@@ -7,7 +8,7 @@ use super::stage::{Stage, WELL};
 use crate::l1_proxy::{L1Proxy, Mode};
 use crate::network::L1;
 
-/// What is drawn of a kind of harm.
+/// A category of L1 endpoint fault. Each round picks a concrete proxy mode from its category.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Harm {
     Down,
@@ -17,7 +18,8 @@ pub(super) enum Harm {
     Underprice,
 }
 
-/// The endpoint of the leader, or by a third those of all, does harm for one to two slots.
+/// Runs one round that makes the leader's L1 endpoint faulty for one to two slots. In a third of the rounds, the endpoints of all
+/// replicas are faulty.
 pub(super) async fn endpoint(stage: &mut Stage<'_>, harm: Harm) -> Result<()> {
     behind_proxies(stage).await?;
     let leader = stage.well().await?;
@@ -45,7 +47,8 @@ pub(super) async fn endpoint(stage: &mut Stage<'_>, harm: Harm) -> Result<()> {
     stage.well().await.map(|_| ())
 }
 
-/// A checkpoint that has just landed is taken away again; by half the leader dies with it, and by half L1 had called it final.
+/// Runs one round in which an L1 reorg removes a checkpoint that has just landed. In half of the rounds the leader is killed at
+/// the same time. Independently, in half of the rounds the endpoints had reported the checkpoint as final.
 pub(super) async fn reorg(stage: &mut Stage<'_>) -> Result<()> {
     let is_final = stage.random.random_bool(0.5);
     if is_final {
@@ -55,7 +58,7 @@ pub(super) async fn reorg(stage: &mut Stage<'_>) -> Result<()> {
     let leader = stage.well().await?;
     let landed = stage.lands().await?;
     if is_final {
-        // By then the log has taken the first one's transaction for settled.
+        // Wait for a second checkpoint. By then the signing log treats the first checkpoint's transaction as settled.
         stage.lands().await?;
     }
     let dies = stage.random.random_bool(0.5);
@@ -74,14 +77,14 @@ pub(super) async fn reorg(stage: &mut Stage<'_>) -> Result<()> {
     stage.lands().await.map(|_| ())
 }
 
-/// What the endpoints of all replicas do from now on, if they have their own.
+/// Sets the mode of every replica's L1 proxy. Does nothing if the proxies have not been started.
 fn set_all(stage: &Stage<'_>, mode: Mode) {
     for proxy in stage.proxies.values() {
         proxy.set(mode);
     }
 }
 
-/// Gives every replica an L1 endpoint of its own, unless they have them.
+/// Gives each replica its own L1 proxy, and restarts the replica to use it. Replicas that already have a proxy are skipped.
 async fn behind_proxies(stage: &mut Stage<'_>) -> Result<()> {
     let ids: Vec<u64> = stage.world.replicas().iter().map(crate::replica::Replica::id).collect();
     for id in ids {

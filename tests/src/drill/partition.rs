@@ -1,11 +1,12 @@
-//! Lost links. Nothing is reset: packets are lost, as between hosts.
+//! Drills with network partitions. Packets are dropped silently and no connection is reset, as happens between real hosts.
 
 use anyhow::{Context, Result};
 use rand::Rng;
 
 use super::stage::Stage;
 
-/// The leader loses both others, both ways; by half also L1. The others go on, and it stands by.
+/// Runs one round that cuts the leader off from both followers, and in half of the rounds from L1 too. A follower must take over,
+/// and the old leader must stop being active.
 pub(super) async fn whole(stage: &mut Stage<'_>) -> Result<()> {
     let leader = stage.well().await?;
     let without_l1 = stage.random.random_bool(0.5);
@@ -24,7 +25,7 @@ pub(super) async fn whole(stage: &mut Stage<'_>) -> Result<()> {
     mended(stage).await
 }
 
-/// What the leader sends to one or both others is lost, or what it is sent.
+/// Runs one round that drops packets in one direction between the leader and one or both followers.
 pub(super) async fn one_way(stage: &mut Stage<'_>) -> Result<()> {
     let leader = stage.well().await?;
     let mute = stage.random.random_bool(0.5);
@@ -43,7 +44,7 @@ pub(super) async fn one_way(stage: &mut Stage<'_>) -> Result<()> {
     mended(stage).await
 }
 
-/// Two replicas lose each other, both ways.
+/// Runs one round that cuts the link between two replicas in both directions. Both can still reach the third replica.
 pub(super) async fn bridge(stage: &mut Stage<'_>) -> Result<()> {
     let leader = stage.well().await?;
     let bridge = stage.draw(&[leader].into_iter().chain(stage.others(leader)).collect::<Vec<_>>())?;

@@ -1,4 +1,4 @@
-//! What drills found, in one table.
+//! Stores the results of drills, and prints them as one summary table.
 
 use std::path::Path;
 
@@ -9,46 +9,46 @@ use serde::{Deserialize, Serialize};
 use super::Name;
 use crate::report::{Table, median};
 
-/// Beside the history of each drill.
+/// The name of the report file, which is stored next to each drill's history.
 const FILE: &str = "report.json";
 
-/// One drill in one world: one history.
+/// The result of running one drill on one test cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Report {
-    /// The drill.
+    /// The drill's name on the command line.
     pub name: String,
-    /// Faults that were done.
+    /// The number of faults that were injected.
     pub faults: usize,
-    /// What the oracles found.
+    /// The safety violations that the oracles found.
     pub violations: Vec<String>,
-    /// Rounds after which the cluster did not come back, and why.
+    /// The error messages of rounds after which the cluster did not recover, and of any other step of the drill that failed.
     pub stuck: Vec<String>,
-    /// Milliseconds from a leader's fault to the next leader.
+    /// The duration of each failover, in milliseconds from the leader's fault until another replica was the active leader.
     pub takeovers_ms: Vec<u64>,
-    /// What became of the slots in its time.
+    /// The counts of slots that ended, landed and were lost during the drill.
     pub slots: Slots,
-    /// How long it took.
+    /// The duration of the drill, in seconds.
     pub seconds: u64,
 }
 
-/// Counts of slots.
+/// The number of slots that ended during a drill, and how many of them landed on L1 or were lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Slots {
-    /// Those that were over.
+    /// The number of slots that ended during the drill.
     pub over: u64,
-    /// Those of them that are on L1.
+    /// The number of ended slots whose checkpoint is on L1.
     pub landed: u64,
-    /// Those that should be and are not: a leader had begun them, or was there to begin them in time.
+    /// The number of slots with no checkpoint on L1, although a leader had started the slot or was active in time to start it.
     pub lost: u64,
 }
 
 impl Report {
-    /// Whether nothing was violated, every round ended well, and there was at least one.
+    /// Returns true if at least one fault was injected, the cluster always recovered, and the oracles found no violation.
     pub fn passed(&self) -> bool {
         self.faults > 0 && self.violations.is_empty() && self.stuck.is_empty()
     }
 
-    /// Keeps it beside its history, so that drills of several runs make one table ([`kept`]).
+    /// Writes the report into the directory `place`, so that [`kept`] can later combine the reports of several runs.
     pub(super) fn keep(&self, place: &Path) -> Result<()> {
         std::fs::create_dir_all(place)?;
         let path = place.join(FILE);
@@ -56,10 +56,10 @@ impl Report {
     }
 }
 
-/// Every report that former runs left anywhere below `directory`, in the order in which drills are listed.
+/// Reads all reports that earlier runs saved anywhere below `directory`, sorted in the order in which the drills are listed.
 ///
 /// # Errors
-/// When there is none, or one cannot be read.
+/// Fails if there is no report, or if a report cannot be read.
 pub fn kept(directory: &Path) -> Result<Vec<Report>> {
     let mut reports = Vec::new();
     gather(directory, &mut reports).with_context(|| format!("reading reports below {}", directory.display()))?;
@@ -81,7 +81,8 @@ fn gather(directory: &Path, reports: &mut Vec<Report>) -> Result<()> {
     Ok(())
 }
 
-/// Prints one row for each drill, what failed, and the totals alone on the last line. Returns whether everything held.
+/// Prints the summary: one table row for each drill, then every failure, then the totals alone on the last line. Returns true if
+/// there are reports and all of them passed.
 pub fn close(reports: &[Report]) -> bool {
     let heads =
         ["fault", "faults", "histories", "violations", "not back", "bound 3/N", "to next leader, ms", "slots", "lost", "s"];
@@ -123,7 +124,9 @@ fn row(of_one: &[Report]) -> Vec<String> {
     ]
 }
 
-/// The rule of three: after N faults without a violation, the chance of one is below 3/N with a confidence of 95 %.
+/// Formats the upper bound on the probability that a fault causes a violation, or "-" if there was a violation or no fault.
+///
+/// By the statistical rule of three, N faults without a violation put that probability below 3/N with 95 % confidence.
 fn bound(faults: usize, violations: usize) -> String {
     match (u32::try_from(faults), violations) {
         (Ok(1..), 0) => format!("{:.3}", (3.0 / f64::from(u32::try_from(faults).unwrap_or(u32::MAX))).min(1.0)),

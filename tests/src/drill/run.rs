@@ -1,4 +1,4 @@
-//! Worlds and rounds.
+//! Runs drills. It starts test clusters, runs the rounds on them, and passes the resulting history to the oracles.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -18,31 +18,34 @@ use crate::classify::{Gap, SlotVerdict, verdicts};
 use crate::l1_proxy::L1Proxy;
 use crate::world::World;
 
-/// The development L1 of drills: slots of 6 s.
+/// The profile of the development L1 that drills use. Its slots last 6 s.
 pub const PROFILE: Profile = Profile::Demo;
-/// Rounds that share a world. Its chain is read whole at the end.
+/// The number of rounds after which a test cluster is replaced. The limit exists because the cluster's whole L1 chain is read at
+/// the end of a drill.
 const ROUNDS_IN_WORLD: u32 = 100;
-/// A takeover that takes longer is worth the replicas' logs.
+/// The failover duration, in milliseconds, above which the replicas' log files are kept for diagnosis.
 const SLOW_TAKEOVER_MS: u64 = 1_500;
 
-/// A drill and how often.
+/// A request to run one drill for a number of rounds.
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
-    /// Which one.
+    /// The drill to run.
     pub name: Name,
-    /// Its rounds.
+    /// The number of rounds to run.
     pub times: u32,
-    /// Everything drawn follows from it.
+    /// The seed for all random choices in the drill.
     pub seed: u64,
 }
 
-/// Plays drills, in their order, in as few worlds as may be: one that failed is followed by a fresh one. Histories lie under `directory`.
+/// Runs the requested drills in order, saves their histories under `directory`, and returns their reports.
+///
+/// Drills share a test cluster where possible. After a failed drill, the next drill gets a fresh cluster.
 pub async fn play(requests: &[Request], directory: &Path) -> Vec<Report> {
     let mut reports = Vec::new();
     let mut scene: Option<Scene> = None;
     for (number, request) in requests.iter().flat_map(parts).enumerate() {
         let place = directory.join(format!("{number}-{}", request.name.word()));
-        // Written over at the end: a drill that is broken off has shown nothing, and `tally` says so.
+        // Save a failing report first and overwrite it at the end, so that `chaos tally` shows an interrupted drill as failed.
         if let Err(fault) = nothing(request, "broken off").keep(&place) {
             println!("{fault:#}");
         }
@@ -74,7 +77,7 @@ pub async fn play(requests: &[Request], directory: &Path) -> Vec<Report> {
     reports
 }
 
-/// A request in pieces that a world can hold.
+/// Splits a request into requests of at most `ROUNDS_IN_WORLD` rounds, each with its own seed.
 fn parts(request: &Request) -> impl Iterator<Item = Request> + use<> {
     let request = *request;
     let worlds = request.times.div_ceil(ROUNDS_IN_WORLD);
@@ -85,7 +88,7 @@ fn parts(request: &Request) -> impl Iterator<Item = Request> + use<> {
     })
 }
 
-/// The former scene, or a fresh one once that has seen its rounds.
+/// Returns the previous test cluster if it has run fewer than `ROUNDS_IN_WORLD` rounds. Otherwise starts a fresh cluster.
 async fn take(former: Option<Scene>, place: &Path) -> Result<Scene> {
     match former {
         Some(scene) if scene.rounds < ROUNDS_IN_WORLD => return Ok(scene),
@@ -95,7 +98,7 @@ async fn take(former: Option<Scene>, place: &Path) -> Result<Scene> {
     Scene::start(place.join("world")).await
 }
 
-/// A world, and what was found in it before.
+/// A test cluster that consecutive drills share. It remembers the violations found so far, so that each is reported only once.
 struct Scene {
     world: World,
     place: PathBuf,
@@ -106,7 +109,7 @@ struct Scene {
     proxies: BTreeMap<u64, L1Proxy>,
 }
 
-/// Whether directories and logs stay.
+/// The choice to keep or delete a test cluster's data directories and log files when it is stopped.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Keep {
     Yes,
@@ -172,7 +175,8 @@ impl Scene {
         report
     }
 
-    /// Writes the history and has the oracles judge it. Returns what was not known of this world, and what became of the slots.
+    /// Saves the drill's history and runs the oracles on it. Returns the violations that were not reported earlier for this test
+    /// cluster, and the counts of landed and lost slots.
     async fn judged(
         &mut self,
         faults: &[history::Fault],
@@ -218,7 +222,7 @@ impl Scene {
         if let Err(fault) = self.world.stop().await {
             println!("ending the world: {fault:#}");
         }
-        // Nothing of it is of use to a later world.
+        // Always delete the anchors, because a later test cluster cannot use them.
         let _ = std::fs::remove_dir_all(&self.anchors);
         match keep {
             Keep::Yes => println!("logs and data directories are kept in {}", self.place.display()),
@@ -233,7 +237,7 @@ impl Scene {
     }
 }
 
-/// All replicas are back, and a slot that begins now lands.
+/// Checks the cluster after the last round. All replicas must catch up, and a new checkpoint must land on L1.
 async fn after(stage: &mut Stage<'_>) -> Result<()> {
     stage.well().await.context("a replica does not come back")?;
     stage.lands().await.map(|_| ())

@@ -1,4 +1,4 @@
-//! A snapshot that is installed while its sender or its receiver dies.
+//! The drill that kills or pauses the sender of a Raft snapshot, or kills its receiver, while the snapshot is being installed.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -15,13 +15,14 @@ use crate::failpoint::Point;
 use crate::network::SNAPSHOT_EVERY;
 use crate::wait::until;
 
-/// Beyond this the log's beginning is gone everywhere: two times the distance of snapshots are kept behind the last one.
+/// The log index beyond which every replica has purged the start of its log. A replica keeps two snapshot intervals of entries
+/// before its latest snapshot.
 const PURGED: u64 = SNAPSHOT_EVERY * 3 + 10;
-/// A slot has half a dozen entries.
+/// The timeout for the log to grow beyond `PURGED` entries. It is long because a slot adds only about six entries.
 const GROWS: Duration = Duration::from_secs(900);
 
-/// A follower's log is wiped and it is healed, which only a snapshot can do; while it is installed the leader is killed or stopped, or
-/// the follower itself is killed.
+/// Runs one round that wipes a follower's log and heals the follower, after the log has grown so long that healing needs a
+/// snapshot. While the snapshot is installed, the leader is killed or paused, or the follower is killed.
 pub(super) async fn failover(stage: &mut Stage<'_>) -> Result<()> {
     let leader = stage.well().await?;
     let grown = || async { stage.status(leader).await.ok()?.log.applied.filter(|applied| *applied > PURGED) };
@@ -39,13 +40,13 @@ pub(super) async fn failover(stage: &mut Stage<'_>) -> Result<()> {
     points.arm(Point::SnapshotReceived)?;
     let name = victim.to_string();
     let words = ["heal", name.as_str()];
-    // The follower may die in the midst, and is started again only when this order has ended.
+    // Use a short timeout, because the follower may be killed during the command and is restarted only after the command returns.
     let first = ["heal", name.as_str(), "--timeout", "20"];
     let is_over = AtomicBool::new(false);
     let order = async {
         loop {
             let healed = stage.world.cluster_command(leader, &first, WELL * 2).await;
-            // The leader may not know yet that there is something to heal.
+            // Retry on failure, because the leader may not have noticed yet that the follower lost its log.
             if matches!(healed, Ok((0, _))) || is_over.load(Ordering::Relaxed) {
                 return healed;
             }
@@ -59,7 +60,7 @@ pub(super) async fn failover(stage: &mut Stage<'_>) -> Result<()> {
         stage.world.signal(struck, blow)?;
         points.release(Point::SnapshotReceived)?;
         if blow == Signal::SIGSTOP {
-            // Nobody takes over: the newcomer has no vote yet.
+            // Resume the leader after a fixed pause. No replica can take over, because the follower being healed has no vote yet.
             let end = now_ms() + pause_ms;
             until("the end of a stop", WELL, || std::future::ready((now_ms() >= end).then_some(()))).await?;
             stage.world.signal(struck, Signal::SIGCONT)?;
@@ -70,14 +71,14 @@ pub(super) async fn failover(stage: &mut Stage<'_>) -> Result<()> {
     let time_ms = strike.with_context(|| format!("the order to heal replica {victim} ended as {healed:?}"))?;
     stage.faults.push(Fault { time_ms, replica: struck, what: format!("{blow} while replica {victim} installs its snapshot") });
     if blow == Signal::SIGKILL {
-        // Until the newcomer has caught up, the leader may be needed.
+        // Restart the killed replica at once. The quorum may need the old leader until the healed follower has caught up.
         stage.world.replica_mut(struck)?.kill()?;
         stage.world.replica_mut(struck)?.start()?;
         stage.back(struck).await?;
     }
     stage.back(leader).await?;
     if !matches!(healed, Ok((0, _))) {
-        // Done in part, or not at all; or done, and only its answer was lost.
+        // The failed command may have taken effect fully, partly or not at all, so repeat it.
         stage.order_again(&words).await?;
     }
     stage.back(victim).await?;

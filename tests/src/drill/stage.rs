@@ -1,4 +1,5 @@
-//! The parts of which rounds are made.
+//! The helpers from which drill rounds are built: waiting for the cluster, making random choices, recording faults and running
+//! admin commands.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,38 +20,39 @@ use crate::replica::Replica;
 use crate::wait::until;
 use crate::world::World;
 
-/// How long a cluster may take to be well again. Machines that run drills run other things too.
+/// The timeout for the cluster to recover from a fault. It is generous because the machines that run drills also run other jobs.
 pub(super) const WELL: Duration = Duration::from_secs(150);
-/// The exit code of a command whose outcome is not known.
+/// The exit code of an `ollin cluster` command whose outcome is unknown.
 const UNKNOWN: i32 = 1;
-/// Refusals that say that the order may be given again.
+/// The error codes after which an `ollin cluster` command may be retried.
 const ASK_AGAIN: [&str; 6] = ["not_leader", "under_way", "lags", "recent", "busy", "quorum_lost"];
-/// Before an order is given again.
+/// The delay before a failed command or L1 query is retried.
 const AGAIN: Duration = Duration::from_millis(500);
-/// How long L1 may take to answer on a machine that does other things too.
+/// The timeout for L1 queries. It is generous because the machine may be busy with other jobs.
 const L1_ANSWERS: Duration = Duration::from_secs(30);
-/// How often it is looked whether a process has ended.
+/// The interval at which a wait for a replica checks whether its process has exited.
 const LOOK: Duration = Duration::from_secs(5);
-/// Slots within which one must land, once a leader is there. The first ones may have been closed.
+/// The number of slots within which a checkpoint must land once there is a leader. It allows for the first few slots being
+/// closed.
 pub(super) const SLOTS_TO_LAND: u32 = 8;
 
-/// A drill under way.
+/// The state of a running drill, which each round uses to inject faults and to wait for recovery.
 #[derive(Debug)]
 pub(super) struct Stage<'a> {
     pub world: &'a mut World,
     pub random: StdRng,
-    /// Every fault so far.
+    /// The faults that this drill has injected so far.
     pub faults: Vec<Fault>,
-    /// From a fault of the leader to the next one, as seen from outside.
+    /// The periods without an active leader, each from a leader's fault until the harness saw the next leader.
     pub gaps: Vec<Gap>,
-    /// The name of the next replica that is added to this world.
+    /// The id for the next replica that is added to this test cluster.
     pub next_replica: &'a mut u64,
-    /// Each replica's own L1 endpoint, once there are any.
+    /// The L1 proxy of each replica, by replica id. The map is empty until an L1 drill starts the proxies.
     pub proxies: &'a mut BTreeMap<u64, L1Proxy>,
 }
 
 impl Stage<'_> {
-    /// Waits until every replica runs and has caught up; returns the leader.
+    /// Waits until every replica is running and has caught up. Returns the leader's id.
     pub(super) async fn well(&mut self) -> Result<u64> {
         let ids: Vec<u64> = self.world.replicas().iter().map(Replica::id).collect();
         for id in ids {
@@ -59,8 +61,10 @@ impl Stage<'_> {
         self.world.settled(WELL).await
     }
 
-    /// Waits until a replica runs and has caught up. As a supervisor does, starts it again where it found the machine too slow for its
-    /// timers when it started; any other end of its own is a fault.
+    /// Waits until replica `id` is running and has caught up.
+    ///
+    /// If the replica exited at startup because the machine was too slow for its timers, it is restarted, as a supervisor would
+    /// do. Any other exit is an error.
     pub(super) async fn back(&mut self, id: u64) -> Result<()> {
         let deadline = Instant::now() + WELL;
         loop {
@@ -73,45 +77,46 @@ impl Stage<'_> {
         }
     }
 
-    /// All replicas but `one`.
+    /// Returns the ids of all replicas except `one`.
     pub(super) fn others(&self, one: u64) -> Vec<u64> {
         self.world.replicas().iter().map(Replica::id).filter(|id| *id != one).collect()
     }
 
-    /// One of `these`.
+    /// Picks a random element of `these`.
     pub(super) fn draw<T: Copy>(&mut self, these: &[T]) -> Result<T> {
         these.choose(&mut self.random).copied().context("nothing to draw from")
     }
 
-    /// Waits for an instant within the next `most_ms` milliseconds.
+    /// Sleeps for a random time of at most `most_ms` milliseconds.
     pub(super) async fn any_instant(&mut self, most_ms: u64) -> Result<()> {
         let at = now_ms() + self.random.random_range(0..=most_ms);
         let patience = Duration::from_millis(most_ms) + Duration::from_secs(5);
         Ok(until("the drawn instant", patience, || std::future::ready((now_ms() >= at).then_some(()))).await?)
     }
 
-    /// Notes that a fault is done now; returns when that is.
+    /// Records that a fault is being injected into `replica` now. Returns the current time in Unix milliseconds.
     pub(super) fn note(&mut self, replica: u64, what: impl Into<String>) -> u64 {
         let time_ms = now_ms();
         self.faults.push(Fault { time_ms, replica, what: what.into() });
         time_ms
     }
 
-    /// Kills a replica.
+    /// Kills replica `id` and records that as the fault `what`. Returns the time of the kill in Unix milliseconds.
     pub(super) fn kill(&mut self, id: u64, what: impl Into<String>) -> Result<u64> {
         let at = self.note(id, what);
         self.world.kill(id)?;
         Ok(at)
     }
 
-    /// Waits until another replica than `old` acts, since the fault at `since_ms`; returns it.
+    /// Waits until a replica other than `old` is the active leader, and returns its id. Records the time from `since_ms` until
+    /// now as a period without a leader.
     pub(super) async fn takeover(&mut self, old: u64, since_ms: u64) -> Result<u64> {
         let (next, until_ms) = self.world.acting(Some(old), WELL).await.context("nobody took over")?;
         self.gaps.push(Gap { from_ms: since_ms, until_ms });
         Ok(next)
     }
 
-    /// Waits until a checkpoint lands in a block that L1 does not have yet.
+    /// Waits until a checkpoint lands in an L1 block after the current head, and returns that checkpoint.
     pub(super) async fn lands(&self) -> Result<Landed> {
         let head = || async { self.world.chain().head_number().await.ok() };
         let head = until("the number of L1's head", L1_ANSWERS, head).await?;
@@ -121,18 +126,18 @@ impl Stage<'_> {
         landed.map_err(|fault| anyhow::Error::new(fault).context(self.world.log_tails(8)))
     }
 
-    /// All checkpoints on L1, by slot.
+    /// Returns all checkpoints on L1, by slot.
     pub(super) async fn landed(&self) -> Result<BTreeMap<u64, Landed>> {
         landed(self.world).await
     }
 
-    /// What a replica says of the cluster.
+    /// Returns the cluster status as replica `id` reports it, retrying until the replica responds.
     pub(super) async fn status(&self, id: u64) -> Result<ClusterStatus> {
         let look = || async { self.world.replica(id).ok()?.status().await };
         until(format!("the status of replica {id}"), WELL, look).await.map_err(Into::into)
     }
 
-    /// Waits until a replica says that it does not act.
+    /// Waits until replica `id` reports that it is not the active leader.
     pub(super) async fn stands_by(&self, id: u64) -> Result<()> {
         let look = || async {
             let status = self.world.replica(id).ok()?.status().await?;
@@ -141,7 +146,7 @@ impl Stage<'_> {
         Ok(until(format!("replica {id} to stand by"), WELL, look).await?)
     }
 
-    /// Waits until a replica takes no part and its reason holds `words`.
+    /// Waits until replica `id` reports that it has halted for a reason that contains `words`. Returns the full reason.
     pub(super) async fn halts(&mut self, id: u64, words: &str) -> Result<String> {
         let deadline = Instant::now() + WELL;
         loop {
@@ -157,13 +162,14 @@ impl Stage<'_> {
         }
     }
 
-    /// `ollin cluster WORDS...`, which must succeed; given again, to whoever leads then, where its outcome is not known or the refusal
-    /// says so.
+    /// Runs `ollin cluster <words>` against the leader, and fails unless the command succeeds. After an unknown outcome or a
+    /// temporary refusal, retries against the current leader.
     pub(super) async fn order(&self, words: &[&str]) -> Result<()> {
         self.order_after(0, words).await
     }
 
-    /// The same, of an order that was given before, and may have been carried out.
+    /// Runs `ollin cluster <words>` with retries, for a command that was sent before and may already have taken effect. The
+    /// refusal `alive` (the replica is already healed) counts as success.
     pub(super) async fn order_again(&self, words: &[&str]) -> Result<()> {
         self.order_after(1, words).await
     }
@@ -174,7 +180,7 @@ impl Stage<'_> {
             let (via, _) = self.world.acting(None, WELL).await?;
             let (exit, answer) = self.world.cluster_command(via, words, WELL * 2).await?;
             let code = answer.pointer("/error/code").and_then(serde_json::Value::as_str).unwrap_or_default();
-            // One that was healed by an order whose outcome was not known answers when it is given again.
+            // If an earlier try of `heal` took effect unnoticed, the retry is refused with `alive`. That counts as success.
             if exit == 0 || (given > 0 && code == "alive") {
                 return Ok(());
             }
@@ -185,7 +191,8 @@ impl Stage<'_> {
         }
     }
 
-    /// Brings leadership to a replica. It is asked again until it is there: a replica that has just started is not yet fit to lead.
+    /// Transfers leadership to replica `id`. The transfer is retried, because a replica that has just started is not yet fit to
+    /// lead.
     pub(super) async fn leads(&mut self, id: u64) -> Result<()> {
         let deadline = Instant::now() + WELL;
         loop {
@@ -199,14 +206,15 @@ impl Stage<'_> {
         }
     }
 
-    /// Ends a replica's process, whatever state it is in, and starts it again.
+    /// Kills a replica's process in whatever state it is, starts it again, and waits until it has caught up.
     pub(super) async fn restart(&mut self, id: u64) -> Result<()> {
         self.world.replica_mut(id)?.kill()?;
         self.world.replica_mut(id)?.start()?;
         self.back(id).await
     }
 
-    /// Undoes whatever a broken-off round has left.
+    /// Undoes the faults that a failed round may have left behind. Repairs the network, resets the L1 proxies, and resumes or
+    /// restarts the replicas.
     pub(super) async fn put_right(&mut self) -> Result<()> {
         self.world.network()?.mend()?;
         for proxy in self.proxies.values() {
@@ -214,7 +222,7 @@ impl Stage<'_> {
         }
         for replica in self.world.replicas() {
             if let Some(child) = replica.child() {
-                // One that has ended is started below.
+                // The signal fails if the process has exited. Such a replica is restarted below.
                 let _ = child.signal(Signal::SIGCONT);
             }
         }
@@ -222,7 +230,8 @@ impl Stage<'_> {
     }
 }
 
-/// All checkpoints on L1, by slot. It takes hundreds of requests: where one has no answer in time, all are made again.
+/// Returns all checkpoints on L1, by slot. Reading them takes hundreds of requests, and the whole read is retried if any request
+/// fails.
 pub(super) async fn landed(world: &World) -> Result<BTreeMap<u64, Landed>> {
     let deadline = Instant::now() + L1_ANSWERS;
     loop {

@@ -1,4 +1,5 @@
-//! `GET /cluster` in a browser: it renders, and follows a failover without being loaded again.
+//! The scenario that opens the status page (`GET /cluster`) in a browser. The page must render, and must show a failover without
+//! being reloaded.
 
 use std::time::Duration;
 
@@ -11,9 +12,10 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::World;
 
-/// How long the page may take to show what its replica knows.
+/// The timeout for the status page to show a change in its replica's status.
 const SHOWN: Duration = Duration::from_secs(15);
-/// Ids in the first cells of the rows, the leader's id, and the text of the elements with an id.
+/// The JavaScript that reads the status page. It returns the replica ids, the leader's id, the landed slots, and the text of the
+/// page's sections.
 const READ: &str = "
     const text = id => document.getElementById(id).textContent;
     const rows = [...document.querySelectorAll('#members tr')];
@@ -27,7 +29,7 @@ const READ: &str = "
         health: text('health'), failover: text('failover'), changes: text('changes'), warnings: text('warnings'),
         facts: text('facts'), transactions: text('transactions'), cluster: text('cluster'), p2p: text('p2p'),
     };";
-/// Every resource that the page has loaded since it was opened.
+/// The JavaScript that lists the URL of every resource that the page has loaded since it was opened.
 const RESOURCES: &str = "return performance.getEntriesByType('resource').map(entry => entry.name);";
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
@@ -50,7 +52,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     outcome.check("the page shows a slot that landed after the kill", until("a later slot", patience, next).await.is_ok());
     nothing_else(&browser, &url, &mut outcome).await?;
 
-    // The leader knows most: who does not answer, who is how far behind.
+    // Switch to the new leader's page, because the leader knows which replicas are unreachable and how far each lags.
     let leader_url = world.replica(successor)?.public().url().to_owned();
     browser.open(&format!("{leader_url}/cluster")).await?;
     let silent = format!("degraded: replica {leader} does not answer");
@@ -71,7 +73,7 @@ async fn newest(browser: &Browser) -> Option<u64> {
     page(browser).await?["landed"].as_array()?.iter().filter_map(Value::as_u64).max()
 }
 
-/// Everything that the status holds is there, and nothing that only the admin port shows.
+/// Checks that the page shows every part of the public status, and no address that is reserved for the admin port.
 async fn renders(world: &World, browser: &Browser, leader: u64, outcome: &mut Outcome) -> Result<()> {
     let complete = || async {
         let shown = page(browser).await?;
@@ -114,7 +116,7 @@ async fn follows(browser: &Browser, old: u64, new: u64, outcome: &mut Outcome) -
     Ok(())
 }
 
-/// The page is self-contained, and the browser found nothing to complain about.
+/// Checks that the page requested nothing but `/cluster/status`, and that the browser's console is empty.
 async fn nothing_else(browser: &Browser, url: &str, outcome: &mut Outcome) -> Result<()> {
     let resources: Vec<String> = browser.run(RESOURCES).await?;
     let status = format!("{url}/cluster/status");
@@ -128,7 +130,8 @@ async fn nothing_else(browser: &Browser, url: &str, outcome: &mut Outcome) -> Re
     Ok(())
 }
 
-/// A page whose replica is gone says so, and recovers with it.
+/// Kills the replica that serves the page and checks that the page reports it as unreachable. Then restarts the replica and
+/// checks that the page recovers.
 async fn goes_stale(world: &mut World, browser: &Browser, shown: u64, outcome: &mut Outcome) -> Result<()> {
     world.kill(shown)?;
     let stale = || async {
@@ -142,7 +145,7 @@ async fn goes_stale(world: &mut World, browser: &Browser, shown: u64, outcome: &
     Ok(())
 }
 
-/// `OLLIN_SCREENSHOT` names a file for the picture in docs/.
+/// Takes a screenshot of the page for the documentation, and saves it if `OLLIN_SCREENSHOT` names a file.
 async fn keep_screenshot(browser: &Browser) -> Result<()> {
     let picture = browser.screenshot().await?;
     if let Some(path) = std::env::var_os("OLLIN_SCREENSHOT") {

@@ -1,4 +1,5 @@
-//! The parent of a claimed checkpoint is gone from L1 when the successor resumes: the slot is given up, with the reason.
+//! The scenario in which the parent of a claimed checkpoint is removed from L1 just before the leader is killed. The successor
+//! must abandon the slot and log the reason.
 
 use anyhow::Result;
 
@@ -15,7 +16,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     outcome.table.row([cells.as_slice(), &[reason.clone().unwrap_or_default()]].concat());
     outcome.check(format!("slot {} is not on L1", one.slot), one.landed.is_none());
     outcome.check(format!("slot {} was given up, saying why", one.slot), reason.is_some());
-    // Taken after the restart of the killed replica, whose slot may be over.
+    // Read the clock only now, because restarting the killed replica may have taken more than a slot.
     let next = world.clock().slot_now() + 1;
     let landed = world.landed_or_over(next).await?;
     outcome.check(format!("slot {next} lands on the remaining chain"), landed.is_some());

@@ -1,4 +1,5 @@
-//! The leader stopped at a named point and woken a slot later: it emits nothing new.
+//! The scenario that pauses the leader at a failpoint and resumes it a slot later. The resumed replica must not sign or send
+//! anything new.
 
 use anyhow::Result;
 use nix::sys::signal::Signal;
@@ -12,7 +13,8 @@ use crate::failpoint::Point;
 use crate::report::Outcome;
 use crate::world::World;
 
-/// Stopped with a grant unused, and with an attempt recorded and not sent.
+/// Runs the scenario twice. The leader is first paused while it holds an unused grant, and then with an L1 attempt that is
+/// recorded but not yet sent.
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let mut outcome = Outcome::new("pause", &["point", "slot", "stopped", "new leader", "L1 block", "new emissions"]);
     for point in [Point::ClaimCommitted, Point::AttemptRecorded] {
@@ -25,24 +27,24 @@ async fn pause_at(world: &mut World, point: Point, outcome: &mut Outcome) -> Res
     let stopped = world.settled(super::SETTLED).await?;
     let slot = bring_to(world, stopped, point).await?;
     world.signal(stopped, Signal::SIGSTOP)?;
-    // It finds the way free when it wakes, with what it held when it was stopped.
+    // Release the failpoint now, so that on SIGCONT the replica continues at once with its stale state.
     world.replica(stopped)?.failpoints().release(point)?;
     let stopped_ms = now_ms();
     let (new_leader, active_ms) = world.acting(Some(stopped), TAKEOVER).await?;
-    // Nothing breaks when a process is stopped: this is what the timers take.
+    // A paused process keeps its connections open, so this figure measures a failover that relies on the election timeout.
     outcome.figure(format!("stopped at {point}, to the next leader"), format!("{} ms", active_ms.saturating_sub(stopped_ms)));
     let landed = world.landed_or_over(slot).await?;
     world.slot_over(slot + 1).await?;
     let woke_at_ms = now_ms();
     world.signal(stopped, Signal::SIGCONT)?;
     world.caught_up(stopped, TAKEOVER).await?;
-    // Long enough for whatever it still holds: a slot that nobody disturbs, landed.
+    // Wait for one more undisturbed slot, which gives the resumed replica time to emit anything stale.
     let next = world.clock().slot_now() + 1;
     let quiet = world.landed_or_over(next).await?;
     world.replica(stopped)?.failpoints().clear()?;
     let wake = Wake { replica: ReplicaId::new(stopped), woke_at_ms, until_ms: Some(now_ms()) };
     let fresh = no_news_after_wake(&world.outlets()?, wake);
-    // For the judge of every later scenario too.
+    // Record the resume, so that the oracles also check it after every later scenario.
     world.woke(wake);
     outcome.table.row([
         point.to_string(),

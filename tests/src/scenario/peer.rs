@@ -1,4 +1,5 @@
-//! Our replicas and an official validator in one committee: each side attests the other's blocks, and a killed leader costs nothing.
+//! The scenario in which our replicas and an official validator share one committee. Each side must attest to the other's blocks,
+//! and killing our leader must not cost a slot or an attestation.
 
 mod extras;
 mod hostile;
@@ -21,7 +22,8 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::World;
 
-/// The points at which the leader is killed, each with the side in whose slot it lies.
+/// The failpoints at which the leader is killed, each paired with the side (Ollin or the official validator) that proposes in
+/// that slot.
 const KILLS: [(Point, Side); 10] = [
     (Point::BeforeFirstClaim, Side::Ollin),
     (Point::ClaimCommitted, Side::Ollin),
@@ -34,12 +36,12 @@ const KILLS: [(Point, Side); 10] = [
     (Point::AttestationClaimed, Side::Official),
     (Point::AttestationSigned, Side::Official),
 ];
-/// Fewest slots of the short form, and the most that any form waits for a slot of one side.
+/// The minimum number of slots that the scenario runs, even in its short form.
 const SLOTS: usize = 7;
 const MAX_SLOTS_PER_WAIT: usize = 24;
-/// Score below which an official node disconnects a peer.
+/// The peer score below which an official node disconnects a peer.
 const SCORE_OF_DISCONNECT: f64 = -50.0;
-/// Resident MiB of a replica with p2p.
+/// The limit on the resident memory of a replica with p2p enabled, in MiB.
 const MEMORY_LIMIT_MIB: f64 = 256.0;
 
 pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome> {
@@ -62,7 +64,8 @@ pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome>
     stage.check_transactions().await?;
 
     if request.form == Form::Full {
-        // The onlookers come first, because they need every replica in the validator's mesh, and the extras cost one its place there.
+        // The `onlookers` checks run first because they need every replica in the validator's gossip mesh. The `extras` checks
+        // cause one replica to be dropped from that mesh.
         onlookers::play(&mut stage, &validators_only).await?;
         extras::play(&mut stage).await?;
         hostile::exceed_limits(&mut stage).await?;
@@ -74,7 +77,8 @@ pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome>
     Ok(stage.outcome)
 }
 
-/// Checks what the official validator thinks of the replicas, and what the replicas take and show.
+/// Checks that the official validator lists no offence and gives the replicas acceptable peer scores. Also checks each replica's
+/// p2p status and memory use.
 async fn check_standing(stage: &mut Stage<'_>) -> Result<()> {
     stage.peering.connect(stage.world).await?;
     let (official, outcome) = (stage.peering.official(), &mut stage.outcome);

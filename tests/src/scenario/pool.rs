@@ -1,4 +1,5 @@
-//! The pools of three replicas: rivals, a replica that was away, a reorg, the death of all, and a failover under load.
+//! The scenario that tests the mempools of three replicas. It covers fee replacement, a replica that was down, followers without
+//! L1, an L1 reorg, killing all replicas, and a failover under load.
 
 use anyhow::{Context, Result};
 use ollin_protocol::tx::{Tx, TxHash};
@@ -12,7 +13,7 @@ use crate::traffic::{self, everywhere};
 use crate::wait::until;
 use crate::world::World;
 
-/// A checkpoint's worth on a public network.
+/// The number of transactions sent for the failover under load. It equals one checkpoint's worth on a public network.
 const LOAD: usize = 72;
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
@@ -26,14 +27,16 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Holds the leader before a claim: until it goes on, what is sent stays pending.
+/// Blocks the leader at the failpoint before a slot's first claim, and returns its id. Transactions stay pending until the
+/// failpoint is released.
 async fn hold(world: &mut World) -> Result<u64> {
     let leader = world.settled(super::SETTLED).await?;
     bring_to(world, leader, Point::BeforeFirstClaim).await?;
     Ok(leader)
 }
 
-/// Also: all are killed while the winner waits.
+/// Checks that a conflicting transaction replaces a pending one only if it pays a 10 % higher priority fee. Then kills all
+/// replicas while the replacement is pending, and checks that it still lands. Returns the replacement's hash.
 async fn rivals(world: &mut World, outcome: &mut Outcome) -> Result<TxHash> {
     hold(world).await?;
     let base = traffic::made(world, |_| ());
@@ -65,7 +68,8 @@ async fn rivals(world: &mut World, outcome: &mut Outcome) -> Result<TxHash> {
     Ok(better.hash)
 }
 
-/// A replica that heard neither of the transactions nor of the draft.
+/// Checks that a follower catches up after it was down while transactions were sent and a block was drafted. Returns the hashes
+/// of those transactions.
 async fn away(world: &mut World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
     let leader = world.settled(super::SETTLED).await?;
     let absent = world.replicas().iter().map(|replica| replica.id()).find(|id| *id != leader).context("a follower")?;
@@ -91,7 +95,8 @@ async fn away(world: &mut World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
     Ok(sent)
 }
 
-/// Followers without L1 vote and execute nothing.
+/// Cuts the followers off from L1, so that they still vote in Raft but cannot execute drafts. Checks that the leader postpones a
+/// transaction for one slot and then includes it anyway. Returns the transaction's hash.
 async fn unrehearsed(world: &mut World, outcome: &mut Outcome) -> Result<TxHash> {
     let (leader, l1) = (world.settled(super::SETTLED).await?, world.facts().rpc_url.to_string());
     restart_followers(world, leader, &format!("http://127.0.0.1:{}", port::free(1)?[0])).await?;
@@ -120,7 +125,8 @@ async fn reorg(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let before = everywhere(world, sent[0], &["checkpointed"]).await?;
     let slots = traffic::on_l1(world, 0).await?;
     let (slot, _) = slots.iter().find(|(_, block)| block.contains(&sent[0])).context("it is not on L1")?;
-    // In its own slot the same checkpoint would be published again.
+    // Block the leader in a later slot first. If the checkpoint were dropped during its own slot, the leader would just publish
+    // it again.
     let leader = hold(world).await?;
     for _ in world.chain().landed().await?.range(slot..) {
         world.chain().drop_newest_checkpoint().await?;

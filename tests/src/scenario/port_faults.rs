@@ -1,4 +1,5 @@
-//! The ports while replicas lag, die, lose their clock or their memory.
+//! The scenario that tests the database port and the signer port while a replica lags, is killed, has a wrong clock, or loses its
+//! disk.
 
 use std::time::{Duration, Instant};
 
@@ -18,19 +19,20 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::{backup, port};
 
-/// The replica that has the faults, and the nodes' first address.
+/// The id of the replica that the faults are injected into. It is also the first address that the signing clients try.
 const VICTIM: u64 = 3;
-/// All waits of one statement.
+/// The total time that a replica may spend waiting while it handles one SQL statement.
 const STATEMENT: Duration = Duration::from_secs(3);
-/// How late the clocks of the second cluster are.
+/// The number of seconds by which the clocks of the cluster in `late_clocks` are behind.
 const LATE_S: u64 = 10;
-/// The attesters take turns, so that each block is the first of its proposer's slot. No slot sees this many blocks.
+/// The number of attesters. The scenario rotates through them so that each block is its proposer's first in the slot. It never
+/// signs this many blocks in one slot.
 const ATTESTERS: usize = 32;
 
 struct Stage<'a> {
     site: &'a Site,
     cluster: Cluster,
-    /// Carries what the other replicas send to the victim.
+    /// The proxy through which the other replicas reach the `VICTIM` replica. Cutting it blocks their messages.
     link: Proxy,
     blocks: usize,
     outcome: Outcome,
@@ -96,7 +98,8 @@ impl Stage<'_> {
         Ok(started.elapsed())
     }
 
-    /// One insert, never repeated, on a connection from before the kill.
+    /// Kills the leader, then sends a single insert, without retries, over a connection opened before the kill. Returns the time
+    /// until the insert was granted.
     async fn leader_killed(&mut self) -> Result<Duration> {
         let (mut node, leader) = (self.connected().await?, self.calm().await?);
         let started = Instant::now();
@@ -114,7 +117,10 @@ impl Stage<'_> {
         granted(&row?, started)
     }
 
-    /// The victim loses its disk. It recovers as long as it reaches nobody, and halts when the others tell it that it has voted.
+    /// Wipes the `VICTIM` replica's disk, and checks that its ports stay closed and that clients sign through another replica.
+    ///
+    /// Two states are checked. The replica is recovering while it cannot reach the other replicas, and it halts once they report
+    /// that it has voted before.
     async fn emptied(&mut self) -> Result<()> {
         let (first, second) = (self.connected().await?, self.connected().await?);
         self.cluster.power_off(VICTIM)?;
@@ -142,7 +148,8 @@ impl Stage<'_> {
         Ok(())
     }
 
-    /// Waits until the victim shows `state`, and has closed its ports.
+    /// Waits until the `VICTIM` replica has closed its ports for a reason that contains `state`. Checks that the
+    /// `ollin_ports_open` metric is 0.
     async fn closes(&mut self, state: &str) -> Result<()> {
         self.cluster
             .shows(VICTIM, state, |status| status["official_nodes"]["closed_because"].to_string().contains(state))
@@ -157,7 +164,8 @@ impl Stage<'_> {
         Ok(())
     }
 
-    /// One duty, with no more tries than an official node has.
+    /// Checks that `node` signs a block through the next replica while the first replica in its list is in the faulty `state`.
+    /// The client retries no more often than an official node does.
     async fn passed_over(&mut self, mut node: Client, slot: u64, state: &str) {
         let verdict = node.sign(&self.next_block()).await;
         let (what, now) = (format!("the replica at the first address {state}"), self.site.clock.slot_now());
@@ -171,7 +179,7 @@ impl Stage<'_> {
         self.site.reach(slot).await.map(|()| slot)
     }
 
-    /// Makes the victim the leader.
+    /// Transfers leadership to the `VICTIM` replica, and waits until it leads.
     async fn crown(&self) -> Result<()> {
         let look = || async {
             let leader = self.cluster.leader().await.ok()?;
@@ -183,13 +191,13 @@ impl Stage<'_> {
         Ok(until("the victim as the leader", PATIENCE, look).await?)
     }
 
-    /// As [`Self::opened`], while the victim follows.
+    /// Makes sure that the `VICTIM` replica is a healthy follower, then returns a client connected to it by [`Self::opened`].
     async fn connected(&mut self) -> Result<Client> {
         self.calm().await?;
         self.opened().await
     }
 
-    /// A node with open connections to both ports of the victim.
+    /// Returns a client with open connections to both ports of the `VICTIM` replica. It opens them by signing one block.
     async fn opened(&mut self) -> Result<Client> {
         let mut node = self.node(&Cluster::order(VICTIM))?;
         let verdict = node.sign(&self.next_block()).await?;
@@ -197,7 +205,8 @@ impl Stage<'_> {
         Ok(node)
     }
 
-    /// Waits until all serve and the victim follows; returns the leader.
+    /// Waits until all replicas serve requests, and moves leadership away from the `VICTIM` replica if necessary. Returns the
+    /// leader's id.
     async fn calm(&mut self) -> Result<u64> {
         self.cluster.start().await?;
         self.cluster.serving().await?;
@@ -217,7 +226,8 @@ impl Stage<'_> {
         self.site.reach(status["floor"].as_u64().max(status["closed"].as_u64()).unwrap_or(0)).await
     }
 
-    /// Plays a schedule that returns how long its node waited. A stalled machine can use up a statement's time, so it gets three tries.
+    /// Runs the test case `schedule`, which returns how long its client waited, and records whether that was within the
+    /// `STATEMENT` limit. The case gets three tries, because a stalled test machine can make a statement time out.
     async fn in_time(&mut self, what: &str, schedule: impl AsyncFn(&mut Self) -> Result<Duration>) -> Result<()> {
         let mut faults = Vec::new();
         while faults.len() < 3 {
@@ -246,7 +256,10 @@ impl Stage<'_> {
     }
 }
 
-/// A cluster whose clocks are late. So is its view of L1, as between two blocks of mainnet: a newer head would correct it.
+/// Checks that a cluster whose clocks are `LATE_S` seconds behind rejects a timely insert as too early, and warns about it.
+///
+/// The cluster's view of L1 is delayed by the same amount, as it can be between two mainnet blocks. Otherwise the timestamp of a
+/// newer L1 head would correct the time.
 async fn late_clocks(site: &Site, outcome: &mut Outcome) -> Result<()> {
     let (mut cluster, l1) = (Cluster::lay_out(site, "late", &[]).await?, L1Proxy::start(site.facts().rpc_url.as_str()).await?);
     l1.set(Mode::Lag(LATE_S));
@@ -254,7 +267,8 @@ async fn late_clocks(site: &Site, outcome: &mut Outcome) -> Result<()> {
         Dial::give(replica, Monotonic::Alone)?.turn(-LATE_S.cast_signed())?;
         replica.set("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", l1.port()));
     }
-    // The blocks before the chain's start are an hour old: a whole slot of new ones must lie behind the head.
+    // Wait for a whole slot of new L1 blocks, so that the lagging endpoint serves a recent block. The blocks from before the
+    // chain's start have timestamps that are an hour old.
     site.reach(site.clock.slot_now() + 2).await?;
     cluster.start().await?;
     cluster.create(Family::V5, &[attester(0)]).await?;
@@ -277,7 +291,7 @@ async fn late_clocks(site: &Site, outcome: &mut Outcome) -> Result<()> {
     Ok(())
 }
 
-/// Waits until `lead_ms` before the next moment at which nodes of 5 and 6 begin a slot; returns that slot.
+/// Waits until `lead_ms` milliseconds before official nodes of versions 5 and 6 next start building a slot. Returns that slot.
 async fn before_the_horizon_moves(site: &Site, lead_ms: u64) -> Result<u64> {
     let moment = |slot: u64| site.clock.build_start_ms(slot - 1) - lead_ms;
     let slot = (site.clock.slot_now()..).find(|slot| moment(*slot) > now_ms()).context("no later slot")?;

@@ -1,4 +1,5 @@
-//! What the two ports take and what they refuse, for both families, by the project's own client and by `psql`.
+//! The scenario that checks which requests the database port and the signer port accept and reject. It covers both node families,
+//! using the harness's own client and `psql`.
 
 mod calls;
 mod connections;
@@ -31,12 +32,12 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
     PROTECTION.into_iter().for_each(|name| later.replica_mut(connections::UNGUARDED).unset(name));
     tokio::try_join!(earlier.start(), later.start())?;
     before_creation(&earlier, &mut outcome).await?;
-    // Attester 2 has a key and is not bound; attester 3 is bound without a key.
+    // Attester 2 has a key but is not bound to the cluster. Attester 3 is bound but has no key.
     let bound = [0, 1, 3, 4].map(attester);
     let floors = tokio::try_join!(earlier.create(Family::V4, &bound), later.create(Family::V5, &bound))?;
 
     let mut probe = Probe::new(site, &later, Family::V5, &mut outcome)?;
-    // A node that is ready in time asks for the floor itself first.
+    // A node that starts early enough makes its first request for the floor slot itself, so test that slot.
     site.reach(floors.1 - 1).await?;
     statements::leaves(&mut probe, "a slot at the floor", &Duty::new(&bound[0], floors.1, Kind::Attestation), "floor").await?;
     tools::harmless_statements(&mut probe).await?;
@@ -70,7 +71,8 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// The metrics of the asked replica, after the statements and calls that have `begun` then.
+/// Checks the port metrics of the `ASKED` replica after the SQL and signer checks. `begun` is the Unix time at which those checks
+/// started.
 async fn measured(probe: &mut Probe<'_>, begun: Duration) -> Result<()> {
     let metrics = probe.cluster.replica(probe::ASKED).public().text("/metrics").await?;
     for (name, labels, least) in [
@@ -110,7 +112,8 @@ async fn before_creation(cluster: &Cluster, outcome: &mut Outcome) -> Result<()>
     Ok(())
 }
 
-/// A power cut of all replicas closes the slot between a node's insert and its update. 4.x ignores `UPDATE 0`, so it gets an error.
+/// Cuts the power of all replicas between a node's insert and its update, which closes the slot, and checks that the update and
+/// the signing call are refused. Nodes of 5 and 6 get `UPDATE 0`. Nodes of 4.x ignore that result, so they get an error.
 async fn closed_while_signing(site: &Site, cluster: &mut Cluster, family: Family, outcome: &mut Outcome) -> Result<()> {
     let mut probe = Probe::new(site, cluster, family, outcome)?;
     let (duty, token) = (probe.duty(4, Kind::Bundle), token());
@@ -120,7 +123,8 @@ async fn closed_while_signing(site: &Site, cluster: &mut Cluster, family: Family
     cluster.serving().await?;
     cluster.shows(probe::ASKED, "a closing", |status| status["closed"].as_u64() >= Some(duty.slot)).await?;
     let mut probe = Probe::new(site, cluster, family, outcome)?;
-    // The refusal is final for a companion too, at both ports: it must not search for a replica that has not heard of the closing.
+    // A companion must also get a final refusal at both ports. Otherwise it would retry until it found a replica that does not
+    // know yet that the slot is closed.
     for (whose, mut client) in [("a node's", probe.client("")?), ("a companion's", probe.companion()?)] {
         let (what, answer) =
             (format!("{whose} update in a closed slot"), client.update(&duty, &client.own_signature(&duty)?, &token).await);
@@ -133,7 +137,8 @@ async fn closed_while_signing(site: &Site, cluster: &mut Cluster, family: Family
     Ok(())
 }
 
-/// A cluster that builds for itself and was never upgraded, with a database port.
+/// Checks that the database port of a native cluster that is still on rules version 1 rejects statements, with an error that
+/// names `ollin cluster upgrade`.
 async fn first_rules(site: &Site, outcome: &mut Outcome) -> Result<()> {
     let mut cluster = Cluster::lay_out(site, "native", &site.facts().validators).await?;
     for replica in &mut cluster.replicas {

@@ -1,4 +1,5 @@
-//! A chain that L1 prunes because nobody proves it: we follow the prune and go on from the proven tip.
+//! The scenario in which L1 prunes the pending checkpoints because nobody proves them. The replicas must follow the prune and
+//! continue from the proven tip.
 
 use std::time::Duration;
 

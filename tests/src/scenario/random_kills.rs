@@ -1,4 +1,4 @@
-//! The leader killed at instants drawn from the seed.
+//! The scenario that kills the leader at random moments, chosen from a seed.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::report::{Outcome, median};
 use crate::wait::until;
 use crate::world::World;
 
-/// `count` kills.
+/// Kills the leader `count` times, each at a random moment within a slot, and checks that no slot was lost.
 pub(super) async fn play(world: &mut World, seed: u64, count: u32) -> Result<Outcome> {
     let mut outcome = Outcome::new("random-kills", &["slot", "ms into build", "old leader", "new leader", "ms to active"]);
     outcome.figure("seed", seed.to_string());

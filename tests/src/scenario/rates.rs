@@ -1,4 +1,4 @@
-//! The rates of `ollin sequencer status` against the harness' own reading of L1.
+//! Compares the attestation and proposal rates that `ollin sequencer status` reports with the harness's own count from L1.
 
 use anyhow::{Context, Result};
 use serde_json::json;
@@ -7,7 +7,7 @@ use super::official_keys::ollin;
 use crate::report::Outcome;
 use crate::world::World;
 
-/// For a committee whose last member has missed an attestation.
+/// Checks the reported rates of the whole committee and of its last member. That member must already have missed an attestation.
 pub(super) async fn play(world: &World, outcome: &mut Outcome) -> Result<()> {
     let facts = world.facts();
     world.slot_over(world.chain().landed().await?.into_keys().last().context("no checkpoint")?).await?;

@@ -1,4 +1,4 @@
-//! What must not start, and what it says.
+//! The scenario that checks that misconfigured replicas and invalid `cluster create` commands exit with a helpful error message.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,9 +10,9 @@ use crate::port;
 use crate::report::Outcome;
 use crate::world::{World, command};
 
-/// How long a refused start may take.
+/// The time within which a process must exit when it refuses to start.
 const REFUSED_WITHIN: Duration = Duration::from_secs(60);
-/// An address without a contract.
+/// An L1 address at which no contract is deployed.
 const NOWHERE: &str = "0x00000000000000000000000000000000DeaDBeef";
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
@@ -40,7 +40,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
         &mut outcome,
     )
     .await?;
-    // The same id from a directory of its own: its cluster port is the member's.
+    // Start a second process with a running replica's id but its own data directory. It falls back to that replica's cluster
+    // port, which is in use.
     let mut twin = fresh("same-id", &[])?;
     twin.environment.remove("OLLIN_CLUSTER_LISTEN");
     let cluster_port = member.ports().cluster.to_string();
@@ -49,7 +50,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// A keystore without its fee recipient: file and field are named.
+/// Checks that a replica refuses to start with a keystore that lacks `feeRecipient`, and that the error names the file and the
+/// field.
 async fn bad_keystore(world: &World, outcome: &mut Outcome) -> Result<()> {
     let good = std::fs::read_to_string(world.directory().join("keystore.json"))?;
     let mut keystore: serde_json::Value = serde_json::from_str(&good)?;
@@ -62,7 +64,7 @@ async fn bad_keystore(world: &World, outcome: &mut Outcome) -> Result<()> {
     refused("keystore without feeRecipient", recipe, &[&path, "feeRecipient"], outcome).await
 }
 
-/// A second creation, and one without the admin key.
+/// Checks that `ollin cluster create` is refused without the admin key, and when the cluster already exists.
 async fn creation(world: &World, outcome: &mut Outcome) -> Result<()> {
     let url = world.replicas().first().context("no replicas")?.admin().url().to_owned();
     let create = vec!["cluster".to_owned(), "create".into(), "--admin-url".into(), url];
@@ -74,7 +76,8 @@ async fn creation(world: &World, outcome: &mut Outcome) -> Result<()> {
     refused("a second creation", again, &["exists"], outcome).await
 }
 
-/// The last replica's recipe, with data, ports and log of its own, so that only `change` can be what is refused.
+/// Returns the last replica's launch configuration with the environment variables in `change` overridden. It gets its own data
+/// directory, ports and log file, so that only `change` can make the start fail.
 fn stranger(world: &World, case: &str, change: &[(&str, String)]) -> Result<Recipe> {
     let member = world.replicas().last().context("no replicas")?;
     let mut recipe = member.recipe(&format!("{case}.log"));

@@ -1,4 +1,5 @@
-//! A shallow reorg of L1 takes a fresh checkpoint away: the chain goes on.
+//! The scenario in which a shallow L1 reorg removes a checkpoint that has just landed. The checkpoint must land again, and the
+//! chain must continue.
 
 use anyhow::{Context, Result};
 

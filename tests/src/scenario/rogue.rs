@@ -1,5 +1,7 @@
-//! A second holder of the key signs while the cluster is down. It is seen on L1 at the next start, also behind an endpoint without
-//! logs, the attester is frozen, and an operator's answer lets it sign again.
+//! The scenario in which a second cluster (the "rogue") signs with our attester's key while our cluster is down.
+//!
+//! On restart, the replicas must find that signature on L1 and freeze the attester, even if their first endpoint returns no logs.
+//! The attester must sign again after an operator runs `ollin attester unfreeze`.
 
 use std::time::Duration;
 
@@ -15,11 +17,11 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::World;
 
-/// How long the rogue's processes may take to answer.
+/// The timeout for the admin ports of the second cluster, which uses our key, to start responding.
 const UP: Duration = Duration::from_secs(60);
-/// How long a started replica may take to find what L1 holds.
+/// The timeout for a restarted replica to find the foreign signature on L1 and report the attester as frozen.
 const FOUND: Duration = Duration::from_secs(30);
-/// Slots until a checkpoint is on L1.
+/// The maximum number of slots to wait for a checkpoint to land on L1.
 const SLOTS_TO_LAND: u32 = 6;
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
@@ -27,7 +29,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     world.settled(super::SETTLED).await?;
     let attester = world.facts().validators.first().context("no attesters")?.address;
     let ids: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).collect();
-    // An attempt is on its way: what became of it must be found out without signing it again, for its slot will be frozen.
+    // Kill the replicas while an L1 attempt is in flight. After the restart they must find out its outcome without signing it
+    // again, because the attester will be frozen for that slot.
     let (leader, _) = world.acting(None, super::SETTLED).await?;
     let points = world.replica(leader)?.failpoints();
     points.clear()?;
@@ -37,13 +40,13 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
         world.kill(*id)?;
     }
     world.replica(leader)?.failpoints().clear()?;
-    // What was claimed before the kill is over before the rogue begins.
+    // Let every slot that was claimed before the kill end before the second cluster starts.
     let slot = world.clock().slot_at(now_ms() / 1000).context("before genesis")?;
     world.slot_over(slot + 1).await?;
     let landed = outside(world, &mut outcome).await?;
     outcome.figure("signed outside", format!("slot {}", landed.slot()));
 
-    // Their first endpoint says that there are no logs, as one does that has pruned them.
+    // Give the replicas a first L1 endpoint that returns no logs, like a node that has pruned them.
     let good = world.facts().rpc_url.to_string();
     let pruned = L1Proxy::start(&good).await?;
     pruned.set(Mode::NoLogs);
@@ -101,7 +104,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Three processes with the same key and another publisher make a checkpoint, and are killed.
+/// Starts a second cluster with the same attester key and a different publisher, lets it land a checkpoint, and kills it. Returns
+/// its last checkpoint on L1.
 async fn outside(world: &mut World, outcome: &mut Outcome) -> Result<Landed> {
     let mut rogue = world.another_cluster("rogue").await?;
     let keystore = std::fs::read_to_string(world.directory().join("keystore.json"))?;
@@ -122,7 +126,8 @@ async fn outside(world: &mut World, outcome: &mut Outcome) -> Result<Landed> {
     };
     until("the rogue's admin ports", UP, answer).await?;
     let first = rogue.first().context("no rogue")?;
-    // Whoever listens first hears the cluster that has just signed with the key, and has to be told to go on.
+    // With `--listen`, `cluster create` finds our cluster's recent signatures on L1 and refuses. It succeeds only with `--accept
+    // at_work`.
     let listening = ["cluster", "create", "--listen", "32", "--json"];
     let (exit, said) = world.ollin(first, "rogue-listens", &listening).await?;
     outcome.check(
@@ -136,7 +141,7 @@ async fn outside(world: &mut World, outcome: &mut Outcome) -> Result<Landed> {
     let look = || async { world.chain().landed_since(height + 1).await.ok()?.into_values().next() };
     until("a checkpoint of the rogue", world.clock().slots(SLOTS_TO_LAND), look).await?;
     world.lay_aside(rogue)?;
-    // What it had sent is mined by then.
+    // Wait for the slot to end, so that any transaction that the second cluster sent has been mined.
     let slot = world.clock().slot_at(now_ms() / 1000).context("before genesis")?;
     world.slot_over(slot).await?;
     world.chain().landed_since(height + 1).await?.into_values().next_back().context("the rogue's checkpoint is gone")

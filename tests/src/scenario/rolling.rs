@@ -1,4 +1,4 @@
-//! A cluster of the first release, exchanged for today's program one replica at a time while it works.
+//! The scenario that upgrades a running cluster from Ollin's first release to the current build, one replica at a time.
 
 use std::path::PathBuf;
 
@@ -18,7 +18,8 @@ pub(super) fn first_release() -> Result<PathBuf> {
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let mut outcome = Outcome::new("rolling", &["exchanged", "leader", "slot on L1, rehearsed by the other release"]);
-    // The leader is the only one of its release, so that whoever executes its draft is of the other one.
+    // In each step the leader is the only replica on its release, so its draft is always executed by a replica on the other
+    // release.
     for (exchanged, leader) in [(1, 1), (2, 3)] {
         exchange(world, exchanged).await?;
         for to in [2, leader] {
@@ -50,13 +51,14 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
 
 async fn exchange(world: &mut World, id: u64) -> Result<()> {
     world.kill(id)?;
-    // An earlier release could neither rehearse nor finish a slot of several blocks: none may be begun while one is left.
+    // Enable sub-slots to check that they stay unused in a mixed cluster. The first release can neither rehearse nor finish a
+    // slot with several blocks, so no such slot may start while a replica still runs it.
     world.replica_mut(id)?.set("SEQ_BLOCK_DURATION_MS", "2000");
     world.replica_mut(id)?.set_program(program("ollin")?);
     world.restart(id).await
 }
 
-/// Asked again while the successor is still reading L1.
+/// Transfers leadership to replica `to`. The command is retried, because it fails while that replica is still syncing from L1.
 async fn transfer(world: &World, via: u64, to: u64) -> Result<()> {
     let ask = || async {
         let (exit, _) = world.cluster_command(via, &["transfer", "--to", &to.to_string()], COMMAND).await.ok()?;
@@ -65,7 +67,7 @@ async fn transfer(world: &World, via: u64, to: u64) -> Result<()> {
     Ok(until("a transfer between the releases", SETTLED, ask).await?)
 }
 
-/// A coming slot of `leader` that another replica has executed and L1 has taken.
+/// Waits for a future slot of `leader` that another replica has rehearsed and that has landed on L1. Returns the slot number.
 async fn protected_slot(world: &World, leader: u64) -> Result<u64> {
     let now = world.clock().slot_now();
     let look = || async {

@@ -1,4 +1,5 @@
-//! A remote signer that does not answer costs the attestation of its own attester, and no slot but those that this one proposes.
+//! Checks the effect of an unreachable remote signer. Only the attestations and proposals of the attester whose key it holds may
+//! be lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Permissions;
@@ -16,14 +17,16 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::World;
 
-/// One slot of four is that attester's own; these are not all of them.
+/// The maximum number of slots to wait for a checkpoint. The attester with the unreachable signer proposes one slot in four, so
+/// some of these slots will have another proposer.
 const SLOTS_TO_LAND: u32 = 8;
 
-/// Has a replica lead whose keystore names such a signer.
+/// Restarts a follower with an unreachable remote signer for one attester, and makes it the leader. Checks that a checkpoint
+/// lands with the attestations of all other attesters.
 pub(super) async fn play(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(super::SETTLED).await?;
     let silent = world.facts().validators.last().context("no attesters")?.address;
-    // Nothing listens there: it was free a moment ago.
+    // The port was free a moment ago, so nothing listens on it.
     let signer = format!("http://127.0.0.1:{}", port::free(1)?[0]);
     let replica = world.replicas().iter().find(|one| one.id() != leader).context("no follower")?;
     let (id, keystore) = (replica.id(), replica.variable("KEY_STORE_DIRECTORY").context("a replica without keys")?.to_owned());
@@ -33,7 +36,7 @@ pub(super) async fn play(world: &mut World, outcome: &mut Outcome) -> Result<()>
     replica.set("KEY_STORE_DIRECTORY", changed.display().to_string());
     replica.kill()?;
     replica.start()?;
-    // Its next start is an ordinary one, whatever happens here.
+    // Restore the setting at once, so that the replica's next start uses the normal keystore even if this check fails.
     replica.set("KEY_STORE_DIRECTORY", keystore);
     world.caught_up(id, super::SETTLED).await?;
     let order = ["transfer", "--to", &id.to_string()];
@@ -57,17 +60,18 @@ pub(super) async fn play(world: &mut World, outcome: &mut Outcome) -> Result<()>
     world.restart(id).await
 }
 
-/// Writes a keystore in which a remote signer holds one attester's key.
+/// Copies the keystore `from` to `to`, replacing the last attester's key with a reference to the remote signer at the URL
+/// `signer`.
 fn with_remote(from: &Path, to: &Path, attester: Address, signer: &str) -> Result<()> {
     let mut keystore: Value = serde_json::from_slice(&std::fs::read(from)?)?;
     let keys = keystore.pointer_mut("/validators/0/attester").and_then(Value::as_array_mut).context("no attesters' keys")?;
-    // They are in the order of the deployment's validators.
+    // The keys are in the same order as the deployment's validators, so the last key belongs to `attester`.
     *keys.last_mut().context("no attesters' keys")? = json!({"address": attester, "remoteSignerUrl": signer});
     std::fs::write(to, keystore.to_string())?;
     Ok(std::fs::set_permissions(to, Permissions::from_mode(0o600))?)
 }
 
-/// Whose attestations left a replica, by slot.
+/// Returns, for each slot, the attesters whose attestations appear in the outlet record of replica `id`.
 fn attested_by(id: u64, history: &History) -> BTreeMap<u64, BTreeSet<Address>> {
     let mut attested: BTreeMap<u64, BTreeSet<Address>> = BTreeMap::new();
     for emission in history.emissions.iter().filter(|emission| emission.origin.replica.get() == id) {

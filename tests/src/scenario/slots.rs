@@ -1,4 +1,4 @@
-//! Consecutive slots, all of which must be on L1.
+//! The scenarios without faults, in which a number of consecutive slots must all land on L1.
 
 use std::collections::BTreeSet;
 
@@ -14,10 +14,10 @@ use crate::chain::Landed;
 use crate::report::Outcome;
 use crate::world::World;
 
-/// Seconds from the development L1's readiness to the first checkpoint.
+/// The target time, in seconds, from the development L1 being ready until the first checkpoint lands.
 const FIRST_CHECKPOINT_S: u64 = 60;
 
-/// `count` consecutive slots by three replicas, after the first one that landed.
+/// Waits for the cluster's first checkpoint, and checks that the next `count` slots all land on L1.
 pub(super) async fn play(world: &mut World, count: u64) -> Result<Outcome> {
     let mut outcome = Outcome::new("slots", &["slot", "checkpoint", "L1 block", "s into slot", "publisher"]);
     let first = world.first_landed().await?;
@@ -31,7 +31,8 @@ pub(super) async fn play(world: &mut World, count: u64) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// How the leader began the slots that its status shows. A busy machine may cost one its protection; none at all is a fault.
+/// Checks that another replica rehearsed at least one of the slots in the leader's status before it was claimed. A busy machine
+/// may leave some slots unprotected, so not all are required.
 async fn protected(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(super::SETTLED).await?;
     let status = world.replica(leader)?.status().await.context("the leader's status")?;
@@ -44,7 +45,8 @@ async fn protected(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     Ok(())
 }
 
-/// The same with four attesters, all ours: the checkpoints carry signatures of at least `floor(2n/3) + 1` of them.
+/// Checks that `count` consecutive slots land with a committee of four attesters, all run by our cluster. Each checkpoint must
+/// carry signatures from at least `floor(2n/3) + 1` of them.
 pub(super) async fn play_committee(world: &mut World, count: u64) -> Result<Outcome> {
     let mut outcome = Outcome::new("committee", &["slot", "checkpoint", "L1 block", "s into slot", "publisher"]);
     let first = world.first_landed().await?;
@@ -67,7 +69,7 @@ pub(super) async fn play_committee(world: &mut World, count: u64) -> Result<Outc
     Ok(outcome)
 }
 
-/// Watches the `count` slots after `slot`, one row each; returns how many landed.
+/// Checks that each of the `count` slots after `slot` lands, and adds a table row for each. Returns how many landed.
 async fn consecutive(world: &World, slot: u64, count: u64, outcome: &mut Outcome) -> Result<u64> {
     let mut landed = 0;
     for slot in (slot + 1)..=(slot + count) {

@@ -1,4 +1,4 @@
-//! What `ollin status` says and returns while replicas go down and come back.
+//! The scenario that checks the output and exit code of `ollin status` while replicas are killed and restarted.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::{World, command};
 
-/// A silent member counts after 3 s; a leader without a quorum steps down within its lease.
+/// The timeout for `ollin status` to show a change. It covers the 3 s until a member counts as unreachable, and the lease within
+/// which a leader without a quorum steps down.
 const TOLD_WITHIN: Duration = Duration::from_secs(20);
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
@@ -37,13 +38,13 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Asks until exit code and text are as expected.
+/// Polls `ollin status` against replica `id` until it exits with `code` and prints `words`. Records a failed check on timeout.
 async fn expect(world: &World, id: u64, state: &str, code: i32, words: &str, outcome: &mut Outcome) -> Result<()> {
     let url = world.replica(id)?.public().url().to_owned();
     let log = world.directory().join("status.log");
     let last = std::cell::RefCell::new((None, String::new()));
     let ask = || async {
-        // The file is appended to: only this answer counts.
+        // Output is appended to this file, so delete it first to see only this run's output.
         std::fs::remove_file(&log).ok();
         let recipe = command("status", &["status".into(), "--url".into(), url.clone()], log.clone()).ok()?;
         let (status, text) = run(recipe, TOLD_WITHIN).await.ok()?;

@@ -1,5 +1,5 @@
-//! Stores that are not what their replicas left, and machines that restart while one replica is gone for good: each refusal, and the
-//! ways back of `docs/trouble.md`, followed to the word.
+//! The scenario with rolled-back and swapped stores, and with two machines that reboot while the third replica is lost for good.
+//! It checks each refusal, and follows the recovery steps in `docs/trouble.md` exactly.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::World;
 
-/// Slots until one lands again. The first ones are closed.
+/// The maximum number of slots to wait for a checkpoint after the recovery. It allows for the first few slots being closed.
 const BACK_WITHIN_SLOTS: u32 = 5;
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
@@ -47,7 +47,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// The store is put back to what it was some entries ago: it is refused, and laid aside.
+/// Restores an older backup of a replica's store, and checks that the replica rejects it and names the commands that fix it. Then
+/// discards the store.
 async fn rolled_back(world: &mut World, outcome: &mut Outcome, victim: u64) -> Result<()> {
     let log = data(world, victim)?.join("consensus");
     let copy = log.with_extension("copy");
@@ -55,7 +56,8 @@ async fn rolled_back(world: &mut World, outcome: &mut Outcome, victim: u64) -> R
     backup::copy(&log, &copy)?;
     world.restart(victim).await?;
     let copied = status(world, victim).await?.log.last;
-    // What it has acknowledged to the leader is on its disk, and in its anchor.
+    // Wait until the replica has acknowledged entries that the backup lacks. Acknowledged entries are on its disk and recorded in
+    // its anchor, so the rollback will be detected.
     let grown = || async {
         let shown = world.replica(world.active_except(None).await?).ok()?.status().await?;
         let lag = shown.members.iter().find(|member| member.id.get() == victim)?.lag?;
@@ -76,14 +78,15 @@ async fn rolled_back(world: &mut World, outcome: &mut Outcome, victim: u64) -> R
     world.discard(victim).await
 }
 
-/// Two replicas that are started on each other's data directory say so. Afterwards both are stopped, and each has its own again.
+/// Swaps the data directories of two replicas, and checks that each rejects the other's store. On return both replicas are
+/// stopped and have their own directories back.
 async fn exchanged(world: &mut World, outcome: &mut Outcome, two: [u64; 2]) -> Result<()> {
     for id in two {
         world.kill(id)?;
     }
     exchange(world, two)?;
     let refused = refuse_each_other(world, two).await;
-    // Whatever came of it: later scenarios need them where they were.
+    // Swap the directories back even if the check failed, because later scenarios use this cluster.
     for id in two {
         world.kill(id)?;
     }
@@ -108,8 +111,8 @@ async fn refuse_each_other(world: &mut World, two: [u64; 2]) -> Result<[String; 
     Ok([world.refuses(one, words, SETTLED).await?, world.refuses(other, words, SETTLED).await?])
 }
 
-/// Two machines have restarted, and the third replica does not come back: both wait for it, until they are told not to. Returns the slot up
-/// to which nothing is signed any more.
+/// Starts two replicas that have lost their anchors, as after a reboot, while replica `gone` stays down. Checks that both wait
+/// for it until `ollin cluster proceed-without` is run. Returns the highest closed slot.
 async fn proceeded_without(world: &mut World, outcome: &mut Outcome, two: [u64; 2], gone: u64) -> Result<Option<u64>> {
     for id in two {
         world.replica_mut(id)?.start()?;
@@ -136,7 +139,7 @@ async fn proceeded_without(world: &mut World, outcome: &mut Outcome, two: [u64; 
     Ok(closed)
 }
 
-/// Puts each of two data directories in the other one's place.
+/// Swaps the data directories of two replicas.
 fn exchange(world: &World, [one, other]: [u64; 2]) -> Result<()> {
     let (one, other) = (data(world, one)?, data(world, other)?);
     let aside = one.with_extension("aside");
@@ -146,7 +149,8 @@ fn exchange(world: &World, [one, other]: [u64; 2]) -> Result<()> {
     Ok(())
 }
 
-/// What a restart of its machine does to a replica: nothing in memory proves any more that its store is the one that it left.
+/// Deletes a replica's anchor from shared memory, as a reboot would. The replica can then no longer prove locally that its store
+/// is up to date.
 fn forget_anchor(cluster: &str, id: u64) -> Result<()> {
     let directory = Path::new("/dev/shm").join(format!("ollin-{}", nix::unistd::geteuid()));
     let anchor = directory.join(format!("{cluster}-{id}.anchor"));

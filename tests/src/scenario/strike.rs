@@ -1,4 +1,5 @@
-//! Killing the leader at a named point, and what is seen of it from outside.
+//! Helpers that kill the leader at a failpoint, and observe the failover through L1, the replicas' status and their outlet
+//! records.
 
 use std::time::Duration;
 
@@ -15,13 +16,13 @@ use crate::traffic;
 use crate::wait::until;
 use crate::world::World;
 
-/// How long a cluster may be without a leader before a scenario gives up.
+/// The maximum time that a scenario waits for a new leader.
 pub(super) const TAKEOVER: Duration = Duration::from_secs(20);
 
-/// Time to send a few transactions and to arm a point.
+/// The time needed before a slot's building starts to send a few transactions and arm a failpoint, in milliseconds.
 const LEAD_MS: u64 = 1_500;
 
-/// One kill and what followed.
+/// The result of killing the leader once: which replica took over, how long that took, and whether the slot landed.
 #[derive(Clone, Debug)]
 pub(super) struct Strike {
     pub point: Point,
@@ -29,13 +30,13 @@ pub(super) struct Strike {
     pub old_leader: u64,
     pub new_leader: u64,
     pub gap: Gap,
-    /// Milliseconds from the kill to the first record in another replica's outlet record, of this slot.
+    /// The time in milliseconds from the kill until another replica's outlet record has its first entry for this slot.
     pub next_grant_ms: Option<u64>,
     pub landed: Option<Landed>,
     pub verdict: SlotVerdict,
 }
 
-/// A change of the world between reaching the point and the kill.
+/// A change to make on L1 after the leader has reached the failpoint and before it is killed.
 pub(super) enum Meanwhile {
     Nothing,
     InboxMessage,
@@ -43,8 +44,10 @@ pub(super) enum Meanwhile {
     ParentDropped,
 }
 
-/// Waits until the leader stands at `point`. For [`Point::AttemptSent`], L1 stands still from before the send, so that
-/// "sent, not mined" is certain: [`release_l1`] lets it go on.
+/// Waits until `leader` is blocked at the failpoint `point`, and returns the slot that it is working on.
+///
+/// For [`Point::AttemptSent`], L1 mining is paused before the transaction is sent, so that the transaction is certain to be
+/// unmined. Call [`release_l1`] to resume mining.
 pub(super) async fn bring_to(world: &World, leader: u64, point: Point) -> Result<u64> {
     let patience = world.clock().slots(4);
     let points = world.replica(leader)?.failpoints();
@@ -65,7 +68,7 @@ pub(super) async fn bring_to(world: &World, leader: u64, point: Point) -> Result
     Ok(reached.with_context(|| world.log_tails(8))?.slot)
 }
 
-/// Lets L1 go on after [`bring_to`].
+/// Resumes L1 mining if [`bring_to`] paused it for this failpoint.
 pub(super) async fn release_l1(world: &World, point: Point) -> Result<()> {
     if point == Point::AttemptSent {
         world.l1().resume_mining().await?;
@@ -73,7 +76,8 @@ pub(super) async fn release_l1(world: &World, point: Point) -> Result<()> {
     Ok(())
 }
 
-/// Brings the leader to `point`, kills it there, watches the takeover and the slot, and restarts the killed replica.
+/// Kills the leader at the failpoint `point`, after making the L1 change `meanwhile`. Waits for the failover and the slot's
+/// outcome, then restarts the killed replica.
 pub(super) async fn strike(world: &mut World, point: Point, meanwhile: Meanwhile) -> Result<Strike> {
     let old_leader = world.settled(super::SETTLED).await?;
     let slot = bring_to(world, old_leader, point).await?;
@@ -84,7 +88,8 @@ pub(super) async fn strike(world: &mut World, point: Point, meanwhile: Meanwhile
     kill_there(world, old_leader, point, slot).await
 }
 
-/// Kills a leader that stands at `point` of `slot`, watches the takeover and the slot, and restarts the killed replica.
+/// Kills a leader that is already blocked at the failpoint `point` in `slot`. Waits for the failover and the slot's outcome, then
+/// restarts the killed replica.
 pub(super) async fn kill_there(world: &mut World, old_leader: u64, point: Point, slot: u64) -> Result<Strike> {
     let killed_ms = world.kill(old_leader)?;
     let (released, acting) = tokio::join!(release_l1(world, point), world.acting(Some(old_leader), TAKEOVER));
@@ -99,7 +104,8 @@ pub(super) async fn kill_there(world: &mut World, old_leader: u64, point: Point,
     Ok(Strike { point, slot, old_leader, new_leader, gap, next_grant_ms, landed, verdict })
 }
 
-/// Waits until a slot has landed and the next one is some seconds away: what is sent now is in that one's block.
+/// Waits until the current slot has landed and at least `LEAD_MS` remain before building starts for the next slot. Transactions
+/// sent right afterwards are included in that next slot.
 pub(super) async fn between_slots(world: &World) -> Result<()> {
     for _ in 0..5 {
         let slot = world.clock().slot_now();
@@ -111,7 +117,8 @@ pub(super) async fn between_slots(world: &World) -> Result<()> {
     bail!("none of five slots landed with {LEAD_MS} ms to spare:\n{}", world.log_tails(6))
 }
 
-/// Has transactions sent, and kills the leader at `point` of the slot that takes them; once more if they came too late for it.
+/// Sends transactions with `send`, and kills the leader at the failpoint `point` in the slot that includes them. Tries up to
+/// three times, because the transactions may arrive too late for that slot.
 pub(super) async fn strike_filled(
     world: &mut World,
     point: Point,
@@ -129,11 +136,11 @@ pub(super) async fn strike_filled(
 }
 
 impl Strike {
-    /// Column heads of [`Strike::row`].
+    /// The column headings for [`Strike::row`].
     pub(super) const HEADS: [&str; 8] =
         ["point", "slot", "old leader", "new leader", "ms to active", "ms to next grant", "L1 block", "slot is"];
 
-    /// One row of the report.
+    /// Formats this kill as a row of the scenario's result table.
     pub(super) fn row(&self) -> Vec<String> {
         vec![
             self.point.to_string(),
@@ -147,7 +154,7 @@ impl Strike {
         ]
     }
 
-    /// Records the row and the statement that the slot was not lost.
+    /// Adds this kill to the result table of `outcome`, and checks that the slot was not lost.
     pub(super) fn report(&self, outcome: &mut Outcome) {
         outcome.table.row(self.row());
         outcome
@@ -155,7 +162,7 @@ impl Strike {
     }
 }
 
-/// Milliseconds from `killed_ms` to the first record for `slot` by a replica other than `killed`.
+/// Returns the milliseconds from `killed_ms` until a replica other than `killed` first wrote an outlet record entry for `slot`.
 fn next_outlet(world: &World, killed: u64, slot: u64, killed_ms: u64) -> Result<Option<u64>> {
     let history = world.outlets()?;
     let others = history.emissions.iter().filter(|one| one.origin.replica.get() != killed && slot_of(&one.emitted) == slot);
@@ -163,7 +170,7 @@ fn next_outlet(world: &World, killed: u64, slot: u64, killed_ms: u64) -> Result<
     Ok(times.min().map(|time_ms| time_ms.saturating_sub(killed_ms)))
 }
 
-/// Attempts that left for `slot`, over all replicas: their numbers and transactions, by time.
+/// Returns the attempt number and hash of each L1 transaction that any replica sent for `slot`, oldest first.
 pub(super) fn attempts(history: &History, slot: u64) -> Vec<(u32, B256)> {
     let sent = history.emissions.iter().filter_map(|one| match &one.emitted {
         Emitted::Transaction(transaction) if transaction.slot.get() == slot => {
@@ -176,7 +183,7 @@ pub(super) fn attempts(history: &History, slot: u64) -> Vec<(u32, B256)> {
     sent.into_iter().map(|(_, number, hash)| (number, hash)).collect()
 }
 
-/// The line in which a replica says why it gave `slot` up.
+/// Searches the replicas' log files for the "slot missed" line of `slot`, and returns the reason given there.
 pub(super) fn given_up(world: &World, slot: u64) -> Result<Option<String>> {
     for replica in world.replicas() {
         let log = std::fs::read_to_string(replica.directory().join("log"))?;
@@ -188,7 +195,8 @@ pub(super) fn given_up(world: &World, slot: u64) -> Result<Option<String>> {
     Ok(None)
 }
 
-/// The attempt must be at L1 and in no block: otherwise the point was not what its name says.
+/// Checks that L1 has received the latest attempt for `slot` but has not mined it. Otherwise the `AttemptSent` failpoint would
+/// not be testing the intended state.
 async fn check_unmined(world: &World, slot: u64) -> Result<()> {
     let (_, sent) = attempts(&world.outlets()?, slot).pop().context("attempt-sent was reached without an outlet record of it")?;
     let look = || async { world.chain().transaction(sent).await.ok().flatten() };
@@ -217,7 +225,7 @@ async fn change(world: &World, meanwhile: Meanwhile) -> Result<()> {
     Ok(())
 }
 
-/// Waits for an L1 block that shows a change.
+/// Waits for the next L1 block, which makes a preceding change to L1 visible.
 async fn next_l1_block(world: &World) -> Result<()> {
     let before = world.chain().head_number().await?;
     let mined = || async { world.chain().head_number().await.ok().filter(|head| *head > before).map(|_| ()) };

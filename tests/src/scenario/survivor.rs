@@ -1,5 +1,7 @@
-//! Two of three replicas are lost for good: the third goes on as a new cluster, an old copy that comes back stops, and the lost hosts
-//! are taken in again by the ordinary commands.
+//! The scenario in which two of three replicas are lost for good, and the survivor continues as a new cluster.
+//!
+//! A lost replica that returns with its old disk must halt. The lost hosts then rejoin with the ordinary `add` and `promote`
+//! commands.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,9 +16,9 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::{World, command};
 
-/// Exit code of a refusal.
+/// The exit code of an `ollin` command that was refused.
 const REFUSED: i32 = 3;
-/// Slots until one lands again.
+/// The maximum number of slots to wait for the survivor's first checkpoint.
 const BACK_WITHIN_SLOTS: u32 = 4;
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
@@ -38,7 +40,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
         world.kill(id)?;
     }
     refused(world, &mut outcome, survivor, &lost[..1], "unconfirmed").await?;
-    // One disk is gone; the other one's turns up again later.
+    // Delete one lost replica's data, and set the other's aside so that it can reappear later.
     std::fs::remove_dir_all(data(world, lost[1])?)?;
     let kept = data(world, lost[0])?.with_extension("kept");
     std::fs::rename(data(world, lost[0])?, &kept)?;
@@ -85,7 +87,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// The lost leader's disk turns up again, with the keys and the old cluster file.
+/// Starts the lost leader again with its old data, keys and cluster file. Checks that it halts because its cluster was retired,
+/// also after a restart. Then discards its store.
 async fn comes_back(world: &mut World, outcome: &mut Outcome, id: u64, kept: &PathBuf, new_cluster: &str) -> Result<()> {
     std::fs::rename(kept, data(world, id)?)?;
     for start in ["", " after a restart too"] {
@@ -99,7 +102,8 @@ async fn comes_back(world: &mut World, outcome: &mut Outcome, id: u64, kept: &Pa
     world.discard(id).await
 }
 
-/// A lost host joins with the new cluster's file, as any new one.
+/// Adds the lost replica `id` to the survivor's cluster like any new replica, using the new cluster file, and promotes it to
+/// voter.
 async fn taken_in(world: &mut World, outcome: &mut Outcome, via: u64, id: u64) -> Result<()> {
     let file = cluster_file(world, via)?;
     std::fs::copy(&file, cluster_file(world, id)?)?;
@@ -120,7 +124,10 @@ async fn refused(world: &World, outcome: &mut Outcome, survivor: u64, lost: &[u6
     Ok(())
 }
 
-/// The survivor was killed, and the last lines of its audit files may be ahead of its store. It was not restored, so that this is accepted.
+/// Runs `ollin cluster recover` on the survivor, and returns the exit code and the JSON output.
+///
+/// Retries with `--accept-audit-ahead` if the audit files are ahead of the store. That is safe here, because the cause is the
+/// kill and not a restored backup.
 async fn recover(world: &World, survivor: u64, lost: &[u64]) -> Result<(i32, Value)> {
     let (exit, answer) = ask_to_recover(world, survivor, lost, &[]).await?;
     if answer.pointer("/error/code").and_then(Value::as_str) != Some("audit_ahead") {

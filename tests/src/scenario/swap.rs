@@ -1,4 +1,5 @@
-//! Official wallet software deploys tokens and an exchange through our replicas, mints, transfers and swaps.
+//! The scenario in which the official wallet software uses our replicas to deploy tokens and an exchange, and then to mint,
+//! transfer and swap tokens.
 
 use anyhow::Result;
 use ollin_protocol::field::Fr;
@@ -33,7 +34,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     traffic::exactly_once(world, &wallet.order("checkExchange").await?, &mut outcome).await?;
     wallet.order("simulate").await?;
     wallet.order("restore").await?;
-    // Only now: the wallet has done without.
+    // Start the official node for comparison only now, which proves that the wallet worked with our replicas alone.
     let place = directory.join("follower");
     let (follower, ()) = tokio::try_join!(Official::follower(world.facts(), &place), bad_ends(world, &mut outcome))?;
     agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
@@ -42,7 +43,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// What no wallet sends, since it simulates first.
+/// Checks two failing transactions that a wallet would never send, because it simulates first. A call to a missing contract must
+/// land as reverted, and a transaction whose setup call reverts must be dropped.
 async fn bad_ends(world: &World, outcome: &mut Outcome) -> Result<()> {
     let receipt = async |tx: Tx, status| {
         traffic::everywhere(world, traffic::send(world.replicas()[0].public(), &tx).await?, &[status]).await

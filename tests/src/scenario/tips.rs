@@ -1,4 +1,4 @@
-//! Proven and finalized tips move when somebody proves.
+//! The scenario that checks that the proven and finalized tips advance when checkpoints are proven on L1.
 
 use std::time::Duration;
 

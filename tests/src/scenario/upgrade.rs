@@ -1,4 +1,5 @@
-//! Programs exchanged one by one, and the version of the rules raised when all are: by the test build's next version.
+//! The scenario that upgrades the replicas one by one, and raises the rules version once all support it. The next release is
+//! simulated by an extra rules version that only test builds have.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,11 +12,11 @@ use crate::report::Outcome;
 use crate::wait::until;
 use crate::world::{World, last_json};
 
-/// Exit code of a refusal.
+/// The exit code of an `ollin` command that was refused.
 const REFUSED: i32 = 3;
-/// With it a test build supports the next version.
+/// The environment variable that makes a test build support the next rules version.
 const NEXT_RULES: &str = "OLLIN_NEXT_RULES";
-/// Slots until one lands.
+/// The maximum number of slots to wait for a checkpoint under the new rules version.
 const WITHIN_SLOTS: u32 = 4;
 
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
@@ -48,7 +49,8 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Raises the rules to the newest version of this release, and returns that version. Each order raises them by one.
+/// Raises the rules version to the newest that this release supports, and returns that version. Each `ollin cluster upgrade`
+/// raises it by one.
 async fn raise_to_newest(world: &World, outcome: &mut Outcome, via: u64) -> Result<u16> {
     let rules = status(world, via).await?.rules;
     let (_, newest) = rules.supported;
@@ -62,23 +64,25 @@ async fn raise_to_newest(world: &World, outcome: &mut Outcome, via: u64) -> Resu
     Ok(newest)
 }
 
-/// Stops a replica and starts the next program in its place.
+/// Restarts a replica with support for the next rules version, which simulates installing a newer release.
 async fn exchange(world: &mut World, id: u64) -> Result<()> {
     world.kill(id)?;
     world.replica_mut(id)?.set(NEXT_RULES, "true");
     world.restart(id).await
 }
 
-/// What `ollin cluster upgrade` answers.
+/// The result of running `ollin cluster upgrade`.
 struct Answer {
     exit: i32,
-    /// `already`, or the refusal's code.
+    /// The error code if the upgrade was refused. Otherwise the output's `already` flag, which is true if there was nothing to
+    /// raise.
     word: Value,
-    /// The version, or the refusal's message.
+    /// The error message if the upgrade was refused. Otherwise the cluster's rules version.
     said: String,
 }
 
-/// Asks, and asks again while members were not heard since their start.
+/// Runs `ollin cluster upgrade` and adds the result to the table. Retries after temporary refusals, such as when a restarted
+/// member has not contacted the leader yet.
 async fn ask(world: &World, outcome: &mut Outcome, via: u64, programs: &str) -> Result<Answer> {
     let passing = ["unheard", "not_leader", "unknown", "busy"];
     let look = || async {
@@ -94,7 +98,8 @@ async fn ask(world: &World, outcome: &mut Outcome, via: u64, programs: &str) -> 
     Ok(Answer { exit, word: word.with_context(|| format!("neither done nor refused: {answer}"))?, said })
 }
 
-/// Every replica is under the new version, and judges by it as the others do: behind a claim the floor follows.
+/// Checks that every replica applies rules version `version`, under which the floor advances behind the claimed slots. Also
+/// checks that all replicas have the same audit chain head, and so reached the same verdicts.
 async fn alike(world: &World, outcome: &mut Outcome, version: u16, slot: u64) -> Result<()> {
     for replica in world.replicas() {
         let look = || async {
@@ -111,7 +116,7 @@ async fn alike(world: &World, outcome: &mut Outcome, version: u16, slot: u64) ->
             let (exit, said) = world.ollin(replica, "duties-list", &["duties", "list", "--json"]).await.ok()?;
             let list = last_json(&said)?;
             if list.pointer("/error/code").and_then(Value::as_str) == Some("witness") {
-                // It has no list; its version was looked at above.
+                // A witness has no list of duties. Its rules version was already checked above.
                 continue;
             }
             heads.insert(list.get("audit").filter(|_| exit == Some(0))?.to_string());
@@ -123,7 +128,8 @@ async fn alike(world: &World, outcome: &mut Outcome, version: u16, slot: u64) ->
     Ok(())
 }
 
-/// The program of before is started again on a store of the new rules: it stops in front of them.
+/// Restarts a follower without support for the new rules version, and checks that it exits with an error instead of applying the
+/// new rules. Then upgrades it again.
 async fn old_program(world: &mut World, outcome: &mut Outcome) -> Result<()> {
     let leader = world.settled(super::SETTLED).await?;
     let mut ids = world.replicas().iter().map(crate::replica::Replica::id);

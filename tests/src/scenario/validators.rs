@@ -1,4 +1,5 @@
-//! Bad transactions: a replica refuses them in the words of an official node, and what is no transaction in its own.
+//! Checks transaction validation. A replica must reject an invalid transaction with the same message as an official node, and
+//! malformed input with an error of its own.
 
 use anyhow::{Context, Result};
 use base64::Engine;
@@ -15,10 +16,10 @@ use crate::workload::made::Call;
 use crate::world::World;
 
 const ONE: Fr = Fr::from_u64(1);
-/// First field of the log that publishes an instance.
+/// The tag in the first field of the private log that publishes a contract instance.
 const INSTANCE_TAG: &str = "0x1a7e1badb79abdd38c684b3c8306ffe7ecb33c69e3380d9855730aaaa83a21a8";
 
-/// Each makes a transaction wrong in one way.
+/// The mutations that each make a valid transaction invalid in one way.
 const FAULTS: [fn(&mut Tx); 19] = [
     |tx| tx.data.expiry = Expiry::new(1),
     |tx| tx.data.constants.chain_id = ONE,
@@ -63,7 +64,7 @@ pub(super) async fn play(world: &World, official: &Official, outcome: &mut Outco
     Ok(())
 }
 
-/// One for each way in which the allow list refuses.
+/// Returns one setup call for each reason for which the allow list of setup functions can reject a call.
 fn bad_setups() -> Result<[Call; 5]> {
     let with =
         |calldata: &[u64]| Call { calldata: calldata.iter().copied().map(Fr::from_u64).collect(), ..traffic::authorization() };
@@ -103,7 +104,8 @@ fn list<T: Default + PartialEq, const N: usize>(items: Vec<T>) -> Padded<T, N> {
     Padded::new(items).expect("the lists above are short")
 }
 
-/// Adds a class log of two fields.
+/// Adds a contract class log with two fields to `tx`. The declared `length` and the `hash` function are parameters so that either
+/// can be wrong.
 fn class_log(tx: &mut Tx, length: u32, hash: fn(&ContractClassLogFields) -> Fr) {
     let fields = list(vec![ONE; 2]);
     side_effects(tx).contract_class_logs =
@@ -111,7 +113,7 @@ fn class_log(tx: &mut Tx, length: u32, hash: fn(&ContractClassLogFields) -> Fr) 
     tx.contract_class_logs = vec![fields];
 }
 
-/// Publishes an instance at address 1, whose incoming viewing key is the curve's generator.
+/// Adds a log to `tx` that publishes a contract instance at address 1, with the curve's generator as its incoming viewing key.
 fn instance(tx: &mut Tx, version: u64) {
     let field = |text: &str| text.parse().expect("a field element");
     let mut fields = [ONE; 16];

@@ -1,4 +1,5 @@
-//! Official wallet software deploys accounts and a private token through our replicas, and transfers while leaders are killed.
+//! The scenario in which the official wallet software uses our replicas to deploy accounts and a private token, and then
+//! transfers tokens while leaders are killed.
 
 use anyhow::Result;
 use rand::SeedableRng;
@@ -14,7 +15,8 @@ use crate::wallet::Wallet;
 use crate::world::World;
 use crate::{agreement, traffic};
 
-/// Three transfers, one through each replica, for each of so many named points.
+/// Kills the leader at `points` randomly chosen failpoints, each time with three pending transfers (one sent through each
+/// replica). Then checks the balances, and compares the replicas' responses with an official node's.
 pub(super) async fn play(world: &mut World, seed: u64, points: usize) -> Result<Outcome> {
     let mut outcome = Outcome::new("wallet", &Strike::HEADS);
     let directory = world.directory().join("wallet");
@@ -34,7 +36,7 @@ pub(super) async fn play(world: &mut World, seed: u64, points: usize) -> Result<
     let accepted = wallet.order("checkBalances").await?;
     outcome.figure("transfers, after which every balance is right", (accepted.len() - before).to_string());
     traffic::exactly_once(world, &accepted, &mut outcome).await?;
-    // Only now: the wallet has done without.
+    // Start the official node for comparison only now, which proves that the wallet worked with our replicas alone.
     let follower = Official::follower(world.facts(), &directory.join("follower")).await?;
     agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
     let recorded = wallet.recorded().await?;

@@ -1,4 +1,5 @@
-//! L1 includes nothing for the rest of a slot: the missed propose does not block the next one.
+//! The scenario in which L1 mines no block for the rest of a slot. The `propose` transaction that missed its slot must not block
+//! the next slot's transaction.
 
 use anyhow::Result;
 use ollin_schema::view::MissReason;
@@ -14,7 +15,7 @@ use crate::world::World;
 pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let mut outcome = Outcome::new("withheld", &["slot", "L1 block"]);
     let leader = world.settled(super::SETTLED).await?;
-    // L1 stands still from before the send.
+    // For this failpoint, `bring_to` pauses L1 mining before the transaction is sent.
     let slot = bring_to(world, leader, Point::AttemptSent).await?;
     world.replica(leader)?.failpoints().release(Point::AttemptSent)?;
     let end_ms = world.clock().slot_end(slot).saturating_mul(1000);
@@ -28,7 +29,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
         .table
         .row([slot.to_string(), missed.as_ref().map_or_else(|| "withheld".to_owned(), |one| one.l1_block().to_string())]);
     outcome.check(format!("slot {slot} had no L1 block to land in"), missed.is_none());
-    // Whoever sent it says that it was sent, and not merely that the slot was then over.
+    // The leader that sent the transaction must report it as sent but not mined, and not just report that the slot ended.
     let said = recorded(world, leader, |missed| missed.slot.get() == slot).await?;
     outcome
         .check(format!("replica {leader} says of it: {:?}, {}", said.reason, said.detail), said.reason == MissReason::NotMined);

@@ -1,4 +1,5 @@
-//! Further slots of the long form: harder failures, and blocks at the edge of what each side makes.
+//! Extra checks in the long form of the `peer` scenario. They cover harder failures, a block of the maximum size, and a
+//! transaction that only official nodes accept.
 
 use anyhow::{Context, Result};
 use futures::future::try_join_all;
@@ -15,9 +16,9 @@ use crate::scenario::SETTLED;
 use crate::traffic;
 use crate::wait::until;
 
-/// Most transactions of a block among peers.
+/// The maximum number of transactions in a block when p2p is enabled.
 const FULL_BLOCK: usize = 32;
-/// First field of the log that broadcasts a utility function.
+/// The tag in the first field of a contract class log that broadcasts a utility function.
 ///
 /// Source: npm @aztec/constants 4.1.2, `CONTRACT_CLASS_REGISTRY_UTILITY_FUNCTION_BROADCASTED_MAGIC_VALUE`.
 const BROADCAST_TAG: &str = "0x06549ee6586be1c25c81f2d579c06a4c3f31255def74dd729903811d90ba2369";
@@ -29,7 +30,8 @@ pub(super) async fn play(stage: &mut Stage<'_>) -> Result<()> {
     function_broadcast(stage).await
 }
 
-/// Kills the leader when it alone has sent a block whose transaction the validator lacks. The followers must answer for it.
+/// Kills the leader right after it has gossiped a block, before any follower has done so. The block contains a transaction that
+/// the official validator lacks, so the followers must serve that transaction for the block to land.
 async fn lone_block(stage: &mut Stage<'_>) -> Result<()> {
     stage.peering.connect(stage.world).await?;
     stage.before_slot_of(Side::Ollin).await?;
@@ -54,7 +56,8 @@ async fn lone_block(stage: &mut Stage<'_>) -> Result<()> {
     held.iter().try_for_each(|failpoints| failpoints.clear())
 }
 
-/// Cuts the leader off from its peers for a slot of each side.
+/// Disconnects the leader from its p2p peers for one of our slots and one of the official validator's. Both slots must land, and
+/// the leader must report itself as degraded.
 async fn leader_without_peers(stage: &mut Stage<'_>) -> Result<()> {
     for side in [Side::Ollin, Side::Official] {
         stage.peering.connect(stage.world).await?;
@@ -75,7 +78,8 @@ async fn leader_without_peers(stage: &mut Stage<'_>) -> Result<()> {
     stage.peering.connect(stage.world).await
 }
 
-/// Offers us more transactions than a block takes. Whether all arrive before one sub-slot depends on the machine, so it is tried thrice.
+/// Sends our replicas more transactions than fit in a block, and checks that a full block lands. Tries up to three times, because
+/// on a slow machine the transactions may not all arrive within one sub-slot.
 async fn full_block(stage: &mut Stage<'_>) -> Result<()> {
     let mut largest = 0;
     for _ in 0..3 {
@@ -102,7 +106,8 @@ async fn full_block(stage: &mut Stage<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Has the official validator build a transaction that our pool refuses.
+/// Sends the official validator a transaction that broadcasts a utility function, which our mempool rejects. Checks that we still
+/// attest to the official block that includes it.
 async fn function_broadcast(stage: &mut Stage<'_>) -> Result<()> {
     let fields: ContractClassLogFields = Padded::new(vec![BROADCAST_TAG.parse()?, Fr::from_u64(7)])?;
     let log =

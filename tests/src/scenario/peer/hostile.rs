@@ -1,4 +1,4 @@
-//! Peers of the harness that break the rules.
+//! Checks in which the test harness joins the test cluster's p2p network as a misbehaving peer.
 
 use alloy::primitives::B256;
 use alloy::signers::SignerSync;
@@ -19,7 +19,8 @@ use crate::scenario::metrics::series;
 use crate::wait::until;
 use crate::world::World;
 
-/// Sends the leader oversized messages, the largest proposals and a flood of forged ones, each from a new peer and for one slot.
+/// Sends the leader oversized attestations, proposals of the maximum size, and a flood of forged blocks. Each kind comes from a
+/// new peer during one slot. The leader must reject the messages and keep leading.
 pub(super) async fn exceed_limits(stage: &mut Stage<'_>) -> Result<()> {
     let leader = stage.world.settled(SETTLED).await?;
     let public = stage.world.replica(leader)?.public().clone();
@@ -50,7 +51,8 @@ pub(super) async fn exceed_limits(stage: &mut Stage<'_>) -> Result<()> {
             let peers: Vec<serde_json::Value> = public.call("p2p_getPeers", json!([])).await.ok()?;
             peers.iter().all(|peer| peer["id"] != id.as_str()).then_some(())
         };
-        // The queue takes one of the largest messages from a peer at a time, and those that find no room cost it nothing.
+        // The sender of maximum-size proposals is not expected to be disconnected. The receive queue holds only one such message
+        // per peer, and messages that do not fit are dropped without a penalty.
         let must_be_dropped = reason != "no_signer";
         let is_dropped = must_be_dropped && until("the peer's disconnect", CONNECTED, look).await.is_ok();
         let metrics = public.text("/metrics").await?;
@@ -71,7 +73,8 @@ pub(super) async fn exceed_limits(stage: &mut Stage<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Signs two blocks for one position with a key of ours, as a second holder of that key would, and gives them to the official validator.
+/// Signs two different blocks for the same slot and index with one of our keys, as a second holder of the key would, and gossips
+/// them to the official validator. Checks that the validator lists an offence and that every replica freezes the attester.
 pub(super) async fn equivocate(stage: &mut Stage<'_>) -> Result<()> {
     let record = stage.peering.validators[0].1.record(stage.world.facts());
     let listener = Listener::join(stage.world.facts(), vec![record]).await?;
@@ -100,7 +103,8 @@ pub(super) async fn equivocate(stage: &mut Stage<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Returns a block at a position that no real checkpoint reaches, on top of a parent, signed with `key`.
+/// Returns an encoded block proposal on top of `parent`, signed with `key`. Its block index is higher than any real checkpoint
+/// reaches. Each `variant` gives a different block.
 fn forged_block(world: &World, key: B256, (slot, parent): (u64, Fr), variant: u64) -> Result<Vec<u8>> {
     let mut header = BlockHeader::default();
     header.last_archive.root = parent;

@@ -1,4 +1,5 @@
-//! Official nodes without keys, which hear the committee only through our replicas.
+//! Checks with "onlookers", which are official nodes without validator keys that receive the committee's gossip only through our
+//! replicas.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +13,10 @@ use crate::replica::Replica;
 use crate::scenario::SETTLED;
 use crate::wait::until;
 
-/// Slots for which an onlooker listens. Official nodes prune a peer that forwards too little after 25 slots in their mesh.
+/// The number of slots for which a keyless official node must receive all attestations through our replicas. It exceeds 25, after
+/// which official nodes prune a mesh peer that forwards too little.
 const LISTENING_SLOTS: usize = 27;
-/// The words with which an official node logs that a peer has proved to be a validator.
+/// The start of the line that an official node logs when a peer has authenticated as a validator.
 const AUTHENTICATED: &str = "Successfully completed auth handshake with peer ";
 
 pub(super) async fn play(stage: &mut Stage<'_>, validators_only: &Identity) -> Result<()> {
@@ -22,7 +24,8 @@ pub(super) async fn play(stage: &mut Stage<'_>, validators_only: &Identity) -> R
     for_validators_only(stage, validators_only).await
 }
 
-/// Starts a node that knows one replica as its bootnode, and restarts a replica that knows only that node.
+/// Checks peer discovery in both directions. Starts a keyless official node with one follower as its bootnode, and restarts the
+/// other follower with that node as its only bootnode. The node must then receive every attestation through the replicas.
 async fn by_discovery(stage: &mut Stage<'_>) -> Result<()> {
     let leader = stage.world.settled(SETTLED).await?;
     let followers: Vec<u64> = stage.world.replicas().iter().map(Replica::id).filter(|id| *id != leader).collect();
@@ -53,8 +56,9 @@ async fn by_discovery(stage: &mut Stage<'_>) -> Result<()> {
     stage
         .outcome
         .check(format!("it hears all attestations of {heard} of {LISTENING_SLOTS} slots through us"), heard == LISTENING_SLOTS);
-    // The validator may prune us after some slots of its own in a row, because nobody can forward its own proposals to it. With the
-    // validator cut off, the mesh shows the onlooker alone. A prune lasts a minute, so one from the 25th slot on would still show.
+    // Disconnect the validator, so that the replica's mesh shows only whether the onlooker has pruned it. The validator may
+    // itself prune us after proposing several slots in a row, because no peer can forward its own proposals to it. A prune lasts
+    // a minute, so a prune by the onlooker from the 25th slot on would still be visible.
     for id in followers {
         stage.peering.cut(id);
         let replica = stage.world.replica(id)?;
@@ -66,7 +70,10 @@ async fn by_discovery(stage: &mut Stage<'_>) -> Result<()> {
     stage.peering.connect(stage.world).await
 }
 
-/// Starts a node that talks only to validators. Three replicas have two attesters, so one is mute until its twin is killed.
+/// Checks the replicas against an official node that accepts only peers that authenticate as validators.
+///
+/// The three replicas have only two attesters, so replicas 1 and 3 authenticate with the same attester. The node accepts one of
+/// these twins, and must accept the second after the first is killed.
 async fn for_validators_only(stage: &mut Stage<'_>, identity: &Identity) -> Result<()> {
     let mut settings = identity.settings();
     settings.extend(
@@ -90,7 +97,8 @@ async fn for_validators_only(stage: &mut Stage<'_>, identity: &Identity) -> Resu
             .collect::<BTreeSet<u64>>()
     };
     let first = until("a twin's authentication", CONNECTED, || std::future::ready(with_voice().pop_first())).await?;
-    // In a whole slot every replica connects, and those that are accepted get gossip. Only the mute twin will then reconnect.
+    // Wait for a whole slot, so that every replica has connected and the accepted replicas have received gossip. After that, only
+    // the replica that was not accepted will reconnect.
     let last = slot_being_built(stage.world) + 1;
     while stage.slot <= last {
         stage.play_slot("").await?;

@@ -1,4 +1,4 @@
-//! The committee at work, one slot after another.
+//! Steps the `peer` scenario through its slots, and checks the checkpoint and the attestations of each slot.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,31 +19,35 @@ use crate::traffic;
 use crate::wait::{until, until_every};
 use crate::world::World;
 
-/// Time after a checkpoint has landed in which the attestation that L1 did not need must be everywhere.
+/// The time after a checkpoint lands within which every node must have all four attestations, including the fourth that L1 did
+/// not need.
 const LAST_ATTESTATION: Duration = Duration::from_secs(4);
-/// Time from a kill while collecting to the claim of the bundle.
+/// The target time, in milliseconds, from killing a leader that is collecting attestations until its successor claims the bundle.
 const BUNDLE_AFTER_KILL_MS: u64 = 2_000;
 
-/// The world, its official validator, and the slots that have been played.
+/// The state of the `peer` scenario: the test cluster, the official validator, and the slots that have been checked so far.
 pub(super) struct Stage<'a> {
     pub(super) world: &'a mut World,
     pub(super) peering: Peering,
     pub(super) outcome: Outcome,
-    /// The slot that is played next.
+    /// The next slot to wait for and check.
     pub(super) slot: u64,
-    /// The replicas that the validator may have asked for something while they were dead, which costs them score.
+    /// The replicas that are allowed a negative peer score. The official validator may have sent them a request while they were
+    /// down, which it penalizes.
     pub(super) excused: Vec<u64>,
-    /// The replica that was restarted last, and the last slot of which it may have missed a part.
+    /// The id of the most recently restarted replica, and the last slot whose messages it may have missed.
     restarted: Option<(u64, u64)>,
     wallets: Option<Wallets>,
-    /// The transaction that each side was given before the two were connected.
+    /// The two transactions that were sent before the sides were connected, one to Ollin and one to the official validator. Each
+    /// side has to fetch the other's.
     unshared: [(Side, TxHash); 2],
-    /// The side of each slot that has been played.
+    /// The proposing side (Ollin or the official validator) of each slot checked so far.
     sides: BTreeMap<u64, Side>,
 }
 
 impl<'a> Stage<'a> {
-    /// Starts both sides, gives each a transaction that the other will have to fetch, and connects them.
+    /// Starts the replicas and the official validator, gives each side a transaction that the other side will have to fetch, and
+    /// then connects them.
     pub(super) async fn start(world: &'a mut World, later: &[Identity]) -> Result<Self> {
         let peering = Peering::start(world, 1, &SUB_SLOTS, later).await?;
         world.settled(SETTLED).await?;
@@ -69,7 +73,8 @@ impl<'a> Stage<'a> {
         })
     }
 
-    /// Plays slots until one has landed. An official node takes seconds longer for its first checkpoint, so two may be lost before.
+    /// Waits until one of the first three slots lands. Two slots may be lost, because an official node needs several seconds
+    /// longer for its first checkpoint.
     pub(super) async fn warm_up(&mut self) -> Result<()> {
         for _ in 0..3 {
             let (slot, side) = (self.slot, self.next_side().await?);
@@ -90,12 +95,12 @@ impl<'a> Stage<'a> {
         self.sides.len()
     }
 
-    /// Tells whether each side has had two slots.
+    /// Returns true if Ollin and the official validator have each been the proposer of at least two checked slots.
     pub(super) fn has_both_sides(&self) -> bool {
         [Side::Ollin, Side::Official].iter().all(|side| self.sides.values().filter(|of| *of == side).count() >= 2)
     }
 
-    /// Plays slots until the next one is of `side` and has not begun.
+    /// Checks slot after slot until the next slot is proposed by `side` and its building has not started yet.
     pub(super) async fn before_slot_of(&mut self, side: Side) -> Result<()> {
         for _ in 0..MAX_SLOTS_PER_WAIT {
             if self.next_side().await? == side && slot_being_built(self.world) < self.slot {
@@ -116,7 +121,8 @@ impl<'a> Stage<'a> {
         let look = || async {
             let theirs = attestations(&official, slot).await.filter(|theirs| theirs.len() == 4)?;
             for replica in self.world.replicas().iter().filter(|replica| replica.child().is_some()) {
-                // A replica keeps the attestations of four slots.
+                // A replica keeps attestations for only four slots, and misses any that arrive while it is down. In those cases
+                // its list is not compared.
                 let was_down = self.restarted.is_some_and(|(id, last_slot)| id == replica.id() && slot <= last_slot);
                 let is_kept = slot_being_built(self.world) < slot + 3 && !was_down;
                 attestations(replica.public(), slot).await.filter(|ours| *ours == theirs || !is_kept)?;
@@ -140,12 +146,13 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Plays the next slot, in which the leader is killed at `point`.
+    /// Kills the leader at the failpoint `point` in an upcoming slot, checks that slot, and restarts the killed replica.
     pub(super) async fn kill_leader_at(&mut self, point: Point) -> Result<()> {
         let side = self.next_side().await?;
         self.before_slot_of(side).await?;
         let leader = self.world.settled(SETTLED).await?;
-        // Leadership may still move. Every replica sends blocks, but only a leader reaches the other points.
+        // Arm the failpoint on every replica, because leadership may still move. The exception is `BlockSent`, which followers
+        // reach too, so it is armed only on the leader.
         let armed: Vec<_> = self.world.replicas().iter().filter(|one| point != Point::BlockSent || one.id() == leader).collect();
         armed.iter().try_for_each(|replica| replica.failpoints().arm(point))?;
         let look =
@@ -156,12 +163,14 @@ impl<'a> Stage<'a> {
         self.kill_when_reached(victim, point).await
     }
 
-    /// Kills a replica when it reaches a point that is armed, plays that slot, and starts the replica again.
+    /// Waits until replica `leader` reaches the already armed failpoint `point`, and kills it. Then checks that slot and restarts
+    /// the replica.
     pub(super) async fn kill_when_reached(&mut self, leader: u64, point: Point) -> Result<()> {
         let failpoints = self.world.replica(leader)?.failpoints().clone();
         let hit = failpoints.reached(point, self.world.clock().slots(8)).await.with_context(|| self.world.log_tails(8))?;
         let killed_ms = self.world.kill(leader)?;
-        // The short form has one kill, and demands nothing of its victim. The long one kills every replica.
+        // Exempt the first killed replica from the peer score check, and any replica killed right after sending a block. The long
+        // form kills every replica, so exempting all victims would leave nothing to check.
         if self.excused.is_empty() || point == Point::BlockSent {
             self.excused.push(leader);
         }
@@ -178,14 +187,14 @@ impl<'a> Stage<'a> {
         self.restart(leader).await
     }
 
-    /// Starts a killed replica again.
+    /// Restarts a killed replica, and records up to which slot it may have missed messages.
     pub(super) async fn restart(&mut self, replica: u64) -> Result<()> {
         self.world.restart(replica).await?;
         self.restarted = Some((replica, slot_being_built(self.world)));
         Ok(())
     }
 
-    /// Stops the wallets, and checks where their transactions have landed.
+    /// Stops the wallets, and checks that transactions sent to each side have landed in blocks that the other side built.
     pub(super) async fn check_transactions(&mut self) -> Result<()> {
         let sent = self.wallets.take().context("the wallets were stopped before")?.stop();
         let landed = traffic::on_l1(self.world, 0).await?;
@@ -213,7 +222,7 @@ impl<'a> Stage<'a> {
     }
 }
 
-/// Returns the attestations that a node knows of a slot, as JSON texts in a fixed order.
+/// Returns the attestations that a node has for `slot`, as sorted JSON strings that can be compared between nodes.
 pub(super) async fn attestations(node: &Rpc, slot: u64) -> Option<Vec<String>> {
     let known: Vec<Value> = node.call("p2p_getCheckpointAttestationsForSlot", json!([slot])).await.ok()?;
     let mut texts: Vec<String> = known

@@ -1,6 +1,7 @@
-//! Wallets that send to the two sides in turn, each as soon as a replica has the last transaction in a block.
+//! Simulated wallets that send transactions alternately to a replica and to the official validator. The next transaction is sent
+//! as soon as a replica reports the previous one in a block.
 //!
-//! That makes about one transaction for each sub-slot. An official validator on a shared core cannot execute many more in time.
+//! This yields about one transaction per sub-slot. An official validator on a shared CPU core cannot execute many more in time.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -16,11 +17,12 @@ use crate::traffic;
 use crate::wait::until_every;
 use crate::world::World;
 
-/// Time after which a wallet gives a transaction up, which it may have sent to a replica that was killed.
+/// The timeout for a sent transaction to appear in a block. A transaction can be lost if it was sent to a replica that was then
+/// killed.
 const PATIENCE: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(200);
 
-/// The running wallets. They stop when they are dropped.
+/// A handle to the background task that sends transactions. Dropping it stops the task.
 pub(super) struct Wallets {
     _tasks: JoinSet<()>,
     sent: Arc<Mutex<Vec<Sent>>>,
@@ -31,7 +33,7 @@ pub(super) struct Wallets {
 pub(super) struct Sent {
     pub(super) hash: TxHash,
     pub(super) to: Side,
-    /// Whether the first receipt with a block said that L1 does not have that block yet.
+    /// True if the first receipt that named a block had the status `proposed`, meaning that the block was not on L1 yet.
     pub(super) was_proposed: bool,
 }
 
@@ -61,7 +63,7 @@ impl Wallets {
     }
 }
 
-/// Returns a transaction's status at the first replica that answers, once it is in a block.
+/// Returns a transaction's status from the first replica that responds, or `None` if the transaction is not in a block yet.
 async fn status_in_block(replicas: &[Rpc], hash: TxHash) -> Option<Value> {
     for replica in replicas {
         if let Ok(mut receipt) = replica.call::<Value>("node_getTxReceipt", json!([hash])).await {

@@ -1,4 +1,4 @@
-//! Calls at the signer port.
+//! Checks which JSON-RPC calls the signer port accepts and rejects.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +46,8 @@ async fn duties(probe: &mut Probe<'_>) -> Result<()> {
     Ok(())
 }
 
-/// 5 and 6 sign two things that are no duties. In 4.x neither can be told from one.
+/// Checks the two signatures that nodes of 5 and 6 get without a claim: a bare hash and a `SignedTxs` message. For 4.x both must
+/// be refused, because there they cannot be distinguished from a duty.
 async fn without_a_claim(probe: &mut Probe<'_>) -> Result<()> {
     let block = probe.duty(0, Kind::Block(0)).rival();
     let (address, hash) = (block.attester.address, block.hash(probe.node.family, &probe.site.rollup));
@@ -71,11 +72,12 @@ async fn without_a_claim(probe: &mut Probe<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Each digest is claimed first, as a node can claim any hash: only the judgement of the typed data is left to refuse it.
+/// Checks that the signer port rejects EIP-712 typed data that does not match the claimed duty. Each digest is claimed first (a
+/// node can claim any hash), so only the validation of the typed data can cause the refusal.
 async fn forged_typed_data(probe: &mut Probe<'_>) -> Result<()> {
     let (family, rollup, elsewhere) = (probe.node.family, probe.site.rollup, json!(Address::repeat_byte(0x22)));
     let first = probe.duty(1, Kind::Block(0));
-    // Later blocks go only to the node that holds the first one. This node may hold it already.
+    // Claim block 0 first, because later blocks are granted only to its holder. This node may hold it already.
     probe.node.insist(&first, &token()).await?;
     let of_slot = |kind| Duty::new(&first.attester, first.slot, kind);
     let [vote, signal, attestation] = [Kind::SlashingVote, Kind::GovernanceVote, Kind::Attestation].map(of_slot);

@@ -1,4 +1,4 @@
-//! Log-in, secrets, and the limits of a connection.
+//! Checks the ports' authentication, the reloading of secrets, and the limits on connections and frame sizes.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use crate::drop_in::wire::{Connection, SqlError, frame};
 use crate::drop_in::{Access, Client, Cluster, PATIENCE, statement};
 use crate::wait::until;
 
-/// The replica without secrets and certificate.
+/// The id of the replica that runs without secrets and without a TLS certificate.
 pub(super) const UNGUARDED: u64 = 3;
 const CONNECTIONS: usize = 256;
 
@@ -32,7 +32,7 @@ pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
     Ok(())
 }
 
-/// How long a replica that is told to stop keeps a connection on which statements go on.
+/// Sends SIGTERM to a replica, and returns how long it keeps serving a connection that continues to send statements.
 pub(super) async fn served_after_sigterm(cluster: &Cluster) -> Result<Duration> {
     let connection = Mutex::new(Connection::open(&cluster.access("node-1", &[ASKED])).await?);
     let stopped = Instant::now();
@@ -44,7 +44,8 @@ pub(super) async fn served_after_sigterm(cluster: &Cluster) -> Result<Duration> 
     Ok(until("the end of the connection", PATIENCE, severed).await?)
 }
 
-/// Without passwords, each of which costs an unoptimised client a third of a second.
+/// Checks the limit of 256 connections. Uses the replica without passwords, because each password login takes a third of a second
+/// in an unoptimised client.
 async fn crowd(probe: &mut Probe<'_>) -> Result<()> {
     let access = Access { secret: String::new(), authority: None, ..probe.cluster.access("anybody", &[UNGUARDED]) };
     let accounts = Client::new(access.clone(), probe.node.family, probe.site.rollup)?.call("eth_accounts", json!([])).await;
@@ -82,7 +83,8 @@ async fn strangers(probe: &mut Probe<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Only each frame's head is sent: the length alone must be refused.
+/// Checks that the database port rejects oversized frames. Only each frame's header is sent, because the declared length alone
+/// must cause the rejection.
 async fn large_frames(probe: &mut Probe<'_>) -> Result<()> {
     let mut greeted = Connection::connect(&probe.access).await?;
     greeted.greet(&probe.access).await?;

@@ -1,4 +1,5 @@
-//! The codes that a companion gets: "ask elsewhere" when the replica cannot serve, and the direct client's code for every verdict.
+//! Checks the error codes that a companion receives. A replica that cannot serve the request must return a code that means "try
+//! another replica". A final refusal must have the same code as for a directly connected node.
 
 use anyhow::Result;
 
@@ -22,7 +23,7 @@ pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Drains the asked replica, which serves no new connection afterwards.
+/// Drains the `ASKED` replica, and checks that it rejects inserts on open connections and accepts no new connection.
 pub(super) async fn draining(probe: &mut Probe<'_>) -> Result<()> {
     let mut companion: Client = probe.companion()?;
     tokio::try_join!(probe.node.start(), companion.start())?;

@@ -1,4 +1,4 @@
-//! Statements and parameters at the database port.
+//! Checks which SQL statements and parameters the database port accepts and rejects.
 
 use alloy::primitives::Address;
 use anyhow::Result;
@@ -19,7 +19,8 @@ pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
     rows_as_postgres(probe).await
 }
 
-/// The manual's queries, after duties of every kind were signed.
+/// Runs the SQL queries from the manual through `psql` and checks their output. Duties of every kind must have been signed
+/// before.
 pub(super) async fn by_psql(probe: &mut Probe<'_>) -> Result<()> {
     let [queries] = Section::read("Look at the duties")?.blocks("sql")?;
     let expected = ["1\n", "f\n", "|node-1|signed|2", "CHECKPOINT_PROPOSAL|node-1|1|1\n"];
@@ -48,7 +49,8 @@ async fn refusals(probe: &mut Probe<'_>) -> Result<()> {
     leaves(probe, "a bundle with the same hash in the next slot", &Duty { slot: bundle.slot + 1, ..bundle }, "hash").await
 }
 
-/// A refusal for good is a row, so that the node leaves this duty alone.
+/// Checks that `duty` is refused permanently, with a reason that contains `word`. Such a refusal is returned as a row instead of
+/// an SQL error, so that the node skips the duty.
 pub(super) async fn leaves(probe: &mut Probe<'_>, what: &str, duty: &Duty, word: &str) -> Result<()> {
     let verdict = probe.node.sign(duty).await?;
     probe.check(format!("{what}: {verdict:?}"), verdict.refusal().is_some_and(|reason| reason.contains(word)));
@@ -117,7 +119,8 @@ async fn malformed(probe: &mut Probe<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The types of the columns decide what JavaScript makes of a row.
+/// Checks that an insert returns the same columns, types and values as a real PostgreSQL server. The column types matter because
+/// they determine how the node's JavaScript client parses the row.
 async fn rows_as_postgres(probe: &mut Probe<'_>) -> Result<()> {
     let (family, postgres) = (probe.node.family, Postgres::start().await?);
     let access = postgres.create_database("duties").await?;

@@ -1,4 +1,5 @@
-//! The requests that people and their tools send to the ports: `psql`, libpq's options, and health checks.
+//! Checks the requests that operators and their tools send to the ports: `psql` commands, libpq's connection options, and health
+//! checks.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -13,7 +14,7 @@ use crate::rpc::Rpc;
 use crate::wait::until;
 use crate::{port, postgres};
 
-/// A replica that the other checks leave alone, so that it has refused nothing yet.
+/// The id of a replica that the other checks do not use, so that it has not refused any request yet.
 const FRESH: u64 = 1;
 
 /// Runs one command of `psql`, and returns whether it succeeded and what it printed. `options` are added to the URL.
@@ -64,7 +65,7 @@ pub(super) async fn harmless_statements(probe: &mut Probe<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Asks `/upcheck`, and runs HAProxy with the manual's configuration.
+/// Checks the `/upcheck` endpoint, then runs HAProxy with the manual's configuration and checks that it finds both ports healthy.
 pub(super) async fn health_checks(probe: &mut Probe<'_>) -> Result<()> {
     for path in ["/upcheck".to_owned(), format!("/{}/upcheck", probe.access.secret)] {
         probe.check("/upcheck answers 200 and OK", probe.node.upcheck(&path).await? == (200, "OK".to_owned()));
