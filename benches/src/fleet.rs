@@ -1,4 +1,4 @@
-//! A cluster of replica processes on this machine.
+//! Starts and controls a cluster of replica processes on this machine.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -20,16 +20,16 @@ use crate::proxy::Proxy;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What a cluster is like.
+/// The size of a benchmark cluster, and the delays that are added to its network and disks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shape {
     pub(crate) replicas: u64,
     pub(crate) attesters: u64,
-    /// Added to every round trip between two replicas.
+    /// The delay added to every round trip between two replicas.
     pub(crate) round_trip: Duration,
-    /// Added to every sync.
+    /// The delay added to every disk sync.
     pub(crate) sync_delay: Duration,
-    /// Every connection goes through a proxy that counts, also without a delay.
+    /// True if connections go through a proxy that counts their bytes, even when no delay is added.
     pub(crate) counted: bool,
 }
 
@@ -39,7 +39,7 @@ impl Default for Shape {
     }
 }
 
-/// The processes. They end with it: their standard input closes.
+/// The replica processes of one benchmark cluster. Dropping it kills them, and they also exit when their standard input closes.
 pub(crate) struct Fleet {
     pub(crate) directory: PathBuf,
     members: BTreeMap<u64, Member>,
@@ -59,7 +59,7 @@ struct Running {
 }
 
 impl Fleet {
-    /// Starts a cluster and creates it; returns once one replica leads and all are whole.
+    /// Starts the replicas and creates the cluster. Returns once there is a leader and every replica has finished recovery.
     pub(crate) fn start(directory: &Path, shape: Shape) -> Result<Self> {
         fs::create_dir_all(directory)?;
         let ports = free_ports(usize::try_from(shape.replicas)?)?;
@@ -78,7 +78,7 @@ impl Fleet {
         }
         let cluster = certificates::create(&directory.join("certificates"), &announced)?;
         let keystore = keystore(directory, shape.attesters)?;
-        // More than a heartbeat of the profile for one region can bear.
+        // // The heartbeat interval of the one-region timer profile is too short for such a round trip.
         let multi_region = shape.round_trip > Duration::from_millis(15);
         let member = |(id, port): (u64, u16)| {
             let spec = Spec {
@@ -109,7 +109,7 @@ impl Fleet {
         self.members.keys().copied().collect()
     }
 
-    /// Bytes that its proxies have carried.
+    /// Returns the number of bytes that the proxies between the replicas have forwarded.
     pub(crate) fn carried(&self) -> u64 {
         self.proxies.iter().map(Proxy::carried).sum()
     }
@@ -126,7 +126,7 @@ impl Fleet {
         self.member(id)?.running.as_mut().with_context(|| format!("replica {id} does not run"))
     }
 
-    /// Starts a replica's process.
+    /// Spawns a replica's process, without waiting until it is ready.
     pub(crate) fn begin(&mut self, id: u64) -> Result<()> {
         let member = self.member(id)?;
         fs::create_dir_all(&member.spec.directory)?;
@@ -144,7 +144,7 @@ impl Fleet {
         Ok(())
     }
 
-    /// Waits until it has opened its log.
+    /// Waits until the replica `id` reports that it has opened its signing log.
     pub(crate) fn begun(&mut self, id: u64) -> Result<()> {
         let begun = self.answer(id)?;
         ensure!(matches!(begun, Answer::Done), "replica {id} began with {begun:?}");
@@ -169,7 +169,7 @@ impl Fleet {
         Ok(answer)
     }
 
-    /// The next answers of several replicas, each with the moment at which it came.
+    /// Reads the next response of each replica in `of`, in parallel. Returns each response with the time at which it arrived.
     pub(crate) fn answers(&mut self, of: &[u64]) -> Result<Vec<(u64, Instant, Answer)>> {
         let listening = self.members.iter_mut().filter(|(id, _)| of.contains(id));
         let listening = listening.filter_map(|(id, member)| Some((*id, member.running.as_mut()?)));
@@ -196,19 +196,20 @@ impl Fleet {
         Ok(look)
     }
 
-    /// A load on a leader.
+    /// Runs `load` on the replica `leader`, and returns the latency of each call.
     pub(crate) fn load(&mut self, leader: u64, load: Load) -> Result<Timed> {
         let Answer::Load(timed) = self.ask(leader, &Order::Load(load))? else { bail!("replica {leader} bore no load") };
         Ok(timed)
     }
 
-    /// A slot of so many attesters at a leader.
+    /// Makes `leader` claim and sign one slot's attestations for `attesters` attesters, and returns the time taken.
     pub(crate) fn slot(&mut self, leader: u64, attesters: usize) -> Result<SlotTime> {
         let Answer::Slot(time) = self.ask(leader, &Order::Slot { attesters })? else { bail!("replica {leader} signed no slot") };
         Ok(time)
     }
 
-    /// Waits until one replica leads, and all are whole and have applied what it has. Returns the leader.
+    /// Waits until there is a leader, and every replica has finished recovery and is at most two applied entries behind. Returns
+    /// the leader's id.
     pub(crate) fn settled(&mut self) -> Result<u64> {
         let until = Instant::now() + PATIENCE;
         let ids = self.ids();
@@ -237,7 +238,7 @@ impl Fleet {
         Ok(kill(pid, signal)?)
     }
 
-    /// Collects a killed process.
+    /// Kills a replica's process if it is still alive, and waits for it to exit.
     pub(crate) fn bury(&mut self, id: u64) -> Result<()> {
         if let Some(mut running) = self.member(id)?.running.take() {
             running.child.kill()?;
@@ -246,7 +247,7 @@ impl Fleet {
         Ok(())
     }
 
-    /// Starts a buried replica again.
+    /// Restarts a replica whose process was killed, and waits until it has opened its signing log.
     pub(crate) fn revive(&mut self, id: u64) -> Result<()> {
         self.begin(id)?;
         self.begun(id)
@@ -267,13 +268,13 @@ impl Drop for Fleet {
     }
 }
 
-/// Ports that nobody used a moment ago.
+/// Returns `count` loopback ports that were free a moment ago.
 pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
     let held = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<Vec<_>, _>>()?;
     held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }
 
-/// A keystore of made-up keys: 1, 2, 3, ...
+/// Writes a keystore whose private keys are the numbers 1, 2, 3 and so on, and returns its path.
 fn keystore(directory: &Path, attesters: u64) -> Result<PathBuf> {
     let key = |number: u64| format!("0x{number:064x}");
     let keys: Vec<String> = (1..=attesters).map(key).collect();

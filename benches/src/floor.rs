@@ -1,4 +1,5 @@
-//! What a claim costs at least: one `fdatasync` of the disk in use and one round trip over the way in use.
+//! Measures the lower bound on a claim's latency: one `fdatasync` plus one network round trip, on the disk and network of the
+//! benchmark.
 
 use std::fs::OpenOptions;
 use std::io::{Read, Write};
@@ -11,14 +12,14 @@ use anyhow::{Context, Result};
 use crate::proxy::Proxy;
 use crate::sample::median;
 
-/// Rounds of each measurement; the median is taken.
+/// The number of samples in each measurement. The median is reported.
 const ROUNDS: usize = 100;
-/// The same over a long way.
+/// The number of round trips sampled when a network delay is added. It is smaller because each sample takes longer.
 const ROUNDS_FAR: usize = 15;
-/// Bytes written and sent each round: about the size of a claim's frame.
+/// The bytes that are written to disk or sent for each sample. They are about the size of the message that replicates a claim.
 const FRAME: [u8; 1024] = [7; 1024];
 
-/// The two costs, in microseconds.
+/// The two costs that no claim can avoid, in microseconds: a disk sync and a network round trip.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Floor {
     pub(crate) sync_us: u64,
@@ -26,8 +27,8 @@ pub(crate) struct Floor {
 }
 
 impl Floor {
-    /// Measures both: the disk in `directory`, with `sync_delay` after each sync, and the loopback, through a proxy if there is a
-    /// `round_trip` to add.
+    /// Measures a disk sync in `directory` and a round trip on the loopback interface. Adds `sync_delay` to each sync, and uses a
+    /// proxy to add `round_trip` if that is not zero.
     pub(crate) fn measure(directory: &Path, round_trip: Duration, sync_delay: Duration) -> Result<Self> {
         Ok(Self { sync_us: sync_us(directory, sync_delay)?, round_trip_us: round_trip_us(round_trip)? })
     }

@@ -1,9 +1,20 @@
-//! Measures the signing log on real processes: claims, failover, footprint, and its peers in the same run.
+//! Benchmarks for Ollin: claim latency, failover time, resource use and more, with etcd and the official software measured in the
+//! same run for comparison.
 //!
-//! Each question (`question/`) starts clusters of replica processes ([`fleet`], [`replica`]): the real log over RocksDB and mutual
-//! TLS, the real keystore. Callers are tasks of the leader's process, as sequencer and validator are. Peers are real, too: etcd
-//! and PostgreSQL of the distribution, the official signer from npm. The floor is measured in the same round as what is compared
-//! with it. `./benches/run` builds and runs it.
+//! `./benches/run` builds and runs this program. The benchmark of claims is typical:
+//!
+//! 1. `main` empties the working directory that `Setting` names, and runs each selected `Question`. A `Question` is one
+//!    benchmark.
+//! 2. The benchmark starts a `Fleet`, a cluster of child processes. Each child is this program again, and runs the real signing
+//!    log (RocksDB and mutual TLS) and the real keystore.
+//! 3. The `Fleet` sends an `Order` to the leader as one line of JSON. Tasks inside the leader's process then claim and sign
+//!    duties, as the sequencer and the validator do, and the leader returns the latency of each call.
+//! 4. The same load runs against the reference systems: the Linux distribution's etcd, and the official signer from npm on the
+//!    distribution's PostgreSQL.
+//! 5. The lower bound on a claim's latency (one disk sync plus one round trip) is measured in the same round as the figures that
+//!    are compared with it.
+//! 6. `Rounds` takes the median of each figure over all rounds. A `Section` formats the result as Markdown, which is printed and
+//!    can be written to `docs/benchmarks.md`.
 
 #![allow(clippy::print_stdout, reason = "a program that prints figures")]
 
@@ -34,9 +45,9 @@ use setting::{Peers, Setting, load_average, machine};
 #[derive(Parser)]
 #[command(about = "Measures Ollin's signing log, and its peers in the same run")]
 enum Cli {
-    /// Answers questions, all of them if none is named.
+    /// Run the named benchmarks, or all of them if none is named.
     Run(Run),
-    /// A replica, driven over standard input. Started by `run`.
+    /// Run one replica that takes requests on standard input. `run` starts this command itself.
     #[command(hide = true)]
     Replica { spec: String },
 }
@@ -44,19 +55,20 @@ enum Cli {
 #[derive(clap::Args)]
 struct Run {
     questions: Vec<Question>,
-    /// Where stores lie while it runs: on a disk, and reachable for the user `postgres`. Emptied.
+    /// Working directory for the stores. It must be on a real disk and accessible to the user `postgres`. Its contents are
+    /// deleted.
     #[arg(long, default_value = "/var/tmp/ollin-bench")]
     directory: PathBuf,
-    /// The official packages (`node_modules`); without them no peer is measured.
+    /// The `node_modules` directory with the official packages. Without it, neither etcd nor the official software is measured.
     #[arg(long)]
     official: Option<PathBuf>,
-    /// `benches/official.mjs`.
+    /// Path of `benches/official.mjs`, the script that drives the official signer.
     #[arg(long, default_value = "benches/official.mjs")]
     driver: PathBuf,
-    /// Puts tables and plots into `benchmarks.md` of this directory.
+    /// Write the tables into `benchmarks.md` in this directory, and the plots next to it.
     #[arg(long)]
     docs: Option<PathBuf>,
-    /// So short that it only shows that everything runs.
+    /// Do a very short run that only checks that every benchmark works.
     #[arg(long)]
     smoke: bool,
 }

@@ -1,22 +1,23 @@
-//! What the bench asks of a replica's process, and what that answers: one line of JSON each, over its standard input and output.
+//! The requests that the benchmark sends to a replica's process, and the responses. Each is one line of JSON on the process's
+//! standard input or output.
 
 use std::path::PathBuf;
 
 use ollin_consensus::Timers;
 use serde::{Deserialize, Serialize};
 
-/// How a replica is started.
+/// The settings of one replica process, passed as JSON on its command line.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Spec {
     pub(crate) id: u64,
-    /// Holds its store and its outlet record.
+    /// The directory for the replica's store and outlet record.
     pub(crate) directory: PathBuf,
-    /// Its certificates.
+    /// The directory with the replica's TLS certificates.
     pub(crate) certificates: PathBuf,
     pub(crate) keystore: PathBuf,
     pub(crate) port: u16,
     pub(crate) multi_region: bool,
-    /// Added to every sync of its store.
+    /// The delay added to every sync of the replica's store, in microseconds.
     pub(crate) sync_delay_us: u64,
 }
 
@@ -26,49 +27,52 @@ impl Spec {
     }
 }
 
-/// What a replica is asked.
+/// A request from the benchmark to a replica's process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Order {
-    /// Create the cluster, for all attesters of the keystore.
+    /// The replica creates the cluster, with all attesters of the keystore.
     Create,
-    /// How is it?
+    /// The replica reports its status.
     Look,
-    /// Claim, one duty a call, by so many callers at a time.
+    /// The replica runs concurrent callers, each of which claims one duty per call.
     Load(Load),
-    /// Claim and sign one attestation for each of the first attesters, in one entry for all.
+    /// The replica claims and signs an attestation for each of the first `attesters` attesters. One log entry holds all the
+    /// claims.
     Slot { attesters: usize },
-    /// Wait for a leader other than `old`. Who has become it claims a duty, and answers when that is granted.
+    /// The replica waits for a leader other than `old`. If it becomes the leader itself, it claims a duty and responds once that
+    /// is granted.
     Succeed { old: u64 },
-    /// Claim attestations of so many slots for all attesters, as fast as it goes.
+    /// The replica claims the attestations of all attesters for `slots` slots, as fast as it can. With `keep`, old records are
+    /// not dropped.
     History { slots: u64, keep: bool },
-    /// End in order.
+    /// The replica shuts down cleanly.
     End,
 }
 
-/// A load of single duties.
+/// The parameters of a load test, in which `callers` concurrent tasks claim one duty after another for `millis` milliseconds.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Load {
     pub(crate) callers: usize,
     pub(crate) millis: u64,
-    /// Whether what is granted is signed, too.
+    /// True if each granted duty is also signed.
     pub(crate) signs: bool,
 }
 
-/// What a replica answers.
+/// A response from a replica's process to the benchmark.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Answer {
     Done,
     Look(Look),
     Load(Timed),
     Slot(SlotTime),
-    /// Whether this replica is the successor.
+    /// A new leader was elected. `leads` is true if it is the responding replica.
     Succeed {
         leads: bool,
     },
     Failed(String),
 }
 
-/// What a replica knows of itself.
+/// The status that a replica reports about itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Look {
     pub(crate) active: bool,
@@ -79,17 +83,17 @@ pub(crate) struct Look {
     pub(crate) duties: usize,
 }
 
-/// What calls took. Microseconds.
+/// The latencies measured in one load test, in microseconds.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Timed {
-    /// From the question to the grant, each call.
+    /// The time from the start of each call until its grant.
     pub(crate) claim_us: Vec<u32>,
-    /// From the question to the signature, each call.
+    /// The time from the start of each call until its signature, or until its grant if nothing is signed.
     pub(crate) total_us: Vec<u32>,
     pub(crate) elapsed_us: u64,
 }
 
-/// What one slot of many attesters took. Microseconds.
+/// The time to claim one slot's attestations for many attesters, and the time to claim and sign them, in microseconds.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct SlotTime {
     pub(crate) claim_us: u64,

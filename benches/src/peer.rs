@@ -1,4 +1,5 @@
-//! What others do for the same purpose, measured in the same run: etcd, and the official HA signer on PostgreSQL.
+//! The reference systems that Ollin is compared with in the same run: etcd, and the official high-availability signer on
+//! PostgreSQL.
 
 mod etcd;
 mod official;
@@ -10,7 +11,7 @@ pub(crate) use etcd::Etcd;
 pub(crate) use official::{Database, Official};
 pub(crate) use postgres::SignerDatabase;
 
-/// A server that ends with its handle.
+/// A server process that is killed when this value is dropped.
 struct Server {
     child: Child,
 }

@@ -1,4 +1,4 @@
-//! What the system says of a process.
+//! Reads a process's memory use, CPU time and disk writes from `/proc`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-/// `USER_HZ`, fixed on Linux.
+/// The unit of CPU times in `/proc` (`USER_HZ`), which is fixed on Linux.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// Memory of a process, KiB.
+/// The current and the peak resident memory of a process, in KiB.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Memory {
     pub(crate) resident_kib: u64,
     pub(crate) peak_kib: u64,
 }
 
-/// Memory now and at most.
+/// Returns the current and the peak resident memory of a process.
 pub(crate) fn memory(pid: u32) -> Result<Memory> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let field = |name: &str| {
@@ -26,15 +26,15 @@ pub(crate) fn memory(pid: u32) -> Result<Memory> {
     Ok(Memory { resident_kib: field("VmRSS:")?, peak_kib: field("VmHWM:")? })
 }
 
-/// Processor time so far, of all its threads.
+/// Returns the CPU time that all threads of a process have used so far.
 pub(crate) fn processor(pid: u32) -> Result<Duration> {
     Ok(Statistics::read(pid)?.own)
 }
 
-/// Returns the processor time of a process and of all its descendants, living or ended.
+/// Returns the CPU time of a process and of all its descendants, including descendants that have exited.
 pub(crate) fn processor_with_children(pid: u32) -> Result<Duration> {
     let pids = fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-    // A process may end meanwhile.
+    // // A process may exit after it was listed, so read errors are ignored.
     let all: BTreeMap<u32, Statistics> = pids.filter_map(|pid| Some((pid, Statistics::read(pid).ok()?))).collect();
     let descends =
         |from: u32| std::iter::successors(Some(from), |pid| Some(all.get(pid)?.parent)).take(all.len()).any(|one| one == pid);
@@ -50,7 +50,8 @@ struct Statistics {
 impl Statistics {
     fn read(pid: u32) -> Result<Self> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        // The name may hold anything, and the third field follows it.
+        // // The second field is the process name, which may contain spaces and parentheses. Parsing starts after it, at the
+        // third field.
         let fields: Vec<&str> = stat.rsplit_once(") ").context("a process's statistics")?.1.split(' ').collect();
         let field = |number: usize| anyhow::Ok(fields.get(number - 3).context("a process's statistics")?.parse::<u64>()?);
         let time = |user: usize| anyhow::Ok(Duration::from_millis((field(user)? + field(user + 1)?) * 1000 / TICKS_PER_SECOND));
@@ -58,7 +59,7 @@ impl Statistics {
     }
 }
 
-/// Bytes that it has caused to be written to disks.
+/// Returns the number of bytes that a process has caused to be written to disk.
 pub(crate) fn written(pid: u32) -> Result<u64> {
     let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
     let line = io.lines().find_map(|line| line.strip_prefix("write_bytes: ")).context("a process's writes")?;

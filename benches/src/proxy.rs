@@ -1,5 +1,5 @@
-//! A TCP proxy that is far away: each piece of data waits before it is sent on. With threads and not with timers of a runtime,
-//! which round up to whole milliseconds.
+//! A TCP proxy that simulates network latency by delaying each chunk of data. It sleeps in threads, because the async runtime's
+//! timers round up to whole milliseconds.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-/// Pieces that may be on their way in one direction of one connection.
+/// Maximum number of chunks that are queued in one direction of one connection.
 const PIECES: usize = 4096;
 
-/// Forwards connections from a port of the loopback address to one target, as long as the process lives.
+/// A proxy that forwards connections from a loopback port to one target. It runs until the process exits.
 #[derive(Debug)]
 pub(crate) struct Proxy {
     address: SocketAddr,
@@ -22,7 +22,7 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    /// Listens at `port` (0: any) and delays every piece by `delay`, in each direction.
+    /// Starts a proxy on `port`, or on any free port if that is 0. Data is delayed by `delay` in each direction.
     pub(crate) fn start(port: u16, target: SocketAddr, delay: Duration) -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).context("a port for a proxy")?;
         let address = listener.local_addr()?;
@@ -31,7 +31,8 @@ impl Proxy {
         thread::spawn(move || {
             for near in listener.incoming() {
                 let Ok(near) = near else { continue };
-                // A target that refuses ends the connection, as it would without the proxy.
+                // // If the target refuses the connection, the client's connection is closed too, as it would be without the
+                // proxy.
                 let Ok(far) = TcpStream::connect(target) else { continue };
                 if carry(&near, &far, delay, &counter).is_err() {
                     drop(near.shutdown(Shutdown::Both));
@@ -45,7 +46,7 @@ impl Proxy {
         self.address
     }
 
-    /// Bytes in both directions so far.
+    /// Returns the number of bytes forwarded so far, in both directions together.
     pub(crate) fn carried(&self) -> u64 {
         self.carried.load(Ordering::Relaxed)
     }
@@ -61,7 +62,8 @@ fn carry(near: &TcpStream, far: &TcpStream, delay: Duration, carried: &Arc<Atomi
     Ok(())
 }
 
-/// Pieces keep their order and their distances.
+/// Copies data from `from` to `to`, delaying each chunk by `delay`. The order of the chunks and the gaps between them are
+/// preserved.
 fn pipe(mut from: TcpStream, mut to: TcpStream, delay: Duration, carried: &AtomicU64) {
     let (send, due) = mpsc::sync_channel::<(Instant, Vec<u8>)>(PIECES);
     let Ok(from_end) = from.try_clone() else { return };

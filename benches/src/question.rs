@@ -1,4 +1,4 @@
-//! The questions: one file each.
+//! The list of benchmarks. Each is implemented in its own submodule.
 
 mod attestations;
 mod avm;
@@ -21,38 +21,39 @@ use anyhow::Result;
 use crate::report::Section;
 use crate::setting::Setting;
 
-/// What can be asked.
+/// A benchmark that can be selected on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Question {
-    /// Latency and throughput of claims, three replicas and five, beside the peers.
+    /// Latency and throughput of claims with three and five replicas, compared with etcd and the official signer.
     Claims,
-    /// The same over long ways.
+    /// Latency and throughput of claims with added network delay.
     RoundTrips,
-    /// The same with slow disks.
+    /// Latency and throughput of claims with slow disk syncs.
     Fsync,
-    /// 500 attesters in one slot.
+    /// The time to claim and sign the attestations of 500 attesters in one slot.
     Slot,
-    /// How long nobody grants after a leader's death.
+    /// The time from the leader's failure to the next grant.
     Failover,
-    /// What a duty costs on disk and on the wire.
+    /// The bytes written to disk and sent over the network for each duty.
     Bytes,
-    /// Memory and processor time of a replica.
+    /// Memory and CPU time of a replica.
     Footprint,
-    /// A start with a million duties in the history.
+    /// The time to restart a replica after a million duties.
     Start,
-    /// Building and syncing blocks, beside the official world state.
+    /// The time to build and sync blocks, compared with the official world state.
     State,
-    /// A chain with transactions read from L1, beside an official node.
+    /// The time to sync a chain with transactions from L1, compared with an official node.
     History,
-    /// A token's public calls and each opcode, beside the official simulator.
+    /// The time to execute a token's public calls and each opcode, compared with the official simulator.
     Avm,
-    /// The official signer with three replicas as its database, beside PostgreSQL.
+    /// The latency of the official signer with three replicas as its database, compared with PostgreSQL.
     OfficialNodes,
-    /// The time from a proposal to its attestation, beside an official validator.
+    /// The time from a proposal to its attestation, compared with an official validator.
     Attestations,
-    /// Transfers from `sendTx` to L1, beside an official sequencer.
+    /// Throughput of transfers from `sendTx` to L1, compared with an official sequencer.
     Throughput,
-    /// Admitting, building and reading with a small archive and pool, and with ten times as much.
+    /// The time to admit a transaction, build a block and read state, with a small archive and pool and with ten times as much
+    /// data.
     Growth,
 }
 

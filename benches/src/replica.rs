@@ -1,4 +1,5 @@
-//! One replica in a process of its own: the real signing log and the real keystore, driven over standard input.
+//! The child process of a benchmark cluster. It runs one replica's real signing log and keystore, and takes requests on standard
+//! input.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -23,27 +24,27 @@ use crate::slow_disk::SlowDisk;
 const CHAIN: u64 = 31337;
 const ROLLUP: Address = Address::repeat_byte(0xcc);
 const FLOOR: Slot = Slot::new(5);
-/// No slot of a run comes near.
+/// The latest slot that may be claimed. It is far beyond any slot that a benchmark reaches.
 const HORIZON: Slot = Slot::new(1 << 40);
 const PATIENCE: Duration = Duration::from_secs(20);
-/// How often the node's housekeeping is done: horizon, watermark, payloads.
+/// The interval between housekeeping passes, which set the horizon, raise the watermark and drop old payloads.
 const TICK: Duration = Duration::from_millis(250);
-/// Slots whose records stay, as with a chain whose finality is two epochs behind.
+/// The number of recent slots whose records are kept. It matches a chain that finalizes two epochs behind its tip.
 const KEEP: u64 = 64;
 
-/// The running replica.
+/// The signing log and keystore of this process's replica.
 #[derive(Clone)]
 struct Replica {
     log: SigningLog,
     keystore: Arc<Keystore>,
     attesters: Arc<Vec<Address>>,
-    /// Numbers the duties: slot by slot, attester by attester.
+    /// The sequence number of the next duty to claim. Duties are numbered by slot first, then by attester.
     next: Arc<AtomicU64>,
-    /// Records are kept for ever: nothing is forgotten while a history is made.
+    /// True if housekeeping must not drop old records, so that a benchmark can build up a long history.
     keep: Arc<AtomicBool>,
 }
 
-/// Runs it until it is told to end, or its standard input closes.
+/// Runs the replica until it receives `Order::End` or its standard input closes.
 pub(crate) async fn run(spec: Spec) -> Result<()> {
     let replica = Replica::open(&spec).await?;
     let tick = tokio::spawn(replica.clone().housekeep());
@@ -63,7 +64,7 @@ pub(crate) async fn run(spec: Spec) -> Result<()> {
     Ok(())
 }
 
-/// The lines of the standard input, read on a thread that ends with it.
+/// Returns a channel with the lines of standard input. A thread reads them until the input closes.
 fn lines() -> mpsc::Receiver<String> {
     let (send, lines) = mpsc::channel(1);
     std::thread::spawn(move || {
@@ -111,13 +112,15 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Numbers on behind every duty in the log: others may have claimed what this replica has not numbered.
+    /// Moves the duty counter past the highest slot in the log, because another replica may have claimed duties while it was the
+    /// leader.
     fn number_on(&self) {
         let highest = self.log.duties().iter().map(|(duty, _)| duty.slot.get()).max().unwrap_or(FLOOR.get());
         self.next.fetch_max((highest + 1) * self.attesters.len() as u64, Ordering::Relaxed);
     }
 
-    /// What the node does on every tick.
+    /// Does the periodic housekeeping of a real replica: sets the horizon and, on the leader, raises the watermark and drops old
+    /// payloads.
     async fn housekeep(self) {
         loop {
             self.log.set_slot_horizon(HORIZON);
@@ -125,7 +128,7 @@ impl Replica {
             let acts = self.log.role().borrow().active_term().is_some();
             if acts && !self.keep.load(Ordering::Relaxed) {
                 let deadline = Instant::now() + PATIENCE;
-                // Both are of no consequence if leadership has gone meanwhile.
+                // // Errors are ignored, because neither command matters if this replica has just lost leadership.
                 drop(self.log.raise_watermark(Slot::new(slot.saturating_sub(KEEP)), deadline).await);
                 drop(self.log.drop_payloads(Slot::new(slot.saturating_sub(3)), deadline).await);
             }
@@ -172,7 +175,7 @@ impl Replica {
         answers.into_iter().map(|answer| answer.map_err(|refusal| anyhow::anyhow!("refused: {refusal:?}"))).collect()
     }
 
-    /// The next duty that nobody has claimed.
+    /// Returns the next duty that has not been claimed yet.
     fn next_duty(&self) -> Result<Duty> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let at = usize::try_from(number % self.attesters.len() as u64)?;
@@ -214,7 +217,7 @@ impl Replica {
         Ok(timed)
     }
 
-    /// A slot of its own for the first attesters.
+    /// Reserves and returns a slot in which nothing has been claimed yet.
     fn next_slot(&self) -> Slot {
         let attesters = self.attesters.len() as u64;
         let slot = self.slot(self.next.load(Ordering::Relaxed)) + 1;
@@ -262,7 +265,8 @@ impl Replica {
             if self.log.view().leader.is_some_and(|leader| leader.get() != old && leader != self.log.replica()) {
                 return Ok(Answer::Succeed { leads: false });
             }
-            // A change of the role is heard at once; that another one leads, within a few milliseconds.
+            // // A change of this replica's role wakes the loop at once. Another replica's election is noticed by polling every 5
+            // ms.
             drop(tokio::time::timeout(Duration::from_millis(5), role.changed()).await);
         }
         bail!("no leader but {old} within {} s", PATIENCE.as_secs())
@@ -280,7 +284,7 @@ fn attestation(slot: Slot) -> DutyPayload {
     })
 }
 
-/// Bytes of the payload that every claim carries: peers are given as many.
+/// Returns the size of a claim's payload in bytes. The etcd benchmark writes values of the same size.
 pub(crate) fn payload_bytes() -> usize {
     attestation(Slot::new(1000)).encode().len()
 }

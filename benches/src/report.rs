@@ -1,11 +1,12 @@
-//! Figures as a page: tables between markers of `docs/benchmarks.md`, and plots beside it.
+//! Formats results as Markdown tables, and writes them between marker comments in `docs/benchmarks.md`. Plots are written next to
+//! that file.
 
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result};
 
-/// What one question was answered.
+/// The results of one benchmark, as Markdown text and SVG plots.
 pub(crate) struct Section {
     name: &'static str,
     text: String,
@@ -22,7 +23,7 @@ impl Section {
         self.text.push('\n');
     }
 
-    /// The head of a table.
+    /// Starts a table with the given column headings.
     pub(crate) fn head<const N: usize>(&mut self, cells: [&str; N]) {
         self.line("");
         self.row(cells.map(str::to_owned));
@@ -33,7 +34,7 @@ impl Section {
         self.line(format!("| {} |", cells.join(" | ")));
     }
 
-    /// A plot, in a file of that name beside the page.
+    /// Adds a plot, which will be written to `file` in the directory of `benchmarks.md`.
     pub(crate) fn plot(&mut self, file: &'static str, svg: String) {
         self.plots.push((file, svg));
     }
@@ -42,7 +43,8 @@ impl Section {
         &self.text
     }
 
-    /// Puts the section between its markers in `benchmarks.md` below `docs`, and its plots beside.
+    /// Replaces the text between this section's markers in `benchmarks.md`, and writes the plots. All files are in the directory
+    /// `docs`.
     pub(crate) fn write(&self, docs: &Path) -> Result<()> {
         let path = docs.join("benchmarks.md");
         let page = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
@@ -62,7 +64,7 @@ fn replaced(page: &str, name: &str, text: &str) -> Result<String> {
     Ok(format!("{before}{begin}{text}{end}{after}"))
 }
 
-/// Microseconds as milliseconds with as many digits as they deserve.
+/// Formats microseconds as milliseconds, with two decimals below 10 ms, one below 100 ms, and none above.
 pub(crate) fn ms(micros: u64) -> String {
     let (whole, rest) = (micros / 1000, micros % 1000);
     match whole {
@@ -72,7 +74,7 @@ pub(crate) fn ms(micros: u64) -> String {
     }
 }
 
-/// One number in terms of another, to two digits.
+/// Formats `number` divided by `of`, with two decimals if the result is below 10. Returns "-" if `of` is zero.
 pub(crate) fn ratio(number: u64, of: u64) -> String {
     match number.saturating_mul(100).checked_div(of) {
         Some(hundredths) if hundredths < 1000 => format!("{}.{:02}", hundredths / 100, hundredths % 100),

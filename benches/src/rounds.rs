@@ -1,4 +1,5 @@
-//! Rounds of the same measurements, so that each is compared with what was measured beside it.
+//! Collects the results of repeated measurements. Each round measures the systems one after another, so that they are compared
+//! under the same conditions.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +11,12 @@ use crate::order::{Load, Timed};
 use crate::report::{Section, ms};
 use crate::sample::Figures;
 
-/// Figures by subject and number of callers, and the floors.
+/// The results of all rounds, by measured system and number of callers, with the latency lower bound of each round.
 #[derive(Default)]
 pub(crate) struct Rounds {
     figures: BTreeMap<(String, usize), Vec<Figures>>,
     floors: Vec<Floor>,
-    /// In the order in which they came.
+    /// The names of the measured systems, in the order in which they were first added.
     subjects: Vec<String>,
 }
 
@@ -41,7 +42,8 @@ impl Rounds {
         Floor::median(&self.floors).context("no floor was measured")
     }
 
-    /// The rows of a table under [`Self::head`]; `what` goes before the subject.
+    /// Adds a row for each system and number of callers to the table that [`Self::head`] started. `what` is a prefix for each
+    /// row's label.
     pub(crate) fn rows(&self, what: &str, section: &mut Section) {
         for subject in &self.subjects {
             for ((_, callers), rounds) in self.figures.iter().filter(|((of, _), _)| of == subject) {
@@ -76,7 +78,7 @@ impl Rounds {
     }
 }
 
-/// A load on the leader of a cluster.
+/// Waits until the cluster has a leader and all replicas have caught up, then runs `load` on the leader.
 pub(crate) fn load(fleet: &mut Fleet, load: Load) -> Result<Timed> {
     let leader = fleet.settled()?;
     fleet.load(leader, load)

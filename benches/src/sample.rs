@@ -1,17 +1,17 @@
-//! Quantiles of what was measured.
+//! Computes quantiles and medians of measured latencies.
 
 use crate::order::Timed;
 
-/// One measurement of a load.
+/// The latency quantiles and the throughput of one load test.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Figures {
     pub(crate) claim: Quantiles,
-    /// With the signature, where there is one.
+    /// The latency of the claim and the signature together, or of the claim alone if nothing is signed.
     pub(crate) total: Quantiles,
     pub(crate) per_second: u64,
 }
 
-/// How long half of the calls take at most, 99 and 99.9 of a hundred.
+/// The 50th, 99th and 99.9th percentiles of latency, in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Quantiles {
     pub(crate) p50_us: u64,
@@ -20,7 +20,7 @@ pub(crate) struct Quantiles {
 }
 
 impl Figures {
-    /// `None` if nothing was measured.
+    /// Computes the quantiles and the throughput of a load test. Returns `None` if no call was measured.
     pub(crate) fn of(timed: &Timed) -> Option<Self> {
         let count = u64::try_from(timed.claim_us.len()).ok()?;
         Some(Self {
@@ -30,7 +30,7 @@ impl Figures {
         })
     }
 
-    /// Each figure's median over rounds. `None` without rounds.
+    /// Returns the median of each figure over `rounds`, or `None` if there are no rounds.
     pub(crate) fn median(rounds: &[Self]) -> Option<Self> {
         Some(Self {
             claim: Quantiles::median(rounds, |one| one.claim)?,
@@ -53,13 +53,13 @@ impl Quantiles {
     }
 }
 
-/// The value below which so many of a thousand lie.
+/// Returns the quantile `permille` / 1000 of the `sorted` values, or `None` if there are none.
 fn quantile(sorted: &[u32], permille: usize) -> Option<u64> {
     let at = sorted.len().checked_mul(permille)?.checked_div(1000)?.min(sorted.len().checked_sub(1)?);
     sorted.get(at).map(|value| u64::from(*value))
 }
 
-/// The middle one. `None` of nothing.
+/// Returns the median of `values`, or `None` if there are none.
 pub(crate) fn median(mut values: Vec<u64>) -> Option<u64> {
     values.sort_unstable();
     values.get(values.len() / 2).copied()

@@ -1,4 +1,4 @@
-//! Where and how a run measures.
+//! The settings of a benchmark run, and a description of the machine that it runs on.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,31 +10,31 @@ use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use crate::order::Load;
 use crate::peer::{Etcd, Official, SignerDatabase};
 
-/// Callers at a time.
+/// The numbers of concurrent callers with which each load test is run.
 pub(crate) const CALLERS: [usize; 3] = [1, 16, 64];
 
-/// Where everything lies, and how much is measured.
+/// The settings of a benchmark run: its working directory, its reference systems, and its length.
 #[derive(Clone, Debug)]
 pub(crate) struct Setting {
-    /// Emptied before and after; on a disk.
+    /// The working directory. It must be on a real disk, and is emptied before and after each benchmark.
     pub(crate) directory: PathBuf,
-    /// The official packages; without them, and in a smoke run, no peer is measured.
+    /// The paths of the official software. With `None`, as in a smoke run, neither etcd nor the official software is measured.
     pub(crate) peers: Option<Peers>,
-    /// So short that the figures mean nothing: only that it runs.
+    /// True for a very short run that only checks that the benchmarks work. Its figures are meaningless.
     pub(crate) smoke: bool,
 }
 
-/// What the peers need.
+/// The paths needed to run the official signer.
 #[derive(Clone, Debug)]
 pub(crate) struct Peers {
-    /// `node_modules` with the official packages.
+    /// The `node_modules` directory with the official packages.
     pub(crate) modules: PathBuf,
-    /// `official.mjs`.
+    /// The path of `official.mjs`, the script that drives the official signer.
     pub(crate) driver: PathBuf,
 }
 
 impl Setting {
-    /// Makes the directory; refuses one that is in memory, where a sync costs nothing.
+    /// Creates an empty working directory. Fails if it is on tmpfs, where a sync costs nothing.
     pub(crate) fn prepare(&self) -> Result<()> {
         if self.directory.exists() {
             fs::remove_dir_all(&self.directory)?;
@@ -50,12 +50,12 @@ impl Setting {
         if self.smoke { 1 } else { 5 }
     }
 
-    /// How often something is repeated that a full run does `full` times.
+    /// Returns the number of repetitions: `full` in a normal run, and 2 in a smoke run.
     pub(crate) const fn times(&self, full: u64) -> u64 {
         if self.smoke { 2 } else { full }
     }
 
-    /// One measurement of a load.
+    /// Returns the parameters of one load test with `callers` concurrent callers.
     pub(crate) fn load(&self, callers: usize) -> Load {
         Load { callers, millis: if self.smoke { 100 } else { 1000 }, signs: true }
     }
@@ -64,13 +64,14 @@ impl Setting {
         self.directory.join(name)
     }
 
-    /// etcd, where peers are measured.
+    /// Starts an etcd cluster, or returns `None` if this run measures no reference systems.
     pub(crate) fn etcd(&self, name: &str, round_trip: Duration) -> Result<Option<Etcd>> {
         let start = |_| Etcd::start(&self.at(name), round_trip, crate::replica::payload_bytes());
         self.peers.as_ref().map(start).transpose()
     }
 
-    /// The official signer and its two databases so far away, where peers are measured.
+    /// Starts the official signer and its two databases, with `round_trip` added between them. Returns `None` if this run
+    /// measures no reference systems.
     pub(crate) fn official(&self, name: &str, round_trip: Duration) -> Result<Option<OfficialSet>> {
         let Some(peers) = &self.peers else { return Ok(None) };
         let start = |kind, with_standby| SignerDatabase::start(&self.at(&format!("{name}-{kind}")), with_standby);
@@ -87,7 +88,7 @@ pub(crate) struct OfficialSet {
     _databases: [SignerDatabase; 2],
 }
 
-/// Processor, memory, kernel, file system and load of this machine, one line.
+/// Returns one line that describes this machine: its processor, memory and kernel, and the file system of `directory`.
 pub(crate) fn machine(directory: &Path) -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let field = |text: &str, name: &str| {
@@ -109,7 +110,7 @@ pub(crate) fn machine(directory: &Path) -> String {
     format!("{cpu}, {cores} cores, {} GiB, Linux {}, {file_system}", memory_kib.div_ceil(1 << 20), kernel.trim())
 }
 
-/// The load average of the last minute.
+/// Returns the system's load average over the last minute.
 pub(crate) fn load_average() -> String {
     let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
     text.split(' ').next().unwrap_or_default().to_owned()

@@ -1,10 +1,10 @@
-//! A disk whose syncs take longer.
+//! Simulates a slow disk by delaying every sync.
 
 use std::time::Duration;
 
 use ollin_consensus::{Batch, Disk, DiskError, Record, Table};
 
-/// The real disk, and a pause after each sync of it: while it lasts nothing written counts as durable.
+/// A wrapper around the real disk that sleeps after each sync. The written data does not count as durable until the sleep ends.
 pub(crate) struct SlowDisk {
     disk: Box<dyn Disk>,
     delay: Duration,

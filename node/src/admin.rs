@@ -1,4 +1,4 @@
-//! What the admin port asks of the running replica.
+//! Carries out the commands that arrive on the admin port of a running replica.
 
 mod attester;
 mod create;
@@ -34,10 +34,11 @@ pub(crate) async fn serve(
         };
         match command {
             Some(AdminCommand::Leadership { order, reply }) => {
-                // It may wait for its moment in the slot; one that takes it back, or asks for the same again, must not wait for it.
+                // // A hand-over may wait for a safe moment in the slot. It runs in its own task, so that a request that cancels
+                // or repeats it is not blocked.
                 let (log, leadership) = (log.clone(), leadership.clone());
                 tokio::spawn(async move {
-                    // Whoever asked may have gone; the outcome is in the status.
+                    // // The client may have disconnected. The status still shows the outcome.
                     let _ = reply.send(carry_out(&log, &leadership, order).await);
                 });
             }
@@ -46,19 +47,19 @@ pub(crate) async fn serve(
                 if let Err(refused) = &outcome {
                     tracing::warn!(reason = %refused, "cluster not created");
                 }
-                // Whoever asked may have gone; the outcome is in the log and in the status.
+                // // The client may have disconnected. The log and the status still show the outcome.
                 let _ = reply.send(outcome);
             }
             Some(AdminCommand::Duties { request, reply }) => {
                 let _ = reply.send(duties::answer(&sources, request).await);
             }
             Some(AdminCommand::Upgrade { reply }) => {
-                // Whoever asked may have gone; the outcome is in the log and in the status.
+                // // The client may have disconnected. The log and the status still show the outcome.
                 let _ = reply.send(upgrade(log).await);
             }
             Some(AdminCommand::ChangeMembers { change, reply }) => {
                 let outcome = members::change(log, &leadership, change).await;
-                // Whoever asked may have gone; the outcome is in the log and in the status.
+                // // The client may have disconnected. The log and the status still show the outcome.
                 let _ = reply.send(outcome);
             }
             None => return,
@@ -68,7 +69,7 @@ pub(crate) async fn serve(
 
 async fn upgrade(log: &SigningLog) -> Result<RulesUpgraded, CommandRefused> {
     let Upgraded { version, already } = log.upgrade().await.map_err(|error| {
-        tracing::warn!(%error, "the version of the rules is not raised");
+        tracing::warn!(%error, "the rules version could not be raised");
         not_done(&error, UpgradeRefusal::code, "the version may have been raised, ask again")
     })?;
     Ok(RulesUpgraded { version: version.get(), already })
@@ -96,7 +97,7 @@ async fn carry_out(log: &SigningLog, leadership: &LeadHandle, order: LeadershipO
     match answer {
         Answer::Done { leader, still_leads, message } => Ok(OrderDone { leader, still_leads, message }),
         Answer::Refused { code, message } => {
-            tracing::warn!(order = order.to_string(), code, message, "order about leadership refused");
+            tracing::warn!(order = order.to_string(), code, message, "leadership request refused");
             Err(CommandRefused { code, message })
         }
     }

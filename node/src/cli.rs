@@ -1,4 +1,4 @@
-//! The command line.
+//! Defines and parses the command line of `ollin`.
 
 use std::any::TypeId;
 use std::path::PathBuf;
@@ -13,13 +13,13 @@ use ollin_text::unquoted;
 #[derive(Debug, Parser)]
 #[command(name = "ollin", version, long_version = long_version(), propagate_version = true)]
 pub(crate) struct Cli {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
 impl Cli {
-    /// This process's command line and variables.
+    /// Parses this process's command line and environment variables.
     pub(crate) fn read() -> Result<Self, clap::Error> {
         Self::from_arg_matches(&with_settings(Self::command()).try_get_matches()?)
     }
@@ -29,8 +29,8 @@ fn with_settings(command: clap::Command) -> clap::Command {
     command.mut_args(as_setting).mut_subcommands(with_settings)
 }
 
-/// An argument that has a variable is read as `start` reads its settings: without quotes, and an empty variable counts as none. The help
-/// shows no value, which may be a key.
+/// Makes an argument that has an environment variable behave like a setting of `ollin start`: quotes are stripped, and an empty
+/// variable counts as unset. The help text hides the variable's value, which may be a key.
 fn as_setting(argument: Arg) -> Arg {
     let Some(name) = argument.get_env() else { return argument };
     let is_empty = std::env::var(name).is_ok_and(|value| unquoted(&value).is_empty());
@@ -42,7 +42,8 @@ fn as_setting(argument: Arg) -> Arg {
     }
 }
 
-/// With what decides whether two programs work in one cluster.
+/// Returns the text of `--version`. It includes the frame and rules versions, which decide whether two builds can run in one
+/// cluster.
 fn long_version() -> &'static str {
     format!(
         "{}\nframes between replicas: version {FRAME_VERSION}\nrules of the log: {}",
@@ -52,39 +53,39 @@ fn long_version() -> &'static str {
     .leak()
 }
 
-/// What to do.
+/// The subcommands of `ollin`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run a replica
     Start(StartArgs),
-    /// Run beside an official node, and repeat its requests at the other replicas when one fails
+    /// Run next to an official node, and retry its requests at another replica when one fails
     Companion(crate::companion::CompanionArgs),
     #[command(flatten)]
     Operator(ollin_command::Command),
-    /// Make, list and check keystores
+    /// Create, list and check keystores
     Keys(ollin_keys::KeysArgs),
-    /// An attester's stake on L1: status, registration, exit
+    /// Show an attester's stake on L1, register it, or exit
     Sequencer(ollin_stake::SequencerArgs),
-    /// Find what keeps this replica from its duties; reads the settings of `start`
+    /// Diagnose problems that keep this replica from its duties; reads the same settings as `start`
     Doctor(crate::doctor::DoctorArgs),
 }
 
-/// `ollin start`.
+/// The arguments of `ollin start`.
 #[derive(Debug, Args)]
 pub(crate) struct StartArgs {
     /// Start the node
     #[arg(long)]
     node: bool,
-    /// Accepted as in the official command line; --node contains an archiver
+    /// Accepted for compatibility with the official command line; --node already includes an archiver
     #[arg(long)]
     archiver: bool,
-    /// Build and publish. Without it the replica only signs, for official nodes, and runs on every network
+    /// Build and publish checkpoints. Without this flag the replica only signs for official nodes, and can run on any network
     #[arg(long)]
     sequencer: bool,
     /// TOML file with settings [env: OLLIN_CONFIG]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Print the settings in force, secrets hidden, and stop
+    /// Print the effective settings, with secrets hidden, and exit
     #[arg(long)]
     pub(crate) print_config: bool,
     #[command(flatten)]
@@ -92,7 +93,7 @@ pub(crate) struct StartArgs {
 }
 
 impl StartArgs {
-    /// What was asked for, for [`ollin_config::NodeConfig::load`].
+    /// Converts the arguments into the input of [`ollin_config::NodeConfig::load`].
     pub(crate) fn request(&self) -> StartRequest {
         StartRequest {
             modules: Modules {

@@ -1,4 +1,4 @@
-//! `ollin companion`: reads its settings, and runs the companion of one official node until a signal.
+//! The `ollin companion` command. It reads its settings and runs the companion of one official node until a stop signal arrives.
 
 use anyhow::Context;
 use clap::Args;
@@ -9,20 +9,20 @@ use ollin_drop_in::Companion;
 use crate::start::Signals;
 use crate::telemetry;
 
-/// `ollin companion`.
+/// The arguments of `ollin companion`.
 #[derive(Debug, Args)]
 pub(crate) struct CompanionArgs {
-    /// Print the settings in force and stop
+    /// Print the effective settings and exit
     #[arg(long)]
     print_config: bool,
     #[command(flatten)]
     request: CompanionRequest,
 }
 
-/// Runs the command.
+/// Runs `ollin companion` until a stop signal arrives.
 ///
 /// # Errors
-/// The setting that kept the companion from starting.
+/// Fails if a setting is invalid or keeps the companion from starting.
 pub(crate) fn run(arguments: &CompanionArgs) -> anyhow::Result<()> {
     let settings = CompanionSettings::load(&arguments.request, &ollin_config::environment())?;
     if arguments.print_config {
@@ -30,10 +30,10 @@ pub(crate) fn run(arguments: &CompanionArgs) -> anyhow::Result<()> {
         return Ok(());
     }
     telemetry::init(&settings.log)?;
-    // A companion only passes bytes on, and waking a second thread would take longer than that.
+    // // One thread is enough. A companion only forwards bytes, which takes less time than waking a second thread.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let ended = runtime.block_on(serve(&settings));
-    // A look-up of a replica's name may still hang.
+    // // Do not wait for blocking tasks, because a DNS lookup of a replica's name may still hang.
     runtime.shutdown_background();
     ended
 }

@@ -1,4 +1,4 @@
-//! `ollin doctor`: the settings of `ollin start`, as the doctor takes them.
+//! The `ollin doctor` command. It loads the settings of `ollin start` and passes them to the checks in `ollin-doctor`.
 
 use std::fs::File;
 use std::io::{ErrorKind, Read};
@@ -11,18 +11,18 @@ use ollin_doctor::{DiskNeeds, ListedPeer, P2p, Rollup, Settings};
 use ollin_p2p::{NodeRecord, PeerKey};
 use secrecy::zeroize::Zeroizing;
 
-/// Maximum number of bytes that are read of the peer key's file, as at a start.
+/// Maximum number of bytes read from the peer key file. `ollin start` uses the same limit.
 const MAX_KEY_FILE_BYTES: u64 = 1024;
 
-/// `ollin doctor`.
+/// The arguments of `ollin doctor`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct DoctorArgs {
     #[command(flatten)]
     output: ollin_doctor::OutputArgs,
-    /// As given to `start`: --node alone examines a replica that only signs
+    /// Same as for `start`: --node without --sequencer examines a replica that only signs
     #[arg(long)]
     node: bool,
-    /// Examine a replica that builds; so it is without either flag
+    /// Examine a replica that builds blocks. This is the default if neither --node nor --sequencer is given
     #[arg(long)]
     sequencer: bool,
     /// TOML file with settings [env: OLLIN_CONFIG]
@@ -32,7 +32,7 @@ pub(crate) struct DoctorArgs {
     settings: SettingFlags,
 }
 
-/// Examines this host. Faults of the settings are findings like any other.
+/// Runs the doctor's checks on this host. Invalid settings are reported as findings, like any other problem.
 pub(crate) async fn run(arguments: &DoctorArgs) -> ExitCode {
     let modules = Modules { node: true, archiver: true, sequencer: arguments.sequencer || !arguments.node };
     let request = StartRequest { modules, file: arguments.config.clone(), flags: arguments.settings.clone() };
@@ -73,7 +73,8 @@ fn p2p(P2pConfig { network, key, key_path }: &P2pConfig) -> P2p {
     }
 }
 
-/// Returns the reason why the peer key's file cannot be used. A missing file is no fault, because the replica makes it at its start.
+/// Returns the reason why the peer key file cannot be used, if there is one. A missing file is not a problem, because the replica
+/// creates it at startup.
 fn key_fault(path: &Path) -> Option<String> {
     let mut content = Zeroizing::new(Vec::new());
     match File::open(path).and_then(|file| file.take(MAX_KEY_FILE_BYTES).read_to_end(&mut content)) {

@@ -1,6 +1,21 @@
-//! The `ollin` binary: one replica of a clustered Aztec sequencer, and the commands for its operator.
+//! The `ollin` binary. It runs one replica of a clustered Aztec sequencer, and provides the operator's commands.
 //!
-//! Wiring only. Each part is its own crate; [`start`] builds them, connects them by channels and supervises their tasks.
+//! This crate only wires parts together, and each part is a crate of its own. `ollin start` goes through these steps, mostly in
+//! [`start`]:
+//!
+//! 1. `Cli` parses the command line, and `NodeConfig` loads the settings.
+//! 2. The keystore is loaded and the HTTP ports are bound (`Equipment`), so that a bad setting is reported before anything slow
+//!    happens.
+//! 3. `SigningLog::open` starts Raft, and `Search` connects to L1 and finds the rollup. On the first start L1 comes first, so
+//!    that wrong settings leave no store behind.
+//! 4. `Engines` spawns the tasks that use L1 and the keys, and connects them by channels. A replica that builds blocks runs the
+//!    archiver, the sequencer and the publisher. A replica that signs for official nodes serves the database port and the signer
+//!    port.
+//! 5. `StatusFeed` gathers the status that the HTTP ports show, and `admin::serve` carries out the commands that arrive on the
+//!    admin port.
+//! 6. `supervise` waits for a stop signal. If any task ends first, the replica exits with an error.
+//! 7. After a signal, the replica hands leadership over and drains the ports for official nodes. It then stops the other tasks,
+//!    and closes the signing log last.
 
 mod admin;
 mod cli;
@@ -21,7 +36,7 @@ use ollin_config::NodeConfig;
 use ollin_text::secret;
 
 fn main() -> ExitCode {
-    // One crypto provider for every TLS of the process; another part may have installed it.
+    // // Install one crypto provider for all TLS in the process. An error only means that a provider is installed already.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let cli = match Cli::read() {
         Ok(cli) => cli,
@@ -36,13 +51,13 @@ fn main() -> ExitCode {
     }
 }
 
-/// Help and version go to standard output and are no failure. A usage error ends with 2, but for `ollin status`: there it means that no quorum
-/// is left.
+/// Prints a command-line error, the help or the version, and returns the exit code. Help and version go to standard output and
+/// exit with 0. A usage error exits with 2, or with 1 for `ollin status`, where 2 means that the quorum is lost.
 fn misunderstood(error: &clap::Error) -> ExitCode {
     if error.use_stderr() {
         eprint!("{}", secret::hide_arguments(&error.to_string()));
     } else {
-        // Nobody is left to be told.
+        // // If standard output cannot be written, there is nowhere to report the error.
         let _ = error.print();
     }
     let is_status = std::env::args_os().nth(1).is_some_and(|command| command == "status");
@@ -65,7 +80,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
             let (http, p2p) = (side_runtime("http")?, config.p2p.as_ref().map(|_| side_runtime("p2p")).transpose()?);
             let ended =
                 runtime()?.block_on(start::run(config, http.handle().clone(), p2p.as_ref().map(|p2p| p2p.handle().clone())));
-            // A request under way is nobody's any more.
+            // // The replica has stopped, so do not wait for HTTP or p2p requests that are still in progress.
             p2p.into_iter().chain([http]).for_each(tokio::runtime::Runtime::shutdown_background);
             if ended? == start::Ended::StartAnew {
                 return Err(start_anew().into());
@@ -88,7 +103,8 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The exit code of a command with errors of its own: one that has a `code` is a refusal, any other a failure.
+/// Reports the error of a command that has its own error type, and returns the exit code. An error for which `code` returns a
+/// value counts as a refusal, and any other as a failure.
 fn answered<E: Into<anyhow::Error>>(outcome: Result<ExitCode, E>, code: fn(&E) -> Option<&'static str>, json: bool) -> ExitCode {
     let refusal = |error| match code(&error) {
         Some(code) => refusal::Refusal::of(code, format!("{:#}", error.into())),
@@ -97,23 +113,24 @@ fn answered<E: Into<anyhow::Error>>(outcome: Result<ExitCode, E>, code: fn(&E) -
     refusal::exit(json, outcome.map_err(refusal))
 }
 
-/// Becomes a new process of the same program, with the same arguments and environment; returns only if that fails. The admin key was reset
-/// once: another one would make the one that was shown worthless.
+/// Replaces this process with a new run of the same program, with the same arguments and environment. Returns only if `exec`
+/// fails. A reset of the admin key is not repeated, because that would invalidate the key that the operator was just shown.
 fn start_anew() -> std::io::Error {
     match std::env::current_exe() {
-        // After an upgrade of the package Linux calls the running file so; the new one is in its place.
+        // // After a package upgrade, Linux appends " (deleted)" to the running program's path. The new binary is at the path
+        // without that suffix.
         Ok(program) => std::process::Command::new(
             program.to_str().and_then(|path| path.strip_suffix(" (deleted)")).map_or(program.as_path(), std::path::Path::new),
         )
         .args(std::env::args_os().skip(1).filter(|argument| !argument.to_string_lossy().starts_with("--reset-admin-api-key")))
-        // The file may say so as well; this comes before it.
+        // // The settings file may also request a reset of the admin key. This variable overrides the file.
         .env("AZTEC_RESET_ADMIN_API_KEY", "false")
         .exec(),
         Err(error) => error,
     }
 }
 
-/// Makes a runtime for work that strangers cause, so that it never keeps Raft's heartbeats waiting.
+/// Creates a separate runtime for work that untrusted clients or peers cause, so that this work never delays Raft's heartbeats.
 fn side_runtime(name: &str) -> std::io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().worker_threads(2).thread_name(name).enable_all().build()
 }

@@ -1,4 +1,4 @@
-//! The p2p network as operators and wallets see it: in the status, in the metrics and on the public port.
+//! Reports the state of the p2p network in the status, in the metrics and on the public port.
 
 use ollin_consensus::{ClusterView, Phase, RulesVersion};
 use ollin_gossip::Gossip;
@@ -10,12 +10,12 @@ use ollin_schema::view::{AttestationTally, P2pSection, Warning};
 
 use crate::transactions::gauge;
 
-/// The view of a replica that takes part.
+/// A read-only view of this replica's p2p peers and of the attestations that it has collected.
 #[derive(Clone)]
 pub(crate) struct Peering(pub(crate) Gossip);
 
 impl Peering {
-    /// Returns the status section, and sets the gauges.
+    /// Returns the p2p section of the status, and updates the p2p metrics.
     pub(crate) fn section(&self) -> P2pSection {
         let network = self.0.network().borrow().clone();
         let tally = self.0.board().borrow().latest_tally();
@@ -48,14 +48,17 @@ impl Peering {
             let remedy = "check BOOTSTRAP_NODES or P2P_TRUSTED_PEERS, and run `ollin doctor`";
             warn(
                 "no_peers",
-                format!("this replica has no p2p peer, and hears the network only through the other replicas: {remedy}"),
+                format!("this replica has no p2p peer, and receives gossip only through the other replicas: {remedy}"),
             );
         }
         for other in self.0.replicas_with_our_peer_key() {
             let remedy = "give one of them another PEER_ID_PRIVATE_KEY, or remove its file p2p-private-key, and restart it";
             warn(
                 "peer_key_shared",
-                format!("replicas {} and {other} have the same peer key, so peers take them for one: {remedy}", cluster.replica),
+                format!(
+                    "replicas {} and {other} have the same peer key, so peers treat them as one peer: {remedy}",
+                    cluster.replica
+                ),
             );
         }
         for peer in &network.refused_by_listed {
@@ -69,7 +72,7 @@ impl Peering {
         }
         if cluster.phase == Phase::Open && cluster.rules < RulesVersion::GOSSIP {
             let message = format!(
-                "a second signer that is heard by gossip freezes its attester only from version {} of the rules on, and version {} is in \
+                "a second signer that is seen in gossip freezes its attester only from version {} of the rules on, and version {} is in \
                  force: run `ollin cluster upgrade` until it is raised",
                 RulesVersion::GOSSIP,
                 cluster.rules

@@ -1,4 +1,5 @@
-//! `ollin start`: builds the parts, connects them, supervises their tasks, stops them from the outside in.
+//! The `ollin start` command. It builds and connects the parts of a replica, and supervises their tasks. At shutdown it drains
+//! the ports for official nodes first and closes the signing log last.
 
 mod engines;
 mod http;
@@ -35,7 +36,7 @@ use rollup::{Reached, Search};
 pub(crate) use task::{Ended, Signals};
 use task::{Tasks, ok, spawn};
 
-/// A replica whose log is open.
+/// A replica whose signing log is open, with its settings and its tasks.
 struct Replica {
     config: NodeConfig,
     log: SigningLog,
@@ -43,7 +44,7 @@ struct Replica {
     shutdown: CancellationToken,
 }
 
-/// What is read or taken before the log is opened, so that a fault in it is said at once.
+/// The files, keys and ports that are acquired before the signing log is opened, so that a problem with them is reported at once.
 struct Equipment {
     outlets: Option<OutletRecord>,
     keystore: UnboundKeystore,
@@ -52,30 +53,33 @@ struct Equipment {
     p2p: Option<P2p>,
 }
 
-/// The first look at L1, as of the opening of the log.
+/// The state of the first connection to L1 at the time when the signing log is opened.
 enum Look {
-    /// At a first start, so that wrong settings leave no store behind.
+    /// The connection was already attempted. A first start does that before it creates the store, so that wrong settings leave no
+    /// store behind.
     Taken(Box<Option<Reached>>),
-    /// At every other start: the log names the rollup.
+    /// The connection is still to be made. A restart opens the signing log first, because the log records which rollup to read.
     Due,
 }
 
-/// What ends a running replica in order.
+/// The handles needed to shut a running replica down gracefully, or to restart it.
 struct Running {
     leading: LeadHandle,
     serving: Option<Serving>,
     to_start_anew: watch::Receiver<bool>,
 }
 
-/// Runs a replica until a signal or until one of its parts fails. `http` and `p2p` are the runtimes of its HTTP ports and of its peers.
+/// Runs a replica until a stop signal arrives, a restart is needed, or one of its tasks fails. `http` and `p2p` are the runtimes
+/// for the HTTP ports and for the p2p network.
 ///
 /// # Errors
-/// What kept it from starting, or the part that failed.
+/// Returns the error that prevented the start, or the error of the task that failed.
 pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -> anyhow::Result<Ended> {
     warn_of(&config);
-    // First of all: whatever the start waits for, an order to stop is not lost, also where this is process 1 of a container.
+    // // Install the signal handlers first, so that no stop signal is lost while startup waits, even as process 1 of a container.
     let mut signals = Signals::listen()?;
-    // Whoever is refused for this should hear it from here, and not from the first of its stores.
+    // // Check now whether another process uses the data directory. Otherwise the error would come from whichever store is opened
+    // first.
     let store = config.data_directory.join("consensus");
     require_unused(&store)?;
     log::check_kind(&config.cluster)?;
@@ -108,7 +112,8 @@ pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -
 
 impl Replica {
     async fn run(&mut self, equipment: Equipment, look: Look, signals: &mut Signals) -> anyhow::Result<Ended> {
-        // At once: the others must not go by what the process before this one has reported.
+        // // Start the fitness reports at once, so that the other replicas stop relying on the last report from before this
+        // restart.
         let reports = Reports::new(self.log.clone());
         spawn(
             &mut self.tasks,
@@ -130,7 +135,8 @@ impl Replica {
         Ok(if task::leave(left, &mut self.tasks, signals).await { Ended::Stopped } else { ended })
     }
 
-    /// All that takes time. This replica counts in the quorum meanwhile.
+    /// Does the slow steps of startup: connects to L1, checks the Raft timers, and loads the trusted setup for blobs. The replica
+    /// already counts towards the quorum during this time.
     async fn prepare(&self, look: Look) -> anyhow::Result<Option<Reached>> {
         let Self { config, log, .. } = self;
         let blob_setup = (config.l1.is_some() && !config.signs_only).then(|| tokio::task::spawn_blocking(blob::warm_up));
@@ -181,7 +187,8 @@ impl Replica {
         spawn(tasks, "status", ok(status.feed.run(shutdown.clone())));
         let audit = AuditFiles::open(config.data_directory.join("audit"), log.view().cluster_id, config.cluster.replica.get())?;
         spawn(tasks, "audit", audit.run(log.clone(), shutdown.clone()));
-        // The engines of a full replica would end too; a witness has none, and one vote less must not go unnoticed.
+        // // Exit if Raft stops. A full replica's other tasks would fail too, but a witness has none, and its lost vote must not
+        // go unnoticed.
         spawn(tasks, "signing log", ok(log::until_it_ends(log.role(), shutdown.clone())));
         let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1)));
         let views = http.views(node.zip(transactions), gossip.clone().map(Peering), config, status.views);
@@ -212,7 +219,8 @@ impl Replica {
         leading
     }
 
-    /// Tells when the process has to become another one: see [`Ended::StartAnew`].
+    /// Spawns a task that detects when the process must restart itself (see [`Ended::StartAnew`]). The returned channel then
+    /// becomes true.
     fn watch_for_new_start(&mut self, read: Option<RollupId>) -> watch::Receiver<bool> {
         let (search, log, mut admitted) = (Search::of(&self.config), self.log.clone(), self.log.admitted());
         let (anew, to_start_anew) = watch::channel(false);
@@ -240,7 +248,7 @@ fn warn_of(config: &NodeConfig) {
         tracing::warn!("{note}");
     }
     if let Some(directory) = &config.failpoints {
-        tracing::warn!(directory = %directory.display(), "a test build: it stops at named points on demand");
+        tracing::warn!(directory = %directory.display(), "this is a test build: it pauses at failpoints on demand");
     }
     if let Some(fault) = config.planted {
         tracing::error!(fault = fault.name(), "a test build breaks a rule on purpose: {}", fault.what());

@@ -1,14 +1,15 @@
-//! Logs of this process.
+//! Sets up this process's log output.
 
 use anyhow::Context;
 use ollin_config::LogConfig;
 use tracing_subscriber::EnvFilter;
 
-/// Raft's own account of every step is for whoever asks for it by name; and it warns ten times a second and more of a replica that does
-/// not answer, which the status shows.
+/// The default log filter for openraft. It hides the step-by-step messages, and the warnings about an unreachable replica. Those
+/// warnings come ten or more times a second, and the status shows the same problem.
 const OF_RAFT: &str = "openraft=warn,openraft::core::heartbeat=error,openraft::replication=error,\
     openraft::engine::handler::replication_handler=error";
-/// Libraries with their default directives. The p2p libraries warn of each bad packet, so any stranger could fill the log.
+/// The default log filters of noisy libraries, used unless the operator's filter names the library. The p2p libraries warn about
+/// every bad packet, so anyone could otherwise flood the log.
 const QUIET_UNLESS_NAMED: [(&str, &str); 4] =
     [("openraft", OF_RAFT), ("discv5", "discv5=off"), ("libp2p", "libp2p=off"), ("yamux", "yamux=off")];
 

@@ -1,4 +1,4 @@
-//! The parts of a full replica that take and execute transactions, and what the status says of them.
+//! Opens the transaction pool and the executor of a replica that builds blocks, and reports their state in the status.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use ollin_mempool::{Exchange, Mempool, Pool};
 use ollin_rpc::ChainApi;
 use ollin_schema::view::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
 
-/// No verifier is wired. Wallets read this, and then do not prove.
+/// False because Ollin has no proof verifier yet. Wallets read this value from the node, and then skip proving.
 pub(crate) const PROOFS_CHECKED: bool = false;
 
-/// Pool and executor.
+/// The transaction pool, the block executor, and the JSON-RPC API on top of the pool and the archive.
 #[derive(Clone)]
 pub(crate) struct Transactions {
     archiver: ArchiverHandle,
@@ -40,7 +40,7 @@ impl Transactions {
         Ok((Self { archiver, mempool, executor, api }, exchange))
     }
 
-    /// Also sets the gauges.
+    /// Returns the transactions section of the status, and updates the metrics of the pool and the world state.
     pub(crate) fn section(&self, now_ms: u64) -> TransactionsSection {
         let (pool, state) = (self.mempool.pool().summary(), self.state());
         let oldest_ms = pool.oldest_received_ms.map(|received| now_ms.saturating_sub(received));

@@ -1,4 +1,5 @@
-//! The program, given settings as they arrive from env files, Kubernetes and the clipboard.
+//! Tests how `ollin` handles settings with the typical defects of env files, Kubernetes and copy and paste, such as quotes and
+//! empty values.
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 

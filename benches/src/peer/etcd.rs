@@ -1,4 +1,5 @@
-//! etcd: three nodes on the loopback, and a claim as one would make it there: a transaction that puts a key if it is not there.
+//! Runs three etcd nodes on the loopback interface. The equivalent of a claim in etcd is a transaction that writes a key only if
+//! it is absent.
 
 mod messages;
 
@@ -29,7 +30,7 @@ use crate::proxy::Proxy;
 const NODES: usize = 3;
 const UP: Duration = Duration::from_secs(30);
 
-/// Three nodes, and a connection to the one that leads.
+/// A running etcd cluster of three nodes, with a client connection to its leader.
 pub(crate) struct Etcd {
     _nodes: Vec<Server>,
     _proxies: Vec<Proxy>,
@@ -46,7 +47,8 @@ struct Client {
 }
 
 impl Etcd {
-    /// Starts it, every round trip between two nodes longer by `round_trip`. Values are of so many bytes.
+    /// Starts the three nodes, with `round_trip` added to every round trip between them. Each claim will write a value of
+    /// `value_bytes` bytes.
     pub(crate) fn start(directory: &Path, round_trip: Duration, value_bytes: usize) -> Result<Self> {
         fs::create_dir_all(directory)?;
         let ports = free_ports(NODES * 2)?;
@@ -84,7 +86,7 @@ impl Etcd {
         Ok(Self { _nodes: nodes, _proxies: proxies, runtime, client })
     }
 
-    /// Claims by so many callers at a time, all over one connection, as etcd's own client does it.
+    /// Runs a load test against etcd. All callers share one connection, as they do in etcd's own client.
     pub(crate) fn load(&self, load: Load) -> Result<Timed> {
         self.runtime.block_on(async {
             let started = Instant::now();
@@ -105,7 +107,7 @@ impl Etcd {
     }
 }
 
-/// Asks every node until one of them leads.
+/// Polls the nodes until one of them is the leader, and returns a client connected to that node.
 async fn leader(ports: &[u16], value_bytes: usize) -> Result<Client> {
     let until = Instant::now() + UP;
     while Instant::now() < until {
@@ -126,12 +128,12 @@ impl Client {
         let stream = TcpStream::connect(&authority).await?;
         stream.set_nodelay(true)?;
         let (send, connection) = Builder::new(TokioExecutor::new()).handshake(TokioIo::new(stream)).await?;
-        // Ends when the last sender is dropped.
+        // // The connection's task ends when the last request sender is dropped.
         tokio::spawn(async move { drop(connection.await) });
         Ok(Self { send, authority, next: Arc::default(), value: vec![7; value_bytes].into() })
     }
 
-    /// Whether the node is the leader: `Status.leader` is its own id.
+    /// Checks whether the connected node is the leader, by comparing the leader id in its status with its own id.
     async fn leads(&self) -> Result<bool> {
         let status: StatusResponse = self.call("/etcdserverpb.Maintenance/Status", &()).await?;
         Ok(status.header.is_some_and(|header| header.member_id == status.leader))
@@ -151,7 +153,7 @@ impl Client {
     }
 
     async fn call<R: Message + Default>(&self, path: &str, message: &impl Message) -> Result<R> {
-        // A gRPC frame begins with a flag for compression and the length of its message.
+        // // A gRPC frame begins with a compression flag and the length of its message.
         let mut frame = vec![0];
         frame.extend(u32::try_from(message.encoded_len())?.to_be_bytes());
         message.encode(&mut frame)?;

@@ -1,4 +1,4 @@
-//! The official signer's database: the scenarios' PostgreSQL, but with every commit synced to disk.
+//! Starts PostgreSQL for the official signer. It uses the scenarios' launcher, but syncs every commit to disk.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -9,7 +9,7 @@ use ollin_tests::postgres::Postgres;
 
 use crate::proxy::Proxy;
 
-/// A primary, with or without a standby that must have flushed before a commit returns.
+/// A PostgreSQL primary, optionally with a synchronous standby that must flush each commit before the commit returns.
 pub(crate) struct SignerDatabase {
     primary: Postgres,
     _standby: Option<Postgres>,

@@ -1,7 +1,8 @@
-//! How fast a committee member attests, for a cluster and for an official validator that hear the same proposals.
+//! Measures how fast a cluster and an official validator attest when both receive the same proposals.
 //!
-//! The cluster holds two keys of a committee of four, and two official processes hold one each. In an official validator's slot, the other
-//! one and the cluster both attest. A peer of the benchmark, connected to all, notes when it hears each message.
+//! The cluster holds two keys of a committee of four, and two official validators hold one each. When one official validator
+//! proposes, both the cluster and the second official validator attest. The benchmark runs its own p2p peer, which connects to
+//! all of them and records when each message arrives.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -23,20 +24,21 @@ use crate::report::{Section, ms, ratio};
 use crate::sample::median;
 use crate::setting::Setting;
 
-/// Transactions of a full block.
+/// The number of transactions in a full block.
 const FULL_BLOCK: usize = 32;
-/// Slots that are measured for each size of block, and leaders that are killed.
+/// The number of slots measured for each block size.
 const SLOTS: u64 = 5;
 const KILLS: u64 = 3;
-/// Time in which the replicas agree on a leader and catch up.
+/// The time allowed for the replicas to elect a leader and catch up.
 const SETTLED: Duration = Duration::from_secs(60);
 
 /// The delays of one slot's attestations, in microseconds after its checkpoint proposal.
 struct Round {
     slot: u64,
-    /// Transactions of the last block, which is the only one.
+    /// The number of transactions in the slot's only block.
     transactions: usize,
-    /// The later of the cluster's two attestations, and the later of the official ones. `None` in a slot of the cluster.
+    /// The delay of the cluster's last attestation, and the delay of the official validator's attestation. `None` if the cluster
+    /// was the proposer.
     delays_us: Option<(u64, u64)>,
 }
 
@@ -46,7 +48,7 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
         section.line("Nothing is measured without official validators.");
         return Ok(section);
     }
-    // Another question may have installed it.
+    // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(measure(setting, &mut section))?;
     Ok(section)
@@ -96,7 +98,8 @@ async fn listen_to_all(world: &World, peering: &Peering) -> Result<Listener> {
     Listener::join(world.facts(), records).await
 }
 
-/// Returns the delays of `count` official slots whose block has `size` transactions, after one that warms both sides up.
+/// Returns the attestation delays of `count` slots in which an official validator proposed a block of `size` transactions. The
+/// first such slot is a warm-up and is discarded.
 async fn delays(world: &World, listener: &mut Listener, size: usize, count: u64) -> Result<Vec<(u64, u64)>> {
     let mut measured = Vec::new();
     for _ in 0..8 * count {
@@ -118,7 +121,7 @@ async fn delays(world: &World, listener: &mut Listener, size: usize, count: u64)
     bail!("only {} official slots had a block of {size} transactions", measured.len())
 }
 
-/// Listens until one slot's proposal and its four attestations have been heard.
+/// Waits until the proposal and all four attestations of one slot have arrived, and returns the attestations' delays.
 async fn next_round(facts: &Description, listener: &mut Listener) -> Result<Round> {
     let domain = SigningDomain::of_version_4(facts.chain_id, facts.rollup);
     let is_ours = |attester: &Address| facts.validators[..OUR_KEYS].iter().any(|account| account.address == *attester);

@@ -1,4 +1,5 @@
-//! Public calls beside the official simulator: those of a token, compiled hash functions, and each opcode until the gas of a transaction is gone.
+//! Measures public execution against the official simulator. The workloads are a token's calls, compiled hash functions, and each
+//! opcode repeated until the transaction runs out of gas.
 
 use alloy_primitives::{U256, hex};
 use anyhow::{Context, Result, ensure};
@@ -13,13 +14,15 @@ use crate::report::{Section, ms, ratio};
 use crate::sample::median;
 use crate::setting::Setting;
 
-/// The shortest official time that is reported. A shorter one is lost in the noise of the empty call that is subtracted from it.
+/// The shortest time of the official simulator that is reported, in microseconds. The time of an empty call is subtracted from
+/// each measurement, and a smaller remainder is only noise.
 const MEASURABLE_US: u64 = 1_000;
 
-/// Compiled functions that are nearly all opcodes.
+/// The names of compiled hash functions that spend nearly all their time executing opcodes.
 const HEAVY: [&str; 4] = ["keccak_hash_1400", "sha256_hash_1536", "poseidon2_hash_1000fields", "pedersen_hash"];
 
-/// The cells of [`operands`]. Those in the plural are 25 in a row.
+/// The first of the AVM memory addresses that [`operands`] initialises. Each constant below with a plural name is the start of 25
+/// consecutive cells.
 const ZERO: u16 = 1;
 const TWO: u16 = 2;
 const SIZE: u16 = 3;
@@ -89,7 +92,7 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
     Ok(section)
 }
 
-/// Deploys the first contract of a file of golden vectors, and gives the calls of these functions there.
+/// Deploys the first contract of the test vector file `vectors`, and returns the calls of `functions` that the file records.
 fn recorded<const N: usize>(workload: &mut Workload, vectors: &str, functions: [&str; N]) -> Result<[Call; N]> {
     let vectors: Value = serde_json::from_str(vectors)?;
     let code: Value = serde_json::from_str(include_str!("../../../node/protocol/fixtures/avm-bytecode.json"))?;
@@ -109,7 +112,8 @@ fn recorded<const N: usize>(workload: &mut Workload, vectors: &str, functions: [
     Ok(calls)
 }
 
-/// Deploys a contract that repeats the opcode on wide operands. One that ends a call or has a limit runs in nested calls.
+/// Deploys a contract that repeats `opcode` on large operands, and returns its address. An opcode that ends the call, or whose
+/// uses per transaction are limited, is repeated in nested calls.
 fn repeating(workload: &mut Workload, opcode: Opcode, callee: Fr) -> Fr {
     let limits = [
         (Opcode::EmitNoteHash, 64),
@@ -148,14 +152,15 @@ fn instruction(code: &mut Assembler, opcode: Opcode) -> &mut Assembler {
         Opcode::Add | Opcode::Sub | Opcode::Mul | Opcode::FieldDiv => code.op(opcode, &[FIELDS + 1, FIELDS, FIELDS]),
         Opcode::Eq | Opcode::Lt | Opcode::Lte | Opcode::Sload => code.op(opcode, &[FIELDS, FIELDS + 1, OUT]),
         Opcode::Div | Opcode::Shl | Opcode::Shr => code.op(opcode, &[INTEGERS, INTEGERS + 1, OUT]),
-        // Their gas grows with the width, and their time does not.
+        // // The gas of bitwise opcodes grows with the operand width but their time does not, so one-bit operands give the most
+        // work per gas.
         Opcode::And | Opcode::Or | Opcode::Xor => code.op(opcode, &[FALSE, FALSE, OUT]),
         Opcode::Not => code.op(opcode, &[INTEGERS, OUT]),
         Opcode::Cast | Opcode::Mov | Opcode::NullifierExists => code.emit(opcode, &[FIELDS, OUT], Tag::U64, U256::ZERO),
         Opcode::Set => code.set(OUT, Tag::Field, GENERATOR_Y),
         Opcode::GetEnvVar | Opcode::SuccessCopy | Opcode::ReturndataSize => code.op(opcode, &[OUT]),
         Opcode::CalldataCopy | Opcode::ReturndataCopy => code.op(opcode, &[SIZE, ZERO, OUT]),
-        // A jump has five bytes.
+        // // A jump instruction is five bytes long, so this jumps to the next instruction.
         Opcode::Jump | Opcode::InternalCall => code.with(opcode, &[], here + 5),
         Opcode::InternalReturn => {
             code.with(Opcode::InternalCall, &[], here + 10).with(Opcode::Jump, &[], here + 11).op(opcode, &[])

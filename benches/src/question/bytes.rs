@@ -1,4 +1,4 @@
-//! What a duty costs on disk and on the wire.
+//! Measures the bytes written to disk and sent over the network for each duty.
 
 use std::time::{Duration, Instant};
 
@@ -12,11 +12,11 @@ use crate::report::Section;
 use crate::sample::median;
 use crate::setting::Setting;
 
-/// Of each round.
+/// The number of slots claimed in each round.
 const SLOTS: u64 = 50;
 const ATTESTERS: u64 = 500;
 
-/// Totals of a cluster.
+/// The bytes that a cluster has sent between replicas and written to disk up to the time `at`.
 #[derive(Clone, Copy)]
 struct Totals {
     at: Instant,
@@ -27,7 +27,7 @@ struct Totals {
 pub(super) fn answer(setting: &Setting) -> Result<Section> {
     let mut fleet = Fleet::start(&setting.at("bytes"), Shape { counted: true, ..Shape::default() })?;
     let leader = fleet.settled()?;
-    // What is there without a duty: signs of life.
+    // // Measure the heartbeat traffic of an idle cluster first, so that it can be subtracted.
     let before = totals(&mut fleet)?;
     std::thread::sleep(Duration::from_secs(setting.times(5)));
     let idle = totals(&mut fleet)?;
@@ -69,7 +69,7 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
     Ok(section)
 }
 
-/// What an idle cluster carries in `span`.
+/// Returns the bytes that an idle cluster sends during `span`, given that it sent `idle` bytes during `measured`.
 fn share(idle: u64, measured: Duration, span: Duration) -> u64 {
     let parts = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     idle.saturating_mul(parts(span)).checked_div(parts(measured)).unwrap_or(0)

@@ -1,4 +1,5 @@
-//! What a claim costs and how many a second there can be, beside the floor, etcd and the official signer.
+//! Measures the latency and throughput of claims. They are compared with etcd, the official signer, and the lower bound of one
+//! disk sync plus one round trip.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! How long nobody grants after the leader's death.
+//! Measures the time from the leader's failure to the first grant at the next leader.
 //!
-//! From the signal to the first grant at the successor. A killed process resets its connections: that is the hint of
-//! `docs/ARCHITECTURE.md`. A stopped one answers nothing while its kernel keeps the connections, as when a host is gone: then the
-//! timers rule.
+//! The leader fails in two ways. After `SIGKILL` its connections are reset, so the followers start an election at once (see
+//! "Leadership" in `docs/ARCHITECTURE.md`). After `SIGSTOP` the connections stay open but silent, as when a host is lost, so the
+//! followers wait for the election timeout.
 
 use std::time::{Duration, Instant};
 
@@ -28,14 +28,14 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
     section(killed, silent)
 }
 
-/// Strikes the leader; returns the microseconds to the next grant. Afterwards the leader is started anew.
+/// Sends `signal` to the leader, and returns the microseconds until the next grant. Restarts the old leader afterwards.
 fn strike(fleet: &mut Fleet, signal: Signal, turn: u64) -> Result<u64> {
     let old = fleet.settled()?;
     let others: Vec<u64> = fleet.ids().into_iter().filter(|id| *id != old).collect();
     for id in &others {
         fleet.tell(*id, &Order::Succeed { old })?;
     }
-    // Spread over two heartbeats, in steps that do not repeat them.
+    // // Vary the moment of the failure over two heartbeat intervals, in steps that do not line up with the heartbeats.
     std::thread::sleep(Duration::from_micros(turn * 7_919 % 60_000));
     let struck = Instant::now();
     fleet.signal(old, signal)?;
@@ -69,7 +69,7 @@ fn section(mut killed: Vec<u64>, mut silent: Vec<u64>) -> Result<Section> {
     Ok(section)
 }
 
-/// How many per cent were over by then.
+/// Returns the cumulative distribution of the `sorted` failover times, as points of milliseconds and percent.
 #[allow(clippy::cast_precision_loss, reason = "points of a plot")]
 fn distribution(sorted: &[u64]) -> Vec<(f64, f64)> {
     let count = sorted.len() as f64;

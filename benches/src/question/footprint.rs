@@ -1,4 +1,4 @@
-//! Memory and processor time of a replica's log and keystore.
+//! Measures the memory and CPU time that a replica's signing log and keystore use.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::report::Section;
 use crate::sample::median;
 use crate::setting::Setting;
 
-/// Of each round.
+/// The length of each round, in seconds.
 const SECONDS: u64 = 3;
 
 pub(super) fn answer(setting: &Setting) -> Result<Section> {

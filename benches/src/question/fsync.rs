@@ -1,4 +1,4 @@
-//! Claims on slow disks.
+//! Measures the latency and throughput of claims when every disk sync takes 1 ms longer.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The cost of admitting, building and reading with a small archive and pool, and with ten times as much in both.
+//! Measures how performance changes with the amount of data. It times admitting a transaction, building a block and reading
+//! state, first with a small archive and pool, then with ten times as much in both.
 
 mod made_up;
 
@@ -21,27 +22,29 @@ use crate::report::{Section, ms, ratio};
 use crate::sample::median;
 use crate::setting::Setting;
 
-/// Megabytes of the archive and pending transactions, in the small and in the large run.
+/// The archive's size in megabytes and the number of pending transactions, for the small run and for the large run.
 const SIZES: [(u64, u64); 2] = [(500, 1_000), (5_000, 10_000)];
-/// The replicas that run while the cluster is measured. They are a quorum, and the third would only double the time of filling.
+/// The replicas that run during the measurement. Two are a quorum, and the third would only double the time needed to fill in the
+/// data.
 const RUNNING: [u64; 2] = [1, 2];
 const BLOCK: u64 = 32;
-/// Number of blocks, of admissions and of witnesses whose median is taken.
+/// The number of blocks whose median build time is reported. The next two constants do the same for admissions and Merkle witness
+/// queries.
 const BLOCKS: u64 = 7;
 const ADMISSIONS: u64 = 200;
 const WITNESSES: u64 = 1_000;
-/// The payer of all transfers. One payer for a whole pool is the costliest case for the check of its balance.
+/// The fee payer of all transfers. A single payer for the whole pool is the worst case for the pool's balance check.
 const PAYER: Fr = Fr::from_u64(1_000);
 const SETTLED: Duration = Duration::from_secs(60);
 
 struct Measured {
-    /// Median microseconds of an admission, a block and a witness.
+    /// The median microseconds to admit a transaction, to build a block, and to answer a Merkle witness query.
     times_us: [u64; 3],
     peak_mib: u64,
 }
 
 pub(super) fn answer(setting: &Setting) -> Result<Section> {
-    // Another question may have installed it.
+    // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let sizes = SIZES.map(|(megabytes, pending)| (setting.times(megabytes), setting.times(pending)));
@@ -74,7 +77,7 @@ async fn measure(setting: &Setting, (megabytes, pending): (u64, u64)) -> Result<
 
     let (leader, template) = (world.replica(leader)?, test_transaction(world.facts().rollup_version, 0));
     let mut transfers = (1..).map(|number| transfer(&template, number));
-    // Blocks go on taking transfers, so the pool is filled until it holds enough.
+    // // New blocks keep removing transfers from the pool, so send more until the pool has reached its target size.
     while let Some(lacking) = pending
         .checked_sub(leader.public().patient().call("node_getPendingTxCount", json!([])).await?)
         .filter(|lacking| *lacking > 0)
@@ -101,7 +104,8 @@ async fn measure(setting: &Setting, (megabytes, pending): (u64, u64)) -> Result<
     Ok(Measured { times_us: [admissions, blocks, witnesses].map(|times| median(times).unwrap_or(0)), peak_mib })
 }
 
-/// Creates the cluster, stops it before any transaction, adds the made-up rows, and starts the [`RUNNING`] replicas again.
+/// Creates the cluster, stops it before any transaction, adds `megabytes` of synthetic rows to the archives, and restarts the
+/// [`RUNNING`] replicas.
 async fn start_with_archive(world: &mut World, megabytes: u64) -> Result<()> {
     for id in 1..=3 {
         let replica = world.replica_mut(id)?;
@@ -120,7 +124,8 @@ async fn start_with_archive(world: &mut World, megabytes: u64) -> Result<()> {
     Ok(())
 }
 
-/// Returns a transfer with notes and nullifiers of its own. Its hash is left wrong, because a node computes that itself.
+/// Returns a copy of `template` with unique notes and nullifiers. The transaction hash is not updated, because the node
+/// recomputes it.
 fn transfer(template: &Tx, number: u64) -> Tx {
     let mut tx = template.clone();
     let fields = |first: u64, count: u64| {
@@ -133,7 +138,8 @@ fn transfer(template: &Tx, number: u64) -> Tx {
     tx
 }
 
-/// Waits for `count` further blocks, and returns what each took from reading the pool to the hashed trees.
+/// Waits for `count` more blocks, and returns each block's build time in microseconds, from reading the pool to hashing the
+/// trees.
 async fn next_blocks_us(world: &World, leader: &Replica, count: usize) -> Result<Vec<u64>> {
     let all = || -> Vec<u64> {
         let log = std::fs::read_to_string(leader.log_path()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! A whole node reads a chain with transactions from the development L1: a replica, then an official node.
+//! Measures how long a replica and an official node each take to sync a chain with transactions from the development L1.
 
 use std::path::Path;
 use std::process::Command;
@@ -14,22 +14,22 @@ use ollin_tests::{agreement, traffic};
 use crate::report::{Section, ms, ratio};
 use crate::setting::Setting;
 
-/// Transactions of a block.
+/// The number of transactions in each block.
 const BLOCK: usize = 22;
 const SETUP: &str = "import { getKzg } from '@aztec/blob-lib';
 const started = performance.now();
 getKzg();
 console.log(String(Math.round((performance.now() - started) * 1000)));";
 
-/// Microseconds until the last block is in the world state.
+/// The time that a node took to get the chain's last block into its world state, in microseconds.
 struct Read {
     from_start: u64,
-    /// From the moment when the node, loaded and connected, turns to the chain.
+    /// The time counted from the start of syncing, after the node has loaded and connected to L1.
     syncing: u64,
 }
 
 pub(super) fn answer(setting: &Setting) -> Result<Section> {
-    // Another question may have installed it.
+    // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(setting))
 }
@@ -38,7 +38,7 @@ async fn measure(setting: &Setting) -> Result<Section> {
     let mut world = World::start(Profile::Demo, Prover::Off, &setting.at("history")).await?;
     let filled = setting.times(50);
     let height = make_chain(&mut world, filled).await?;
-    // Once unmeasured: the blob server prepares each blob when it is first asked for.
+    // // The first sync is a warm-up, because the blob server prepares each blob on the first request for it.
     replica(&mut world, 1, height).await?;
     let ours = replica(&mut world, 2, height).await?;
 
@@ -64,7 +64,8 @@ async fn measure(setting: &Setting) -> Result<Section> {
     Ok(section)
 }
 
-/// Microseconds that the official software takes to load the trusted setup. It does so at its first blob, a replica before it syncs.
+/// Returns the microseconds that the official software takes to load the KZG trusted setup. The caller subtracts them, because an
+/// official node loads the setup during its sync and a replica loads it before.
 fn official_setup(setting: &Setting) -> Result<u64> {
     let script = setting.at("setup.mjs");
     std::fs::write(&script, SETUP)?;
@@ -75,7 +76,8 @@ fn official_setup(setting: &Setting) -> Result<u64> {
         .with_context(|| format!("the time of the trusted setup: {said} {}", String::from_utf8_lossy(&output.stderr)))
 }
 
-/// Has the cluster land so many blocks' worth of transactions, and ends it.
+/// Makes the cluster publish `blocks` blocks' worth of transactions to L1, then kills the replicas. Returns the height of the
+/// chain.
 async fn make_chain(world: &mut World, blocks: u64) -> Result<u64> {
     world.first_landed().await?;
     for _ in 0..blocks {
@@ -99,7 +101,8 @@ async fn replica(world: &mut World, id: u64, height: u64) -> Result<Read> {
     read
 }
 
-/// By the log: an official node answers no request while it syncs.
+/// Times a node's sync by waiting for the texts `first` and `last` in its log file. The log is used because an official node
+/// answers no request while it syncs.
 async fn watch(log: &Path, first: &str, last: &str) -> Result<Read> {
     let started = Instant::now();
     let said = async |words: &str| -> Result<u64> {

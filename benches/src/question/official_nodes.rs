@@ -1,4 +1,5 @@
-//! The official signer's duties on three replicas, directly and through a companion, beside PostgreSQL.
+//! Measures the official signer's latency with three replicas as its database, both directly and through a companion, and
+//! compares it with PostgreSQL.
 
 use std::time::Duration;
 
@@ -15,10 +16,11 @@ use crate::report::{Section, ms, ratio};
 use crate::rounds::Rounds;
 use crate::setting::Setting;
 
-/// The pause between the duties of one caller. A real node's duties are at least this far apart, so its idle timeout of 1 ms closes its
-/// connection after each.
+/// The pause between two duties of one caller. A real node's duties are at least this far apart, so with an idle timeout of 1 ms
+/// the node closes its connection after each duty.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The number of callers that sign without a pause, as a node with a whole committee does.
+/// The number of concurrent callers in the burst test. They sign without a pause, like a node that holds the keys of a whole
+/// committee.
 const BURST: usize = 48;
 
 const POSTGRES: &str = "PostgreSQL";
@@ -26,14 +28,14 @@ const KEPT: &str = "direct, connections kept";
 const IDLE: &str = "direct, idle timeout of 1 ms";
 const COMPANION: &str = "companion";
 
-/// One row of the table.
+/// One combination of key location and database connection. Each is a row of the result table.
 struct Subject {
     keys: Keys,
     connection: &'static str,
     database: Database,
 }
 
-/// The place of the attesters' keys.
+/// The location of the attesters' keys: on the official node, or behind the replicas' signer port.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Keys {
     Node,
@@ -41,7 +43,7 @@ enum Keys {
 }
 
 pub(super) fn answer(setting: &Setting) -> Result<Section> {
-    // Another question may have installed it.
+    // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(setting))
 }
@@ -70,7 +72,8 @@ async fn measure(setting: &Setting) -> Result<Section> {
     let subjects = subjects(&mut official.signer, &direct, &companion.access)?;
 
     let mut rounds = Rounds::default();
-    // The bursts come last: one of them can move the companion to another replica than the one that the direct connections use.
+    // // The bursts run last, because a burst can make the companion switch away from the replica that the direct connections
+    // use.
     for (callers, pause) in [(1, PAUSE), (BURST, Duration::ZERO)] {
         let load = setting.load(callers);
         let load = Load { millis: load.millis * 2, ..load };

@@ -1,4 +1,4 @@
-//! Claims over long ways.
+//! Measures the latency and throughput of claims with up to 50 ms added to each network round trip.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Every attester of a slot at once.
+//! Measures the time to claim and sign the attestations of 500 attesters in one slot.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use crate::setting::Setting;
 
 const ATTESTERS: usize = 500;
 const SLOTS: u64 = 50;
-/// One call of each caller: they begin before the time is over, and none begins a second one.
+/// A load in which each caller makes one call. The 1 ms duration is long enough to start the first call and too short to start a
+/// second.
 const ONCE: Load = Load { callers: ATTESTERS, millis: 1, signs: true };
 
 pub(super) fn answer(setting: &Setting) -> Result<Section> {
@@ -24,7 +25,7 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
     let leader = fleet.settled()?;
     for slot in 0..setting.times(SLOTS) {
         ours.push(fleet.slot(leader, ATTESTERS)?);
-        // As often as every other question: they are slow.
+        // // The reference systems are slow, so they run only five times, as in the other benchmarks.
         if slot < setting.times(5) {
             if let Some(etcd) = &etcd {
                 etcds.push(whole(&etcd.load(ONCE)?));
@@ -45,7 +46,7 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
     )
 }
 
-/// Of one call each: from the first question to the last answer.
+/// Returns the microseconds from the first request of a load test to its last response.
 fn whole(timed: &Timed) -> u64 {
     timed.elapsed_us
 }

@@ -1,4 +1,4 @@
-//! A start with a million duties in the history.
+//! Measures how long a replica takes to restart after a million duties.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::report::{Section, ms};
 use crate::sample::median;
 use crate::setting::Setting;
 
-/// Of 500 attesters each: a million duties.
+/// The number of slots claimed before the restart. With 500 attesters they make a million duties.
 const SLOTS: u64 = 2_000;
 
 pub(super) fn answer(setting: &Setting) -> Result<Section> {

@@ -1,4 +1,5 @@
-//! The state work of building and of syncing a block, beside the official world state on the same effects.
+//! Measures the world state's work to build and to sync a block, and compares it with the official world state on the same
+//! transaction effects.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -20,10 +21,10 @@ use crate::report::{Section, ms, ratio};
 use crate::sample::median;
 use crate::setting::Setting;
 
-/// Transactions of a block.
+/// The number of transactions in each block.
 const BLOCK: u64 = 22;
 
-/// One kind of transaction.
+/// The number of notes and nullifiers in one kind of test transaction.
 struct Shape {
     name: &'static str,
     notes: usize,
@@ -35,7 +36,7 @@ const SHAPES: [Shape; 2] = [
     Shape { name: "64 notes, 64 nullifiers, 3 writes", notes: 64, nullifiers: 64 },
 ];
 
-/// What building and syncing took for each block, and where the chain ended.
+/// The build time and the sync time of each block, and the final archive root.
 #[derive(Deserialize)]
 struct Measured {
     blocks: Vec<[Spent; 2]>,
@@ -72,7 +73,7 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
 }
 
 impl Measured {
-    /// For one transaction.
+    /// Returns the median time per transaction. `work` is 0 for building and 1 for syncing.
     fn median(&self, work: usize) -> Spent {
         let of =
             |part: fn(Spent) -> u64| median(self.blocks.iter().map(|block| part(block[work])).collect()).unwrap_or(0) / BLOCK;

@@ -1,4 +1,5 @@
-//! Transfers from `sendTx` to L1: sent to three replicas as fast as they take them, and then to one official sequencer.
+//! Measures the throughput of transfers from `sendTx` to L1. They are sent as fast as they are accepted, first to three replicas
+//! and then to one official sequencer.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -20,20 +21,20 @@ use crate::report::{Section, ms, ratio};
 use crate::sample::median;
 use crate::setting::Setting;
 
-/// Number of transfers in the flood. The default pool holds them all.
+/// The number of transfers sent in the throughput test. A pool of the default size holds them all.
 const TRANSFERS: u64 = 900;
-/// Number of single transfers whose time to `proposed` is measured before the flood.
+/// The number of transfers that are sent one at a time before the throughput test, to measure their time to `proposed`.
 const PROBES: u64 = 7;
-/// Number of requests that are under way at once.
+/// The number of concurrent `sendTx` requests.
 const SENDERS: usize = 6;
-/// With these settings only the protocol's gas and the timetable limit a block.
+/// The sequencer settings of the benchmark. They leave the protocol's gas limit and the timetable as the only limits on a block.
 const LIMITS: [(&str, &str); 3] = [SUB_SLOTS[0], SUB_SLOTS[1], ("SEQ_MAX_TX_PER_BLOCK", "1000")];
-/// Time after which a side that has not brought the flood to L1 counts as failed.
+/// The time allowed for all transfers to reach L1. The benchmark fails after that.
 const PATIENCE: Duration = Duration::from_secs(900);
-/// The development rollup's mana limit of a checkpoint.
+/// The mana limit of one checkpoint on the development rollup.
 const MANA_LIMIT: u64 = 200_000_000;
 
-/// One process that takes transactions.
+/// A replica or an official node to which the benchmark sends transactions.
 struct Node {
     rpc: Rpc,
     pid: u32,
@@ -42,15 +43,15 @@ struct Node {
 struct Measured {
     to_proposed_us: u64,
     admitting_us: u64,
-    /// From the first `sendTx` until the last transfer is on L1.
+    /// The time from the first `sendTx` until the last transfer is on L1.
     landing_us: u64,
     fullest_checkpoint: u64,
-    /// Processor time of each node for one transfer. The first node is the one that builds.
+    /// The CPU time that each node used per transfer. The node that builds the blocks comes first.
     processor_us: Vec<u64>,
 }
 
 pub(super) fn answer(setting: &Setting) -> Result<Section> {
-    // Another question may have installed it.
+    // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(compare(setting))
 }
@@ -120,7 +121,7 @@ async fn measure(world: &World, nodes: &[Node], setting: &Setting) -> Result<Mea
     for (_, node) in (0..setting.times(PROBES)).zip(nodes.iter().cycle()) {
         probes.push(time_to_proposed(&node.rpc, &traffic::made(world, |_| ())).await?);
     }
-    // Both sides begin at the start of a slot.
+    // // Wait for the start of a slot, so that Ollin and the official sequencer are measured alike.
     let first_slot = world.clock().slot_now() + 1;
     world.slot_over(first_slot - 1).await?;
 

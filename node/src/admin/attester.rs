@@ -1,4 +1,4 @@
-//! Attesters that come to an open cluster, go, or thaw.
+//! The admin commands that add, release or unfreeze an attester after the cluster was created.
 
 use std::time::{Duration, Instant};
 
@@ -14,11 +14,12 @@ use ollin_schema::{CommandRefused, DropInOrder};
 use super::refusal::{of_command, of_creation, refused};
 use super::sources::Sources;
 
-/// How long one command to the log may take.
+/// The time allowed for one command to the signing log.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Sources {
-    /// Above the present slot, and above the stop line of the former cluster if there was one (rules R7 and R9).
+    /// Adds an attester for Ollin's own sequencer. It may sign only after the slots that have begun, and after `after`, the stop
+    /// line of its previous cluster if it had one (rules R7 and R9).
     pub(super) async fn add(&self, attester: Address, after: Option<Slot>) -> Result<AttesterMoved, CommandRefused> {
         if !self.native()?.attesters.contains_key(&attester) {
             let message = format!(
@@ -34,7 +35,8 @@ impl Sources {
         Ok(self.moved(attester, floor))
     }
 
-    /// The same for official nodes, with or without its key here, once it is known who has signed for it so far.
+    /// Adds an attester for official nodes, after the doppelganger check has looked for another signer of its key. This replica
+    /// does not need to hold the key.
     pub(super) async fn add_drop_in(
         &self,
         attester: Address,
@@ -49,7 +51,8 @@ impl Sources {
             return Err(refused("file", other.to_string()));
         }
         let family = self.family(order)?;
-        // What the log would refuse is refused before the family is written, which is for good.
+        // // Check now what the signing log would refuse later, because the family is written first and cannot be changed
+        // afterwards.
         if view.phase != Phase::Open {
             return Err(refused(
                 "rejected",
@@ -76,10 +79,11 @@ impl Sources {
 
     pub(super) async fn release(&self, attester: Address, last_slot: Option<Slot>) -> Result<AttesterMoved, CommandRefused> {
         let last_slot = match (last_slot, self.begun_slot(Usage::Native).await) {
-            // It cannot be taken back, and is the floor of whatever cluster takes the key over.
+            // // Refuse a slot far in the future. A release cannot be undone, and its last slot becomes the floor of the cluster
+            // that takes over the key.
             (Some(last_slot), Ok(begun)) if last_slot > begun.saturating_add(self.slots_of_a_day()) => {
                 let message = format!(
-                    "slot {last_slot} is more than a day away, for the present one is {begun}: name an earlier one, or none"
+                    "slot {last_slot} is more than a day away from the current slot {begun}: name an earlier slot, or none"
                 );
                 return Err(refused("last_slot", message));
             }
@@ -89,14 +93,16 @@ impl Sources {
         let deadline = Instant::now() + COMMAND_TIMEOUT;
         self.log.release_attester(attester, last_slot, deadline).await.map_err(|error| of_command(&error))?;
         tracing::warn!(%attester, %last_slot, "attester released");
-        // Up to a floor, something may have been signed that the log does not hold.
+        // // The reported end time must also cover the floors, because up to a floor the attester may have signed duties that the
+        // log does not hold.
         let own_floor =
             self.log.attesters().into_iter().find(|(address, _)| *address == attester).and_then(|(_, standing)| standing.floor);
         let signed_until = last_slot.max(self.log.view().floor.max(own_floor).unwrap_or_default());
         Ok(AttesterMoved { slot: last_slot, ..self.moved(attester, signed_until) })
     }
 
-    /// Above whatever may have begun anywhere, and above the evidence (rule R10).
+    /// Unfreezes an attester. It may sign only after every slot that may have begun anywhere, and after the slot of the foreign
+    /// signature that froze it (rule R10).
     pub(super) async fn unfreeze(
         &self,
         attester: Address,

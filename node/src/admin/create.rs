@@ -1,4 +1,5 @@
-//! The one way into a new cluster: at most one import, then the creation (rules R7 and R9).
+//! Sets up a new cluster: an optional import of earlier duties, then the creation. There is no other way to open a cluster (rules
+//! R7 and R9).
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -16,14 +17,14 @@ use super::node_settings;
 use super::refusal::{UNREACHABLE, of_creation, refused};
 use super::sources::Sources;
 
-/// How long a creation waits for replicas that do not answer yet.
+/// The time that cluster creation waits for replicas that are not reachable yet.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(20);
-/// Pause between asking them.
+/// The interval between attempts to reach the other replicas during cluster creation.
 const ANSWER_EVERY: Duration = Duration::from_millis(500);
-/// The words of an import's `--accept` that concern the creation after it.
+/// The values of an import's `--accept` option that apply to the checks of cluster creation, not to the imported file.
 const OF_CREATION: [&str; 2] = [UNHEARD, "at_work"];
 
-/// An import against which nothing speaks, and of which nothing is written yet.
+/// An import of duties that has passed validation but has not been written to the log yet.
 pub(super) struct Import {
     file: Interchange,
     accepted: BTreeSet<Doubt>,
@@ -33,13 +34,14 @@ pub(super) struct Import {
 }
 
 impl Sources {
-    /// Replicas that were started together are not ready together: a creation waits for the slower ones.
+    /// Creates the cluster, and retries for a limited time while a replica is unreachable. Replicas that are started together do
+    /// not all become ready at the same moment.
     pub(super) async fn create_when_all_answer(&self, order: &CreateOrder) -> Result<ClusterCreated, CommandRefused> {
         let deadline = Instant::now() + ANSWER_DEADLINE;
         loop {
             match self.create(order).await {
                 Err(refused) if refused.code == UNREACHABLE && Instant::now() < deadline => {
-                    tracing::info!(reason = refused.message, "creation waits for all replicas");
+                    tracing::info!(reason = refused.message, "cluster creation is waiting for all replicas to be reachable");
                     tokio::time::sleep(ANSWER_EVERY).await;
                 }
                 outcome => return outcome,
@@ -47,7 +49,7 @@ impl Sources {
         }
     }
 
-    /// Binds chain, rollup and attesters, and writes the first floor.
+    /// Creates the cluster: binds it to the chain, the rollup and the attesters, and writes its first floor.
     async fn create(&self, order: &CreateOrder) -> Result<ClusterCreated, CommandRefused> {
         let (chain, view) = (self.chain()?, self.sealed()?);
         let binding = self.to_open(view.binding, order)?;
@@ -75,7 +77,7 @@ impl Sources {
         self.declare(family).await?;
         self.log.create_cluster(binding, floor).await.map_err(|error| of_creation(&error))?;
         let view = self.log.view();
-        // The stop line of an import prevails over what was asked.
+        // // Report the floor that the log holds, because an import's stop line may have raised it above the requested floor.
         let floor = view.floor.unwrap_or(floor);
         tracing::info!(%floor, attesters = attesters.len(), "cluster created");
         let database = family.map(|_| database_name(&view.cluster_id));
@@ -85,7 +87,8 @@ impl Sources {
         Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url, companion })
     }
 
-    /// Raises the rules of a new cluster with p2p to the version that takes evidence from gossip. If that fails, the status says so.
+    /// Upgrades a new cluster that uses p2p to the rules version that accepts evidence of foreign signatures from gossip. A
+    /// failure is logged, and the status then shows a warning.
     async fn raise_rules_for_gossip(&self) {
         let mut version = self.log.rules();
         while self.gossip.is_some() && version < RulesVersion::GOSSIP {
@@ -93,17 +96,19 @@ impl Sources {
                 Ok(upgraded) if !upgraded.already => version = upgraded.version,
                 Ok(_) => return,
                 Err(error) => {
-                    return tracing::warn!(%error, "the rules are not raised for p2p: run `ollin cluster upgrade` later");
+                    return tracing::warn!(%error, "the rules version could not be raised for p2p: run `ollin cluster upgrade` later");
                 }
             }
         }
     }
 
-    /// What an import, or a creation that was cut short, has bound; else the attesters of the order and of the keystore.
+    /// Returns the binding to create the cluster with. If an import or an interrupted creation has already bound attesters, it
+    /// uses those. Otherwise it uses the attesters of the request and of the keystore.
     fn to_open(&self, bound: Option<Binding>, order: &CreateOrder) -> Result<Binding, CommandRefused> {
         match bound {
             Some(bound) => match order.drop_in.iter().find(|attester| bound.attesters.get(*attester) != Some(&Usage::DropIn)) {
-                // For the rollup that is read here: were another one bound, the log would refuse a floor that is not of its slots.
+                // // Name the rollup that this replica reads. If the log is bound to another rollup, it then refuses, and no
+                // floor from the wrong slots is written.
                 None => self.binding(bound.attesters),
                 Some(attester) => {
                     let remedy = "create the cluster without --drop-in, then `ollin attester add`";
@@ -118,7 +123,8 @@ impl Sources {
         }
     }
 
-    /// Finds whatever would refuse an import: after one from PostgreSQL the old signers have no rights any more.
+    /// Validates an import without writing anything. It must find every reason for a refusal, because an import from PostgreSQL
+    /// revokes the old signers' write access.
     pub(super) async fn judge_import(
         &self,
         file: &str,
@@ -140,7 +146,7 @@ impl Sources {
             let remedy = "`ollin cluster create` opens it, and `ollin attester add --after` takes further attesters";
             return Err(refused(
                 "rejected",
-                format!("the import is out of order, for the cluster is {} already: {remedy}", view.phase),
+                format!("the import is out of order, because the cluster is {} already: {remedy}", view.phase),
             ));
         }
         let family = drop_in.map(|order| self.family(&order)).transpose()?;
@@ -150,7 +156,8 @@ impl Sources {
         Ok(Import { file, accepted, accepted_of_creation, binding, family })
     }
 
-    /// Finds what the creation would hold against the import. For a dry run only: after the lock, a refusal keeps nobody signing.
+    /// Runs the checks that cluster creation would make after this import. Only a dry run does so, because once the old database
+    /// is locked, refusing the import would leave no signer running.
     pub(super) async fn judge_creation(&self, import: &Import) -> Result<(), CommandRefused> {
         let Import { file, accepted_of_creation: accept, binding, family, .. } = import;
         let begun = self.begun_slot(family.map_or(Usage::Native, |_| Usage::DropIn)).await?;
@@ -161,7 +168,8 @@ impl Sources {
         Hearing { binding, before, accept, slots: None, gossiped: self.gossiped() }.hold(self.chain()?.l1.as_ref(), begun).await
     }
 
-    /// Official nodes sign nothing between import and creation, which needs L1, the clock and a quorum; and afterwards a port.
+    /// Checks that the cluster can be created right after an import, because official nodes cannot sign in between. Creation
+    /// needs L1, a correct clock and a quorum, and the nodes then need the database port.
     async fn require_creatable(&self) -> Result<(), CommandRefused> {
         if self.ports.as_ref().is_none_or(|ports| ports.database_port.is_none()) {
             return Err(refused(

@@ -1,4 +1,4 @@
-//! Answers what the admin port asks about duties.
+//! Handles the admin port's requests about duties and attesters.
 
 use std::collections::BTreeSet;
 
@@ -12,13 +12,13 @@ use ollin_schema::{CommandRefused, DutiesAnswer, DutiesRequest};
 use super::refusal::refused;
 use super::sources::Sources;
 
-/// Most duties of one list.
+/// Maximum number of duties in one list response.
 const MAX_LISTED: usize = 100_000;
 
-/// Answers one request.
+/// Handles one request to list, export or import duties, or to add, release or unfreeze an attester.
 ///
 /// # Errors
-/// [`CommandRefused`]: nothing was changed, save with the code `unknown`.
+/// [`CommandRefused`]. Nothing was changed, unless its code is `unknown`.
 pub(crate) async fn answer(sources: &Sources, request: DutiesRequest) -> Result<DutiesAnswer, CommandRefused> {
     match request {
         DutiesRequest::List { attester, slot, limit } => Ok(DutiesAnswer::List(sources.list(attester, slot, limit))),
@@ -73,7 +73,7 @@ impl Sources {
         )
     }
 
-    /// The slot of now, by the clock; before genesis there is none.
+    /// Returns the current slot by the local clock, or `None` before genesis or without L1.
     fn current_slot(&self) -> Option<Slot> {
         ollin_clock::current_slot(&self.chain.as_ref()?.outline.schedule())
     }
@@ -85,7 +85,8 @@ impl Sources {
     }
 }
 
-/// Whether `slot` is over: a root of one that is not may not have been released yet, and is not shown (rule R25).
+/// Checks whether `slot` has ended. The signing roots of other slots are not shown, because their signatures may not have been
+/// sent yet (rule R25).
 fn is_over(slot: Slot, current: Option<Slot>) -> bool {
     current.is_some_and(|current| slot < current) || planted(Fault::RootShownEarly)
 }

@@ -1,4 +1,5 @@
-//! Which family of official nodes a cluster signs for. It is never guessed: a cluster of 5/6 signs a bare `eth_sign`, which in 4.x is a block.
+//! Determines the family of official nodes that a cluster signs for. The family is never guessed, because a cluster for 5 and 6
+//! signs a plain `eth_sign` request, which in 4.x would be a block signature.
 
 use ollin_consensus::DropInRefusal;
 use ollin_evidence::listen::DEVELOPMENT_CHAIN;
@@ -9,7 +10,7 @@ use super::refusal::refused;
 use super::sources::Sources;
 
 impl Sources {
-    /// The family that the log has, or would take. Writes nothing.
+    /// Returns the family that the log holds or, if it holds none yet, the family to declare. Writes nothing.
     pub(super) fn family(&self, order: &DropInOrder) -> Result<Family, CommandRefused> {
         let l1 = &self.chain()?.outline;
         let of_log = |refusal: DropInRefusal| Err(refused(refusal.code(), refusal.to_string()));
@@ -33,7 +34,8 @@ impl Sources {
     }
 }
 
-/// On the development chain the operator's word prevails: clients of 5/6 are tried there against the rollup of 4.1.2.
+/// Chooses the family from the rollup's release and the operator's `--family` option. The two may differ only on the development
+/// chain, where clients of 5 and 6 are tested against a 4.1.2 rollup.
 fn choose(chain_id: u64, of_rollup: Option<Family>, named: Option<Family>) -> Result<Family, CommandRefused> {
     match (of_rollup, named) {
         (Some(known), Some(named)) if known != named && chain_id != DEVELOPMENT_CHAIN => Err(refused(
@@ -42,7 +44,8 @@ fn choose(chain_id: u64, of_rollup: Option<Family>, named: Option<Family>) -> Re
         )),
         (_, Some(family)) | (Some(family), None) => Ok(family),
         (None, None) => {
-            let remedy = "name that of your official nodes with `--family 4.x` or `--family 5/6`. It cannot be changed later";
+            let remedy =
+                "name the family of your official nodes with `--family 4.x` or `--family 5/6`. It cannot be changed later";
             Err(refused("family", format!("this program does not know the rollup's release: {remedy}")))
         }
     }

@@ -1,4 +1,5 @@
-//! Changes of the membership, from the admin port to the log. A leader that is to leave hands over first.
+//! Passes membership changes from the admin port to the signing log. If a change removes the leader's vote, the leader hands over
+//! first.
 
 use std::time::{Duration, Instant};
 
@@ -9,26 +10,27 @@ use ollin_schema::{CommandRefused, MemberChange, MembersChanged};
 
 use super::refusal::{not_done, refused};
 
-/// How often leadership is handed over for one order. It comes back only if the successor fails at once.
+/// Maximum number of hand-overs for one membership change. More than one is needed only if the successor fails at once and
+/// leadership returns.
 const HAND_OVERS: u32 = 3;
-/// How long a successor may take to carry out the order that it takes over.
+/// The time after a hand-over during which the membership change is retried at the new leader.
 const SUCCESSION: Duration = Duration::from_secs(30);
-/// Pause between two tries at a successor.
+/// The delay between two attempts at the new leader.
 const EVERY: Duration = Duration::from_millis(200);
 
-/// What follows from an answer of the log.
+/// The next step after the signing log has returned an error for a membership change.
 #[derive(Debug, PartialEq, Eq)]
 enum Next {
-    /// The leader is to leave: it hands over, and the order goes to its successor.
+    /// The change removes the leader's vote, so the leader hands over and the request goes to its successor.
     HandOver,
-    /// The order is given again; that is safe, whatever came of it before.
+    /// The request is retried. That is safe whatever the outcome of the earlier attempt was.
     Again,
-    /// That is the answer.
+    /// The error is final and is returned to the client.
     Answer,
 }
 
-/// Has the log make a change; it passes the order on to the leader. If the change takes the leader's own vote, leadership is handed
-/// over first, at its moment in the slot, and the successor makes the change.
+/// Makes a membership change through the signing log, which forwards it to the leader. If the change removes the leader's own
+/// vote, the leader first hands over at a safe moment in the slot, and its successor makes the change.
 pub(super) async fn change(
     log: &SigningLog,
     leadership: &LeadHandle,
@@ -41,7 +43,8 @@ pub(super) async fn change(
     loop {
         let error = match log.change_members(order.clone()).await {
             Ok(MemberChanged { replica, raft_id, index, voters, already, warnings }) => {
-                // Whoever carried out the order before its answer was lost has carried it out for this caller.
+                // // After a hand-over, an earlier attempt of this call may have succeeded and lost its response. Do not report
+                // that as "already done".
                 let already = already && hand_overs == 0;
                 return Ok(MembersChanged { replica, raft_id: raft_id.get(), index, voters, already, handed_over_to, warnings });
             }
@@ -66,7 +69,7 @@ fn next(order: &MemberOrder, error: &MemberError, hand_overs: u32, in_time: bool
         {
             Next::HandOver
         }
-        // A successor that has just begun to lead has not heard from everybody yet.
+        // // These errors are temporary after a hand-over, because a new leader has not yet had contact with every member.
         MemberError::NotLeader { .. }
         | MemberError::Unknown { .. }
         | MemberError::Refused(MemberRefusal::UnderWay | MemberRefusal::Lags { .. } | MemberRefusal::QuorumLost { .. })
@@ -80,8 +83,8 @@ fn next(order: &MemberOrder, error: &MemberError, hand_overs: u32, in_time: bool
     }
 }
 
-/// Returns who leads, if that is known. An election instead of the hand-over is none of the order's business: another one leads, or the
-/// same one, which hands over again.
+/// Hands leadership over, and returns the new leader if it is known. An election that interrupts the hand-over is not an error:
+/// either another replica now leads, or the same leader hands over on the next attempt.
 async fn hand_over(leadership: &LeadHandle, error: &MemberError) -> Result<Option<ReplicaId>, CommandRefused> {
     match leadership.order(None, Ask::Transfer { to: None }).await {
         Answer::Done { leader, .. } => Ok(leader),
@@ -93,9 +96,9 @@ async fn hand_over(leadership: &LeadHandle, error: &MemberError) -> Result<Optio
     }
 }
 
-/// The refusal in words, with what was done all the same.
+/// Converts the error into a refusal for the client. The message also mentions a hand-over that took place before the error.
 fn answer(log: &SigningLog, error: &MemberError, handed_over_to: Option<ReplicaId>) -> CommandRefused {
-    // A replica that is taken out may hear of it before it hears the answer.
+    // // A replica that is being removed may halt before the response reaches it. In that case, report the reason for the halt.
     let halted = log.view().halted.filter(|_| matches!(error, MemberError::NotLeader { .. } | MemberError::Unknown { .. }));
     let of_log = || not_done(error, MemberRefusal::code, "the change may have been made, look at the members");
     let CommandRefused { code, message } = halted.map_or_else(of_log, |halted| refused("halted", halted));
@@ -145,7 +148,7 @@ mod tests {
             }
             assert_eq!(next(order, &leads(ONE), HAND_OVERS, true), Next::Answer, "{order:?}");
         }
-        // A leader has no store to be healed.
+        // // A request to heal the leader causes no hand-over, because a leader's store needs no healing.
         assert_eq!(next(&MemberOrder::Renew { replica: ONE }, &leads(ONE), 0, true), Next::Answer);
     }
 

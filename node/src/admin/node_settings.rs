@@ -6,7 +6,8 @@ use ollin_consensus::{ClusterView, MemberKind, MemberView};
 use ollin_drop_in::{CompanionConfig, PortsConfig, database_name};
 use ollin_schema::CompanionSetup;
 
-/// Returns the database's URL at this replica alone, with a `query_timeout` above the longest wait of a statement.
+/// Returns the database URL that connects an official node directly to this replica, or `None` without a database port. Its
+/// `query_timeout` is longer than any statement waits.
 pub(super) fn database_url(ports: &PortsConfig, view: &ClusterView) -> Option<String> {
     let port = ports.database_port?;
     let own = view.members.iter().find(|member| member.id == view.replica).map(host);
@@ -18,9 +19,10 @@ pub(super) fn database_url(ports: &PortsConfig, view: &ClusterView) -> Option<St
     Some(format!("postgresql://NAME:SECRET@{address}/{}?{tls}query_timeout=4000", database_name(&view.cluster_id)))
 }
 
-/// Returns the settings of a companion and of its node, on the assumption that all replicas have this one's port numbers.
+/// Returns the settings for a companion and its official node. Assumes that all replicas use the same port numbers as this
+/// replica.
 ///
-/// Ports without a certificate are on loopback, where a companion could reach this replica only. They get `None`.
+/// Returns `None` if the ports have no certificate. They then listen on loopback, so a companion could reach no other replica.
 pub(super) fn companion(ports: &PortsConfig, view: &ClusterView) -> Option<CompanionSetup> {
     let database_port = ports.database_port.filter(|_| ports.certificate.is_some())?;
     let mut hosts: Vec<&str> = view.members.iter().filter(|member| member.kind == MemberKind::Full).map(host).collect();

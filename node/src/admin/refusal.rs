@@ -1,16 +1,17 @@
-//! The log's errors as refusals of the admin port.
+//! Converts the signing log's errors into the admin port's refusals, each with a code and a message.
 
 use ollin_consensus::{CommandError, CreateError, LogError, in_full};
 use ollin_schema::CommandRefused;
 
-/// Code of a creation that found a replica missing.
+/// The refusal code for a cluster creation that could not reach every replica.
 pub(super) const UNREACHABLE: &str = "unreachable";
 
 pub(super) fn refused(code: &str, message: String) -> CommandRefused {
     CommandRefused::new(code, message)
 }
 
-/// An order that any replica takes was not carried out. `if_unknown`: what to do where it may have been.
+/// Converts the error of a request that any replica accepts into a refusal. `if_unknown` is the advice to show if the request may
+/// have been carried out after all.
 pub(super) fn not_done<R: std::fmt::Display>(
     error: &LogError<R>,
     code: fn(&R) -> &'static str,
@@ -28,7 +29,7 @@ pub(super) fn not_done<R: std::fmt::Display>(
     }
 }
 
-/// Of a command that only the leader takes.
+/// Converts the error of a command that only the leader accepts into a refusal.
 pub(super) fn of_command(error: &CommandError) -> CommandRefused {
     match error {
         CommandError::NotLeader { leader: Some(leader) } => {
@@ -38,7 +39,7 @@ pub(super) fn of_command(error: &CommandError) -> CommandRefused {
             refused("not_leader", "no leader is known: wait for an election, or look at `ollin status`".to_owned())
         }
         CommandError::Unknown { .. } => {
-            let advice = "it may still be carried out, also much later: count it as done until a later command has been, and list the \
+            let advice = "it may still be carried out, also much later: treat it as done until a later command has succeeded, and list the \
                           duties before asking again";
             refused("unknown", format!("{error}: {advice}"))
         }
@@ -47,7 +48,7 @@ pub(super) fn of_command(error: &CommandError) -> CommandRefused {
     }
 }
 
-/// Of a step of the creation.
+/// Converts the error of a step of cluster creation into a refusal.
 pub(super) fn of_creation(error: &CreateError) -> CommandRefused {
     let code = match error {
         CreateError::Exists { .. } => "exists",

@@ -1,4 +1,4 @@
-//! What the admin port's commands work on.
+//! The parts of the replica that admin commands use, and the queries that several commands share.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +15,15 @@ use ollin_schema::CommandRefused;
 
 use super::refusal::refused;
 
-/// The parts of the running replica.
+/// The handles to the running replica that admin commands need.
 pub(crate) struct Sources {
     pub(crate) log: SigningLog,
-    /// None on a witness that reads nothing of L1, and while L1 has not answered since the start.
+    /// The handles to L1 and the keystore. `None` on a witness without L1 settings, and if L1 has not been reachable since the
+    /// start.
     pub(crate) chain: Option<Chain>,
     pub(crate) missed: MissedFeed,
     pub(crate) ports: Option<PortsConfig>,
-    /// `None` where p2p is off.
+    /// The gossip handle, or `None` if p2p is off.
     pub(crate) gossip: Option<Gossip>,
 }
 
@@ -32,18 +33,19 @@ impl Sources {
         self.chain.as_ref().filter(|chain| !chain.is_witness).ok_or_else(|| refused("witness", message.to_owned()))
     }
 
-    /// Returns the latest attestation that gossip has brought of each key in the keystore.
+    /// Returns the slot and signing root of the latest attestation seen in gossip for each key in the keystore.
     pub(super) fn gossiped(&self) -> BTreeMap<Address, (Slot, SigningRoot)> {
         self.gossip.as_ref().map(Gossip::heard_keys).unwrap_or_default()
     }
 
-    /// These attesters, for the rollup that this replica reads.
+    /// Returns a binding of `attesters` to the chain and rollup that this replica reads.
     pub(super) fn binding(&self, attesters: impl IntoIterator<Item = (Address, Usage)>) -> Result<Binding, CommandRefused> {
         let rollup = self.chain()?.outline.rollup();
         Ok(Binding { chain_id: rollup.chain_id, rollup: rollup.address, attesters: attesters.into_iter().collect() })
     }
 
-    /// The keystore's attesters, for our own engines. Refused where those do not run, and so on every public network.
+    /// Returns a binding of the keystore's attesters to Ollin's own sequencer. Fails if this replica does not run that sequencer,
+    /// which is the case on every public network.
     pub(super) fn native(&self) -> Result<Binding, CommandRefused> {
         let Chain { archiver: Some(_), keystore, .. } = self.chain()? else {
             let message =
@@ -53,21 +55,23 @@ impl Sources {
         self.binding(keystore.attesters().map(|entry| (entry.address, Usage::Native)))
     }
 
-    /// The last slot that may have begun anywhere, also on the official nodes of an attester that is about to be bound as `usage` (rule R7).
+    /// Returns the latest slot for which any signer may have started work (rule R7). This includes the look-ahead of official
+    /// nodes, also for an attester that is about to be bound as `usage`.
     pub(super) async fn begun_slot(&self, usage: Usage) -> Result<Slot, CommandRefused> {
         let chain = self.chain()?;
         let present = chain.horizon.advance().map(|present| present.as_secs());
         let by_present = present.and_then(|now| ollin_clock::begun_slot(&chain.outline.schedule(), now, now));
         let begun = match (self.begun_by_l1().await, by_present) {
             (Ok(by_l1), _) => by_l1.max(by_present.unwrap_or_default()),
-            // A cluster signs on while L1 is silent, and so must be able to let an attester go.
+            // // A running cluster keeps signing while L1 is unreachable, so it must also be able to release an attester then.
             (Err(_), Some(by_present)) if self.log.view().phase == Phase::Open => by_present,
             (Err(refused), _) => return Err(refused),
         };
         Ok(self.log.with_lead(begun, usage))
     }
 
-    /// A table or file that ends long ago does not tell who signs today: the nodes may have moved to another database since.
+    /// Checks, on a public chain, that the imported history ends less than a day ago, unless the operator has accepted an older
+    /// one. With an old history, the nodes may since have moved to another database and still be signing.
     pub(super) fn require_recent(&self, stop_line: Slot, begun: Slot, accept: &[String]) -> Result<(), CommandRefused> {
         let yesterday = begun.saturating_sub(self.slots_of_a_day());
         if is_public_chain(self.chain()?.outline.rollup().chain_id) {
@@ -87,7 +91,7 @@ impl Sources {
         let head = l1.head().await.map_err(|error| refused("l1", format!("L1 cannot be read: {error}")))?.timestamp;
         let now = ollin_clock::now().as_secs();
         let Some(begun) = ollin_clock::begun_slot(&l1.schedule(), now, head) else {
-            let remedy = "Set the clock, or wait until L1 follows";
+            let remedy = "Set the clock, or wait until the L1 node has caught up";
             return Err(refused(
                 "clock",
                 format!("the clock says {now} and the head of L1 {head}: more than a slot apart. {remedy}"),
@@ -102,7 +106,7 @@ fn require_since(yesterday: Slot, stop_line: Slot, accept: &[String]) -> Result<
         return Ok(());
     }
     let message = format!(
-        "what was imported ends at slot {stop_line}, more than a day ago: the nodes may sign by another database now. If none does, add \
+        "what was imported ends at slot {stop_line}, more than a day ago: the nodes may be signing through another database now. If none is, add \
          --accept {UNHEARD}"
     );
     Err(refused(UNHEARD, message))

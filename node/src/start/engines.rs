@@ -1,4 +1,5 @@
-//! What a replica does with L1 and its keys. A witness without L1 settings has none of it.
+//! Starts the tasks that use L1 and the keys, such as the archiver, the sequencer and the publisher. A witness without L1
+//! settings runs none of them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,10 +26,10 @@ use super::rollup::Reached;
 use super::task::{Tasks, ok, spawn};
 use crate::transactions::Transactions;
 
-/// How long one claim may take before its outcome counts as unknown.
+/// The time allowed for one claim. After that its outcome counts as unknown.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Where engines are started.
+/// The context for spawning the tasks that use L1 and the keys.
 pub(super) struct Engines<'a> {
     pub(super) config: &'a NodeConfig,
     pub(super) log: &'a SigningLog,
@@ -36,16 +37,17 @@ pub(super) struct Engines<'a> {
     pub(super) shutdown: &'a CancellationToken,
 }
 
-/// What the status reads of a replica that builds.
+/// The handles that exist only on a replica that builds blocks. The status is read from them.
 pub(super) struct Building {
     pub(super) transactions: Transactions,
     pub(super) readiness: Readiness,
-    /// `None` where p2p is off.
+    /// The gossip handle, or `None` if p2p is off.
     pub(super) gossip: Option<Gossip>,
 }
 
 impl Engines<'_> {
-    /// Starts following L1: all of the rollup to build, its head to sign.
+    /// Starts following L1, and returns the handles to L1 and the keystore. A replica that builds blocks runs the archiver, while
+    /// a replica that only signs just polls L1's head.
     pub(super) fn follow(
         &mut self,
         reached: &Reached,
@@ -83,7 +85,8 @@ impl Engines<'_> {
         })
     }
 
-    /// Starts all the rest.
+    /// Starts the tasks that record missed duties, drop old records, watch remote signers and scan L1 for foreign signatures. On
+    /// a replica that builds blocks, it also starts the sequencer, the publisher and the tasks that they need.
     pub(super) fn work(
         &mut self,
         chain: &Chain,
@@ -155,9 +158,10 @@ impl Engines<'_> {
     }
 }
 
-/// Raises the soft limit of open files to the hard one. The usual soft limit of 1024 would slow down the reads of a large archive.
+/// Raises the soft limit on open files to the hard limit. The usual soft limit of 1024 would slow down reads from a large
+/// archive.
 fn raise_open_file_limit() {
     if let Err(error) = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard)) {
-        tracing::warn!(%error, "the limit of open files is not raised: an archive above 16 GB may be slow");
+        tracing::warn!(%error, "the limit on open files could not be raised: an archive above 16 GB may be slow");
     }
 }

@@ -1,4 +1,4 @@
-//! The public port and the admin port.
+//! Binds and serves the two HTTP ports: the public port and the admin port.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,18 +21,19 @@ use crate::p2p::Peering;
 use crate::status::Feeds;
 use crate::transactions::{PROOFS_CHECKED, Transactions};
 
-/// The official version that this node stands in for.
+/// The version of the official node that this node reports to clients.
 const AZTEC_VERSION: &str = "4.1.2";
-/// So often the recorder of metrics is told to drop what nobody asked for.
+/// The interval at which the metrics recorder drains the samples that no scrape has collected.
 const UPKEEP_EVERY: Duration = Duration::from_secs(5);
 
-/// Both ports, taken before anything slow: a port in use is said at once.
+/// The listeners of the public port and the admin port. They are bound before any slow startup step, so that a port in use is
+/// reported at once.
 pub(super) struct Http {
     public: TcpListener,
     admin: TcpListener,
     key: AdminKey,
     metrics: PrometheusHandle,
-    /// Where they are served: whatever is asked there does not keep heartbeats waiting.
+    /// The separate runtime that serves both ports, so that HTTP requests cannot delay Raft's heartbeats.
     runtime: Handle,
 }
 
@@ -40,7 +41,8 @@ impl Http {
     pub(super) async fn bind(config: &NodeConfig, runtime: Handle) -> anyhow::Result<Self> {
         let metrics = PrometheusBuilder::new().install_recorder().context("metrics")?;
         let key = AdminKey::resolve(config.rpc.admin_key.clone())?;
-        // At once: its hash is stored, and whatever fails next must not keep the key from its owner.
+        // // Print a new admin key at once. Its hash is already stored, so the operator must get the key even if the next step
+        // fails.
         if let Some(fresh) = key.fresh() {
             announce(fresh);
         }
@@ -52,7 +54,7 @@ impl Http {
         Ok(Self { public, admin, key, metrics, runtime })
     }
 
-    /// What both ports show.
+    /// Collects the data sources from which both HTTP ports answer requests.
     pub(super) fn views(
         &self,
         node: Option<(NodeDescription, Transactions)>,
@@ -78,7 +80,8 @@ impl Http {
         }
     }
 
-    /// Serves until `shutdown`; returns the commands that the admin port takes.
+    /// Spawns the servers of both ports, which run until `shutdown`. Returns the channel of the commands that arrive on the admin
+    /// port.
     pub(super) fn serve(
         self,
         views: Views,
@@ -142,13 +145,14 @@ fn admin_config(config: &NodeConfig) -> AdminConfig {
     }
 }
 
-/// Shows a freshly made admin key, once, on standard output and never in the log.
+/// Prints a newly generated admin key on standard output. The key is shown only this once, and is never logged.
 fn announce(key: &secrecy::SecretString) {
     use secrecy::ExposeSecret;
     println!("admin API key (shown this once): {}", key.expose_secret());
 }
 
-/// Samples pile up until they are rendered, which nobody may ever ask for.
+/// Drains the metrics recorder's samples periodically until `shutdown`. Without this they would pile up if the metrics were never
+/// scraped.
 async fn upkeep(metrics: PrometheusHandle, shutdown: CancellationToken) {
     while tokio::time::timeout(UPKEEP_EVERY, shutdown.cancelled()).await.is_err() {
         metrics.run_upkeep();

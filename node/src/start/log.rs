@@ -1,4 +1,4 @@
-//! The signing log as the settings describe it.
+//! Derives the signing log's configuration from the node's settings, and detects when the log stops.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -8,8 +8,8 @@ use ollin_consensus::{ClusterFile, ConsensusConfig, MemberKind, Role};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Whether this replica holds keys is said twice, by its settings and by its cluster file: a witness must not get keys by a slip, and
-/// one that is counted on to act must have them.
+/// Checks that the settings and `cluster.json` agree on whether this replica is a witness. A witness must not be given keys by
+/// mistake, and a replica that the cluster relies on to sign must have them.
 pub(super) fn check_kind(cluster: &ollin_config::ClusterConfig) -> anyhow::Result<()> {
     let path = cluster.directory.join("cluster.json");
     let file = ClusterFile::load(&path)?;
@@ -42,13 +42,13 @@ pub(super) fn consensus_config(config: &NodeConfig) -> anyhow::Result<ConsensusC
     consensus.set_timers(cluster.timers);
     consensus.snapshot_every = cluster.snapshot_every;
     consensus.rules = config.rules;
-    // Until its engines run it leaves leading to others.
+    // // A replica with L1 settings does not stand for election until the tasks that a leader needs are running.
     consensus.campaigns = config.l1.is_none();
     consensus.anchor_directory = cluster.anchor_directory.clone().or_else(ollin_consensus::default_anchor_directory);
     Ok(consensus)
 }
 
-/// Returns once nobody tells the role any more: Raft has panicked.
+/// Waits until `shutdown`, or until the role channel closes, which means that Raft has panicked.
 pub(super) async fn until_it_ends(mut role: watch::Receiver<Role>, shutdown: CancellationToken) {
     let ended = async { while role.changed().await.is_ok() {} };
     tokio::select! {

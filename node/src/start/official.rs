@@ -1,4 +1,5 @@
-//! The ports for official nodes. They stop before every other part, for they answer from the log while they drain.
+//! Runs the database port and the signer port for official nodes. They stop before every other part, because they still need the
+//! signing log while they drain.
 
 use std::sync::Arc;
 
@@ -11,17 +12,18 @@ use tokio_util::sync::CancellationToken;
 use super::engines::Engines;
 use super::task::spawn;
 
-/// Ports that run.
+/// A handle for stopping the running database port and signer port.
 pub(super) struct Serving {
     stop: CancellationToken,
     drained: oneshot::Receiver<()>,
 }
 
 impl Serving {
-    /// Takes no new connection, and waits a bounded time for the nodes to close theirs: severing an idle one ends a node of 4.x.
+    /// Stops accepting connections, and waits a bounded time for the official nodes to close their open ones. A 4.x node exits if
+    /// the server closes one of its idle connections.
     pub(super) async fn drain(self) {
         self.stop.cancel();
-        // An error means that their task has ended.
+        // // An error only means that the task of the ports has ended already.
         let _ = self.drained.await;
     }
 }
@@ -43,7 +45,8 @@ impl Engines<'_> {
         let serving = Serving { stop: stop.clone(), drained };
         spawn(self.tasks, "ports for official nodes", async move {
             shutdown.run_until_cancelled(ports.run(parts, stop.clone())).await;
-            // Ports that were not asked to stop have ended by themselves, which the supervisor must see.
+            // // After a requested drain, stay alive until shutdown. Otherwise the ports ended unexpectedly, and returning lets
+            // the supervisor notice.
             if stop.is_cancelled() && done.send(()).is_ok() {
                 shutdown.cancelled().await;
             }

@@ -17,18 +17,18 @@ use tokio::sync::watch;
 
 use super::engines::Engines;
 
-/// The things that a replica needs to take part in the p2p network, apart from L1.
+/// The settings, key and runtime that a replica needs to join the p2p network. They are prepared before L1 is reached.
 pub(super) struct P2p {
     config: NetworkConfig,
     key: PeerKey,
-    /// The runtime of the network and of the gate.
+    /// The separate runtime on which the network runs and gossip messages are validated.
     runtime: Handle,
-    /// The number of peers, for the replica's fitness.
+    /// The number of connected peers, which counts towards the replica's fitness to lead.
     peers: watch::Sender<usize>,
 }
 
 impl P2p {
-    /// Reads or makes the peer key.
+    /// Takes the peer key from the settings or from its file, and creates the file if there is none.
     pub(super) fn prepare(config: &P2pConfig, runtime: Handle) -> anyhow::Result<Self> {
         let key = config.key.clone().map_or_else(|| PeerKey::load_or_create(&config.key_path), Ok)?;
         Ok(Self { config: config.network.clone(), key, runtime, peers: watch::Sender::new(0) })

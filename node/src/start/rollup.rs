@@ -1,4 +1,5 @@
-//! Which rollup a replica reads, and how much of it. The settings name it until the log is bound; from then on the binding does.
+//! Connects to L1 and selects the rollup to read. The settings name the rollup until the signing log is bound to one, and from
+//! then on the log's binding decides.
 
 use std::time::{Duration, Instant};
 
@@ -8,54 +9,56 @@ use ollin_consensus::{SigningLog, Usage};
 use ollin_l1::{L1, L1Error, Outline, RollupId, Surroundings, VoteContracts};
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
 
-/// How long the first look at L1 may take: another replica may need this one's vote.
+/// The time allowed for one attempt to connect to L1. It is limited because another replica may need this replica's vote.
 const L1_WITHIN: Duration = Duration::from_secs(15);
-/// Pause before an L1 that did not answer at the start is tried again.
+/// The delay between attempts to connect to an L1 that was unreachable at startup.
 const L1_AGAIN: Duration = Duration::from_secs(5);
-/// So many times in a row it must answer before the process starts anew for it.
+/// The number of consecutive successful connections to L1 after which a replica that started without L1 restarts itself.
 const L1_ANSWERS: u32 = 2;
-/// So often it is said why it is still of no use.
+/// The interval between log messages that explain why L1 is still unusable.
 const L1_SAID_EVERY: Duration = Duration::from_secs(60);
-/// Chain id and seconds between blocks. With the development value, the horizon would refuse the first claims of every slot.
+/// The chain id of Ethereum mainnet and its block time in seconds. If the development block time were configured there, the first
+/// claims of every slot would be refused as too early.
 const MAINNET: (u64, u64) = (1, 12);
 
-/// What a replica needs of L1.
+/// The settings needed to connect to L1 and to decide how much of the rollup to read.
 pub(super) struct Search {
     config: L1Config,
     signs_only: bool,
     has_signer_port: bool,
 }
 
-/// L1, and what never changes about the rollup on it.
+/// A connection to L1, with the constants of the rollup that was found there.
 pub(super) struct Reached {
     pub(super) outline: Outline,
-    /// `None` for another release than 4.1.2.
+    /// The client that reads the rollup's checkpoints. `None` if the rollup's release is not 4.1.2.
     pub(super) l1: Option<L1>,
-    /// `None` on a replica that only signs.
+    /// The genesis state and the addresses of the rollup's related contracts. `None` on a replica that only signs.
     pub(super) to_build: Option<(Genesis, Surroundings)>,
-    /// Read for the signer port only.
+    /// The addresses of the governance and slashing vote contracts. They are read only if the signer port is enabled.
     pub(super) votes: VoteContracts,
 }
 
 impl Search {
-    /// `None` on a witness without settings of L1.
+    /// Takes the L1 settings from `config`. Returns `None` on a witness that has none.
     pub(super) fn of(config: &NodeConfig) -> Option<Self> {
         let has_signer_port = config.ports.as_ref().is_some_and(|ports| ports.signer_port.is_some());
         Some(Self { config: config.l1.clone()?, signs_only: config.signs_only, has_signer_port })
     }
 
-    /// The first look, with the `log` if there is one yet. Without L1 a replica does what a witness does, and starts anew when L1 answers.
+    /// Makes the first attempt to connect to L1, using the rollup that `log` is bound to, if any. Returns `None` if L1 is not
+    /// configured or not usable yet. The replica then only votes, like a witness, and restarts itself once L1 is usable.
     ///
     /// # Errors
-    /// What waiting does not cure.
+    /// Returns the errors that waiting cannot fix, such as a wrong setting.
     pub(super) async fn reach(config: &NodeConfig, log: Option<&SigningLog>) -> anyhow::Result<Option<Reached>> {
         let Some(search) = Self::of(config) else { return Ok(None) };
-        let warn =
-            |reason: &String| tracing::warn!(reason, "no use of L1 yet: this replica votes, and does nothing else until then");
+        let warn = |reason: &String| tracing::warn!(reason, "L1 is not usable yet: until it is, this replica only votes");
         Ok(search.try_to_reach(log).await?.inspect_err(warn).ok())
     }
 
-    /// Connects to L1, or says why it is of no use yet: a node that has just started may not know its chain.
+    /// Tries once to connect to L1. The inner error is a reason that may be temporary, such as an L1 node that has just started
+    /// and is still syncing. The outer error is permanent.
     async fn try_to_reach(&self, log: Option<&SigningLog>) -> anyhow::Result<Result<Reached, String>> {
         let Ok(connected) = tokio::time::timeout(L1_WITHIN, self.connect(log)).await else {
             return Ok(Err(format!("no answer within {} s", L1_WITHIN.as_secs())));
@@ -71,14 +74,17 @@ impl Search {
         })
     }
 
-    /// Returns when a new process would read another rollup than `read`, or one at all.
+    /// Waits until the process must restart to read the right rollup. If `read` is `None`, that is when L1 becomes usable.
+    /// Otherwise it is when the log is bound to a rollup other than `read`.
     pub(super) async fn until_outdated(&self, log: &SigningLog, read: Option<RollupId>) {
         let Some(read) = read else { return self.until_l1_answers(log).await };
-        // A replica that joins learns the binding from the others.
+        // // Wait for the binding, because a replica that joins a cluster receives it only through replication.
         let mut applied = log.applied();
         while bound(log).is_none() && applied.changed().await.is_ok() {}
         match bound(log).filter(|bound| *bound != read) {
-            Some(bound) => tracing::warn!(?bound, ?read, "the cluster is bound to another rollup: starting anew, with that one"),
+            Some(bound) => {
+                tracing::warn!(?bound, ?read, "the cluster is bound to another rollup: restarting to read that rollup")
+            }
             None => std::future::pending().await,
         }
     }
@@ -93,11 +99,11 @@ impl Search {
             };
             answers = 0;
             if said_at.elapsed() >= L1_SAID_EVERY {
-                tracing::warn!(reason, "still no use of L1");
+                tracing::warn!(reason, "L1 is still not usable");
                 said_at = Instant::now();
             }
         }
-        tracing::info!("L1 answers: starting anew, with it");
+        tracing::info!("L1 is usable now: restarting to use it");
     }
 
     async fn connect(&self, log: Option<&SigningLog>) -> anyhow::Result<Reached> {
@@ -157,14 +163,15 @@ fn bound(log: &SigningLog) -> Option<RollupId> {
     log.view().binding.map(|binding| RollupId { chain_id: binding.chain_id, address: binding.rollup })
 }
 
-/// The rollup's genesis where its root tells it, else the configured one, which is then refused with both roots.
+/// Returns the genesis state that matches the rollup's genesis archive root on L1. If none matches, returns the configured
+/// genesis, which the compatibility check then rejects with a message that shows both roots.
 fn genesis(l1: &L1, configured: &GenesisSettings) -> anyhow::Result<Genesis> {
     let Some((genesis, deployed)) = Genesis::with_root(l1.constants().genesis_archive_root, configured) else {
         return Genesis::new(configured).context("PREFUND_ADDRESSES");
     };
     if deployed != *configured {
         tracing::warn!(
-            "the rollup was deployed with TEST_ACCOUNTS={}, SPONSORED_FPC={} and {} PREFUND_ADDRESSES: going by that, not by the settings",
+            "the rollup was deployed with TEST_ACCOUNTS={}, SPONSORED_FPC={} and {} PREFUND_ADDRESSES: using these values instead of the settings",
             deployed.test_accounts,
             deployed.sponsored_fpc,
             deployed.prefund_addresses.len()

@@ -1,4 +1,4 @@
-//! The tasks of a replica, and the signals that end them.
+//! Supervises the tasks of a replica, and handles the signals that stop them.
 
 use std::time::Duration;
 
@@ -7,19 +7,19 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// How long the tasks may take to stop.
+/// The time allowed for the tasks to stop before they are aborted.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The tasks of a replica; each ends only at shutdown.
+/// The tasks of a replica, each of which returns its name and its result. No task may end before shutdown.
 pub(super) type Tasks = JoinSet<(&'static str, anyhow::Result<()>)>;
 
-/// Why a replica ended in order.
+/// The reason why a replica shut down without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ended {
-    /// It was asked to.
+    /// The replica received a stop signal.
     Stopped,
-    /// It takes its Raft id, or does its work, as a new process: it was added to the cluster, L1 has come back, or the
-    /// cluster was bound to another rollup than it reads.
+    /// The process must restart itself. Either the replica was added to the cluster and must take its Raft id, or L1 has become
+    /// usable, or the cluster was bound to a rollup other than the one that this process reads.
     StartAnew,
 }
 
@@ -32,7 +32,7 @@ pub(super) async fn ok(part: impl Future) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The signals that ask for a stop.
+/// The listeners for the signals that stop the process: `SIGINT`, `SIGTERM` and `SIGHUP`.
 pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
@@ -48,7 +48,7 @@ impl Signals {
         })
     }
 
-    /// Returns at the next one, also if it came before.
+    /// Waits for a stop signal. Returns at once if a signal has arrived since the last call.
     pub(crate) async fn stop(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => tracing::info!("SIGINT: stopping"),
@@ -58,14 +58,15 @@ impl Signals {
     }
 }
 
-/// Waits for a signal, or for a part that ends: none may end by itself.
+/// Waits for a stop signal or a request to restart. Returns an error if a task ends first, because every task must run until
+/// shutdown.
 pub(super) async fn supervise(
     tasks: &mut Tasks,
     signals: &mut Signals,
     mut anew: watch::Receiver<bool>,
 ) -> anyhow::Result<Ended> {
     tokio::select! {
-        // An order to stop counts before anything else.
+        // // A stop signal takes priority over a restart and over a failed task.
         biased;
         () = signals.stop() => {}
         Ok(_) = anew.wait_for(|anew| *anew) => return Ok(Ended::StartAnew),
@@ -79,15 +80,15 @@ pub(super) async fn supervise(
     Ok(Ended::Stopped)
 }
 
-/// Waits until leadership and official nodes have `left`. The engines go on meanwhile: what they have begun is finished. A signal ends the
-/// wait; returns whether one came.
+/// Waits for `left`, which hands leadership over and drains the ports for official nodes. The other tasks keep running, so that
+/// work in progress finishes. Returns true if a signal cut the wait short.
 pub(super) async fn leave(left: impl Future, tasks: &mut Tasks, signals: &mut Signals) -> bool {
     let (_ends_anyway, anew) = watch::channel(false);
     tokio::select! {
         _ = left => false,
         ended = supervise(tasks, signals, anew) => {
             if let Err(error) = &ended {
-                tracing::error!(%error, "while this replica was leaving");
+                tracing::error!(%error, "a task failed while this replica was shutting down");
             }
             ended.is_ok()
         }

@@ -1,4 +1,4 @@
-//! Three replicas in this process that go on with what was stored.
+//! Runs three replicas inside the test process, on the stores of a fixture.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,19 +17,19 @@ use tokio_util::sync::CancellationToken;
 
 use crate::kept::{Kept, REPLICAS};
 
-/// A bound on what must happen, whatever else this machine does.
+/// The timeout for anything that must succeed. It is generous because the machine may be busy.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-/// Far beyond every slot of the fixture.
+/// The latest slot that may be claimed. It is far beyond every slot in the fixture.
 const HORIZON: Slot = Slot::new(1_000_000);
 
 pub(crate) struct Cluster {
     pub(crate) logs: Vec<SigningLog>,
-    /// Bound and not listening: nobody else is given these ports.
+    /// Sockets that are bound but not listening, so that the kernel does not give the replicas' ports to another process.
     _reserved: Vec<TcpSocket>,
 }
 
 impl Cluster {
-    /// Opens all three. None campaigns before [`Cluster::begin`].
+    /// Opens the signing logs of all three replicas. No replica stands for election until [`Cluster::begin`] is called.
     pub(crate) async fn open(kept: &Kept) -> Self {
         let reserved: Vec<TcpSocket> = REPLICAS.iter().map(|_| reserve()).collect();
         let listen: Vec<SocketAddr> = reserved.iter().map(|port| port.local_addr().unwrap()).collect();
@@ -52,7 +52,8 @@ impl Cluster {
         }
     }
 
-    /// Asks whichever replica leads, again where leadership changes meanwhile; with the log that answered.
+    /// Claims a duty at the leader, and retries if the leader changes. Returns the signing log that answered, with its grant or
+    /// refusal.
     pub(crate) async fn claim(&self, duty: Duty, payload: &DutyPayload) -> (&SigningLog, Result<Grant, Refusal>) {
         let deadline = deadline();
         loop {
@@ -75,12 +76,12 @@ impl Cluster {
     }
 }
 
-/// When a signature is given up.
+/// Returns the deadline for a claim or a signature that starts now.
 pub(crate) fn deadline() -> Instant {
     Instant::now() + PATIENCE
 }
 
-/// What a replica would find if it were started on its files.
+/// Opens a replica's files as a start would, closes them again, and returns any error.
 pub(crate) fn opened(kept: &Kept, replica: ReplicaId) -> Result<(), OpenError> {
     Parts::of(&config(kept, replica, (Ipv4Addr::LOCALHOST, 0).into())).map(drop)
 }
@@ -93,7 +94,7 @@ fn config(kept: &Kept, replica: ReplicaId, listen: SocketAddr) -> ConsensusConfi
     config
 }
 
-/// A port that only who asks for it by number is given.
+/// Reserves a loopback port. The kernel will not hand it out as a free port, but a replica can still bind it by number.
 fn reserve() -> TcpSocket {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_reuseaddr(true).unwrap();
@@ -101,7 +102,8 @@ fn reserve() -> TcpSocket {
     socket
 }
 
-/// Real connections, to where the replicas listen now: the ports that their log names may be somebody else's here.
+/// A transport that redirects connections to the addresses where the replicas listen in this test. The ports recorded in the
+/// fixture's log may belong to other processes on this machine.
 struct Redirected {
     wire: Arc<dyn Wire>,
     moved: Arc<BTreeMap<String, String>>,

@@ -1,4 +1,4 @@
-//! A copy of the stored files in a place of its own.
+//! Unpacks a fixture's stored files into a temporary directory.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,10 +13,10 @@ const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
 
 pub(crate) const REPLICAS: [ReplicaId; 3] = [ReplicaId::new(1), ReplicaId::new(2), ReplicaId::new(3)];
 
-/// What the replicas left. Each test has its own copy, and may write to it.
+/// An unpacked copy of the files that the fixture's replicas stored. Each test has its own copy, and may write to it.
 pub(crate) struct Kept {
     directory: TempDir,
-    /// In memory: the replicas' anchors.
+    /// The directory for the replicas' anchor files. It is on tmpfs, as anchors must be.
     anchors: TempDir,
 }
 
@@ -26,7 +26,7 @@ impl Kept {
         Self::unpack_from("first-release.tar.gz")
     }
 
-    /// Unpacks the file of that name in `fixtures/`.
+    /// Unpacks the archive `name` from the fixtures directory.
     pub(crate) fn unpack_from(name: &str) -> Self {
         let archive = format!("{FIXTURES}/{name}");
         let directory = tempfile::tempdir().unwrap();
@@ -40,12 +40,12 @@ impl Kept {
         self.directory.path().join(name)
     }
 
-    /// A replica's `DATA_DIRECTORY`.
+    /// Returns a replica's `DATA_DIRECTORY`.
     pub(crate) fn data(&self, replica: ReplicaId) -> PathBuf {
         self.path(&format!("data-{replica}"))
     }
 
-    /// Its certificate, and the cluster file.
+    /// Returns the directory with a replica's certificate and `cluster.json`.
     pub(crate) fn certificates(&self, replica: ReplicaId) -> PathBuf {
         self.path("cluster").join(format!("replica-{replica}"))
     }
@@ -54,15 +54,17 @@ impl Kept {
         self.anchors.path()
     }
 
-    /// The interchange file that the running cluster exported at its end.
+    /// Returns the interchange file that the fixture's cluster exported just before it was stopped.
     pub(crate) fn exported(&self) -> Interchange {
         Interchange::parse(&fs::read(self.path("duties.json")).unwrap()).unwrap()
     }
 
-    /// Makes this the place in which the replicas stopped a moment ago. Nothing else that they stored is touched.
+    /// Makes the copy look as if the replicas had just stopped on this machine, by removing their directory markers and updating
+    /// their anchors. Nothing else that they stored is changed.
     pub(crate) fn settle(&self) {
         for replica in REPLICAS {
-            // Made anew at the start, for the directory as it is here.
+            // // The marker identifies the original directory. Without it, the replica writes a new marker for this copy at
+            // startup.
             fs::remove_file(self.data(replica).join("consensus/replica.marker")).unwrap();
             for anchor in fs::read_dir(self.path(&format!("anchor-{replica}"))).unwrap() {
                 let anchor = anchor.unwrap();
@@ -72,8 +74,9 @@ impl Kept {
     }
 }
 
-/// An anchor names the start of its machine, and counts until the next one. It is `length (4) ‖ version (1) ‖ SHA-256 of version and
-/// body (32) ‖ body`, and the body begins with that name.
+/// Returns the anchor with its boot id replaced by this machine's current one, because an anchor is valid only until the next
+/// reboot. The format is `length (4) ‖ version (1) ‖ SHA-256 of version and body (32) ‖ body`, and the body begins with the boot
+/// id.
 fn of_this_boot(anchor: &[u8]) -> Vec<u8> {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
     let (length, record) = anchor.split_first_chunk::<4>().unwrap();

@@ -1,4 +1,4 @@
-//! An L1 endpoint on the loopback interface that knows the fixture's rollup, and nothing that has happened on it.
+//! A mock L1 endpoint on the loopback interface. It serves the constants of the fixture's rollup, but none of its history.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 
 use crate::kept::Kept;
 
-/// `l1.json`: what the development L1 said of itself.
+/// The constants of the fixture's rollup, as recorded from the development L1 in `l1.json`.
 #[derive(Clone, Copy, Deserialize)]
 struct Rollup {
     chain_id: u64,
@@ -30,7 +30,7 @@ struct Rollup {
     epoch_duration: u64,
     ethereum_slot_duration: u64,
     committee_size: u64,
-    /// The root of the archive before the first block. The file does not hold it.
+    /// The archive root before the first block. It is not in `l1.json`, so `connect` fills it in.
     #[serde(skip)]
     genesis_archive: B256,
 }
@@ -75,7 +75,7 @@ impl Rollup {
         }
     }
 
-    /// The rollup's answer to a question about what never changes: one word each.
+    /// Returns the 32-byte result of a contract call that reads one of the rollup's constants.
     fn constant(&self, calldata: &[u8]) -> B256 {
         let number = |number: u64| B256::from(U256::from(number));
         match calldata[..4].try_into().unwrap() {

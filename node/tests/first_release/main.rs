@@ -1,6 +1,8 @@
-//! What three replicas of the first release stored, opened by this program: all of it is there, and they go on with it.
+//! Tests that this program opens the stores that three replicas of the first release wrote, finds all their data, and continues
+//! from them.
 //!
-//! The module `rules_2` does the same with the stores of a later version. `fixtures/README.md` says what each cluster had done.
+//! The module `rules_2` does the same with the stores of a later version. `fixtures/README.md` describes what each cluster had
+//! done.
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
@@ -33,22 +35,22 @@ use kept::{Kept, REPLICAS};
 
 const ATTESTER: Address = address!("70997970c51812dc3a010c7d01b50e0d17dc79c8");
 const PUBLISHER: Address = address!("bcd4042de499d14e55001ccbb24a551f3b954096");
-/// The slots that landed, a checkpoint in each.
+/// The slots in which the fixture's cluster published a checkpoint to L1.
 const LANDED: RangeInclusive<u64> = 1223..=1233;
-/// Payloads of earlier slots were dropped: nobody needs them.
+/// The first slot whose payloads the fixture still holds. Earlier payloads were dropped because they were no longer needed.
 const PAYLOADS_FROM: Slot = Slot::new(1232);
-/// In the log, and known to be committed at every replica.
+/// The number of entries in the fixture's log. Every replica knew them to be committed.
 const ENTRIES: u64 = 101;
 const AUDIT_HEAD: &str = "a68912867350096b572da208978e9216b38682d7f60ca0009d7919f9652877ea";
 
-/// Standard output of a command that must succeed.
+/// Runs `ollin` with `arguments`, asserts that it succeeds, and returns its standard output.
 fn ollin(arguments: &[&OsStr]) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_ollin")).args(arguments).output().unwrap();
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// `ollin duties COMMAND --data-directory DIRECTORY`.
+/// Runs `ollin duties COMMAND --data-directory DIRECTORY`, and returns its standard output.
 fn duties(command: &str, directory: &Path, more: &[&str]) -> String {
     let arguments = ["duties", command, "--data-directory"].map(OsStr::new);
     let more: Vec<&OsStr> = more.iter().map(OsStr::new).collect();
@@ -166,7 +168,8 @@ async fn the_replicas_go_on_and_sign_again_what_they_had_signed_and_nothing_in_i
     cluster.shutdown().await;
 }
 
-/// Its schema has neither blocks nor state, and its checkpoints are empty, so L1 gives all of it again without a blob.
+/// Checks that a first-release archive is moved aside and replaced by an empty one. Nothing is lost: its schema has neither
+/// blocks nor state, and its checkpoints are empty, so they can be read from L1 again without blobs.
 #[tokio::test]
 async fn an_archive_is_moved_aside_unchanged_and_begun_anew() {
     let kept = Kept::unpack();

@@ -1,7 +1,9 @@
-//! The stores of a cluster under version 2 of the rules, with transactions and a drop-in attester. Every store opens with all its contents.
+//! Tests that the stores of a cluster under rules version 2, with transactions and a drop-in attester, open with all their
+//! contents.
 //!
-//! An archive or a pool that cannot be read is replaced by an empty one without an error, so the tests compare both with what the leader answered
-//! before it stopped. Nothing here could fill them again: the archiver never runs, and the pool has no other replica to ask.
+//! An unreadable archive or pool is silently replaced by an empty one. The tests therefore compare both with the responses that
+//! the leader gave before it stopped. Neither could be refilled during a test, because the archiver never runs and the pool has
+//! no other replica to fetch from.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -47,7 +49,8 @@ const MINED_BODIES: [usize; 2] = [15, 18];
 #[test]
 fn the_signing_logs_hold_the_rules_the_attesters_and_every_duty() {
     let kept = Kept::unpack_from(FIXTURE);
-    // The file was exported by a running replica. A stopped one raises every stop line to the highest slot in its log.
+    // // A running replica exported this file. An export from a stopped replica raises every stop line to the highest slot in its
+    // log, so do the same here.
     let mut exported = kept.exported();
     exported.raise_stop_lines(Slot::new(446));
     for replica in REPLICAS {
@@ -152,7 +155,8 @@ async fn the_archives_hold_every_checkpoint_block_and_transaction() {
     }
 }
 
-/// Applies each block again to the stored state before it. The roots of its header come out only if the stored trees are intact.
+/// Re-applies each block to the stored state of its parent. The resulting roots match the block's header only if the stored trees
+/// are intact.
 #[tokio::test]
 async fn the_world_states_hold_the_trees_of_every_block() {
     let kept = Kept::unpack_from(FIXTURE);
@@ -200,7 +204,8 @@ fn read_json<T: DeserializeOwned>(kept: &Kept, name: &str) -> T {
     serde_json::from_slice(&fs::read(kept.path(name)).unwrap()).unwrap()
 }
 
-/// Orders upgrades until this program's newest rules are in force. An order fails until a leader has heard from every member.
+/// Requests upgrades until this program's newest rules version is in force. A request fails until there is a leader that has had
+/// contact with every member.
 async fn raise_to_newest_rules(log: &SigningLog) {
     while !log.upgrade().await.is_ok_and(|upgraded| upgraded.version == Supported::RELEASED.newest()) {
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -1,4 +1,4 @@
-//! `ollin duties import --from-postgres` on a real PostgreSQL with the official table in it.
+//! Tests `ollin duties import --from-postgres` against a real PostgreSQL server that holds the official signer's table.
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
@@ -24,7 +24,7 @@ use server::Server;
 
 const ROLLUP: &str = "0xcccccccccccccccccccccccccccccccccccccccc";
 
-/// As the official migration makes it. Source: npm @aztec/validator-ha-signer 4.1.2, `src/db/schema.ts`.
+/// The tables that the official migration creates. Source: npm @aztec/validator-ha-signer 4.1.2, `src/db/schema.ts`.
 const SCHEMA: &str = "
 CREATE TABLE schema_version (version INTEGER PRIMARY KEY, applied_at TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP);
 INSERT INTO schema_version (version) VALUES (1);
@@ -43,7 +43,8 @@ fn attester() -> Address {
     Address::from_private_key(&SigningKey::from_slice(&[7; 32]).unwrap())
 }
 
-/// The row of an attestation; what was signed is shown by its signature, if there is one.
+/// Returns the SQL that inserts an attestation duty. If `is_signed`, the row has a valid signature of `hash`, which proves what
+/// was signed.
 fn row(slot: u64, hash: B256, is_signed: bool) -> String {
     let key = SigningKey::from_slice(&[7; 32]).unwrap();
     let (signature, recovery) = key.sign_prehash_recoverable(eip191(hash).get().as_slice()).unwrap();
@@ -58,7 +59,7 @@ fn row(slot: u64, hash: B256, is_signed: bool) -> String {
     )
 }
 
-/// The table of a role of its own, and a second role that may write it: as operators have it.
+/// Starts a server that is set up as operators usually do it: one role owns the duties table, and a second role may write to it.
 fn database() -> Server {
     let server = Server::start();
     server.told("postgres", "CREATE ROLE aztec LOGIN; CREATE ROLE signer LOGIN; GRANT CREATE ON SCHEMA public TO aztec");
@@ -96,7 +97,7 @@ fn the_old_writers_lose_their_rights_with_the_read_and_what_they_signed_is_hande
     let (duty, root) = interchange.duties().iter().next().unwrap();
     assert_eq!((interchange.duties().len(), duty.slot, *root), (1, Slot::new(9), eip191(B256::repeat_byte(9))));
 
-    // Nobody writes any more: neither the signer, nor the owner after granting itself anew, nor a superuser.
+    // // Every write must now fail: the signer's, the owner's even after it grants itself access again, and a superuser's.
     let next = row(13, B256::repeat_byte(13), false);
     let (written, refusal) = server.psql("signer", &next);
     assert!(!written && refusal.contains("permission denied"), "{refusal}");
@@ -112,7 +113,7 @@ fn the_old_writers_lose_their_rights_with_the_read_and_what_they_signed_is_hande
         let (written, refusal) = server.psql(role, &statements);
         assert!(!written && refusal.contains("was taken over by an Ollin cluster"), "{role}, {statements}: {refusal}");
     }
-    // A command that was interrupted behind the commit is given again, and finds the same.
+    // // Repeating the import gives the same file, so an operator can rerun a command that was interrupted after its commit.
     let again = directory.path().join("again.json");
     let imported = import(&server.url("aztec"), &again);
     assert!(imported.status.success(), "{}", said(&imported));
@@ -143,7 +144,7 @@ fn a_table_of_another_version_or_of_several_rollups_is_left_as_it_is() {
     server.told("signer", &row(14, B256::repeat_byte(14), false));
 }
 
-/// A writer that had begun is waited for, and what it wrote is read.
+/// Checks that the import waits for an open write transaction, and includes the row that the transaction wrote.
 #[test]
 fn what_is_being_written_is_waited_for_and_read() {
     let (server, directory) = (database(), tempfile::tempdir().unwrap());

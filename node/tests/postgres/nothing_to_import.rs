@@ -1,4 +1,5 @@
-//! Imports that find no duty. The tests take the statement and the commands from the printed advice, and run them.
+//! Tests imports that find no duty. Each test extracts the SQL statement and the commands from the advice that `ollin` prints,
+//! and runs them.
 
 use alloy_primitives::{Address, B256};
 
@@ -9,7 +10,7 @@ use crate::{ROLLUP, attester, database, row};
 
 const OTHER_ROLLUP: &str = "0xabcdefabcdefabcdefabcdefabcdefabcdefabcd";
 
-/// Returns a database of version 6 whose rows have all expired.
+/// Returns a database with the schema of official release 6, in which all rows have expired and been deleted.
 fn empty_database() -> Server {
     let server = database();
     server.told("aztec", "DELETE FROM validator_duties; UPDATE schema_version SET version = 2");
@@ -20,12 +21,12 @@ fn import(server: &Server, options: &str) -> String {
     format!("duties import --from-postgres {} --l1-chain-id 31337 {options}", server.url("aztec"))
 }
 
-/// Returns the first text in backquotes that begins with `start`.
+/// Returns the first backquoted text in the command's error output that begins with `start`.
 fn advised<'a>(refused: &'a Ran, start: &str) -> &'a str {
     refused.err.split('`').find(|quoted| quoted.starts_with(start)).unwrap_or_else(|| panic!("no `{start}` in {}", refused.err))
 }
 
-/// Returns the statement with which a node of this rollup begins to sign.
+/// Returns the `INSERT` statement that an official node of `rollup` runs before it signs.
 fn insert(rollup: &str) -> String {
     row(30, B256::repeat_byte(30), false).replace(ROLLUP, rollup)
 }

@@ -1,4 +1,4 @@
-//! Debian's PostgreSQL, for one test.
+//! Runs Debian's PostgreSQL server for the duration of one test.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 const UP: Duration = Duration::from_secs(60);
 
-/// A server with the superuser `postgres`; it ends with it.
+/// A PostgreSQL server with the superuser `postgres`. Dropping this value stops the server.
 pub(crate) struct Server {
     child: Child,
     port: u16,
@@ -22,7 +22,7 @@ pub(crate) struct Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // SIGKILL would leave its shared memory.
+        // // Stop the server with SIGINT, because SIGKILL would leak its shared memory.
         let pid = nix::unistd::Pid::from_raw(self.child.id().try_into().unwrap());
         let _gone = nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT);
         let _ended = self.child.wait();
@@ -57,7 +57,7 @@ impl Server {
         format!("postgresql://{role}@127.0.0.1:{}/postgres", self.port)
     }
 
-    /// Whether the statements succeed for a role, and what was said.
+    /// Runs SQL statements as `role`. Returns whether they succeeded, and the output of `psql`.
     pub(crate) fn psql(&self, role: &str, statements: &str) -> (bool, String) {
         let mut command = program("psql");
         let output = command.args(["-v", "ON_ERROR_STOP=1", "-tAqc", statements]).arg(self.url(role)).output().unwrap();
@@ -65,7 +65,7 @@ impl Server {
         (output.status.success(), String::from_utf8_lossy(&said).trim().to_owned())
     }
 
-    /// The same, and it has to succeed.
+    /// Runs SQL statements as `role`, asserts that they succeed, and returns the output of `psql`.
     pub(crate) fn told(&self, role: &str, statements: &str) -> String {
         let (done, said) = self.psql(role, statements);
         assert!(done, "{role}: {said}");
@@ -73,7 +73,7 @@ impl Server {
     }
 }
 
-/// PostgreSQL refuses to be run by root.
+/// Returns the user `postgres` if the tests run as root, because PostgreSQL refuses to run as root.
 fn user() -> Option<User> {
     geteuid().is_root().then(|| User::from_name("postgres").unwrap().expect("there is no user postgres: install postgresql"))
 }

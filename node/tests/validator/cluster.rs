@@ -1,4 +1,4 @@
-//! The settings of three replicas, each on a loopback address of its own.
+//! The settings of a test cluster of three replicas, each on its own loopback address.
 
 use std::fs::File;
 
@@ -9,7 +9,7 @@ use tokio::process::Child;
 
 use crate::host::Host;
 
-// Below the ports that the kernel hands out, so that nobody takes one while its replica is down.
+// // These ports are below the kernel's ephemeral range, so that no other process is given one while its replica is down.
 pub(crate) const PUBLIC: u16 = 21_080;
 pub(crate) const ADMIN: u16 = 21_880;
 pub(crate) const UNUSED: u16 = 21_999;
@@ -22,7 +22,8 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// `number` tells the clusters of one process apart.
+    /// Prepares the settings of a test cluster. `number` must differ between the clusters of one test process, because it
+    /// determines their addresses.
     pub(crate) fn new(l1: &DevL1, host: &Host, number: u16) -> Self {
         host.write("admin.key", ADMIN_KEY);
         let shared = host
@@ -35,7 +36,7 @@ impl Cluster {
             .with("AZTEC_PORT", PUBLIC)
             .with("AZTEC_ADMIN_PORT", ADMIN)
             .with("AZTEC_ADMIN_API_KEY_HASH", hex::encode(Sha256::digest(ADMIN_KEY)))
-            // Test machines are slow and shared.
+            // // Use the longer timeouts, because test machines are slow and shared.
             .with("OLLIN_TIMER_PROFILE", "multi-region");
         Self { shared, number, anchors: tempfile::tempdir_in("/dev/shm").unwrap() }
     }
@@ -49,7 +50,7 @@ impl Cluster {
         format!("http://{}:{port}", self.ip(id))
     }
 
-    /// Where the others reach a replica.
+    /// Returns the address at which the other replicas connect to replica `id`.
     pub(crate) fn address(&self, id: u16) -> String {
         format!("{}:{}", self.ip(id), 21_700 + 10 * self.number + id)
     }
@@ -66,7 +67,7 @@ impl Cluster {
     }
 }
 
-/// Starts a replica, which ends when it is dropped.
+/// Starts a replica with the command `line`. The process is killed when the returned handle is dropped.
 pub(crate) fn start(host: &Host, line: &str) -> Child {
     let log = File::create(host.path(&format!("log-{}", host.variables["OLLIN_REPLICA_ID"]))).unwrap();
     host.command(line).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap()

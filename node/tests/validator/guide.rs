@@ -1,10 +1,10 @@
-//! The table of `docs/validator.md`, row by row.
+//! Runs the commands in the table of `docs/validator.md`, row by row.
 
 use crate::cluster::{self, ADMIN, Cluster, PUBLIC};
 use crate::host::{RECIPIENT, Ran, address, on_l1, until, whole};
 use crate::relay;
 
-/// The commands of the table, with values for their placeholders.
+/// The commands from the table in `docs/validator.md`. The test fills in their placeholders as it learns the values.
 struct Rows(Vec<String>);
 
 impl Rows {
@@ -34,7 +34,7 @@ async fn the_manuals_table_leads_from_no_keys_over_checkpoints_to_the_stake_paid
     (1..=3).for_each(|id| rows.fill(&format!("HOST_{id}"), cluster.address(id)));
     let in_time = async |row: String| until(&row, async || host.run(&row).await, |ran| ran.exit == 0).await;
     let confirming = async |row: String| host.typing(&row, "yes\nyes\n").await.ended(0);
-    // The rollup's first attester leaves, so that every committee is ours.
+    // // Make the rollup's initial attester exit, so that every committee consists of this cluster's attester.
     let first = &l1.info().validators[0];
     host.write("first.key", first.private_key);
     stranger.done(&format!("sequencer exit {} --key-file first.key --yes", first.address)).await;

@@ -1,4 +1,4 @@
-//! An operator's shell: a folder, some variables, and no program but `ollin`.
+//! Simulates an operator's shell: a working directory, some environment variables, and no program other than `ollin`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +16,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
 pub(crate) const RECIPIENT: &str = "0x0000000000000000000000000000000000000000000000000000000000000111";
-/// Only ever used up by a test that fails.
+/// The timeout for a command or a wait. Only a failing test reaches it.
 const PATIENCE: Duration = Duration::from_secs(240);
 
 #[derive(Clone)]
@@ -25,7 +25,7 @@ pub(crate) struct Host {
     pub(crate) variables: BTreeMap<&'static str, String>,
 }
 
-/// A command that has ended.
+/// The exit code and the output of a finished command.
 #[derive(Debug)]
 pub(crate) struct Ran {
     pub(crate) exit: i32,
@@ -34,14 +34,15 @@ pub(crate) struct Ran {
 }
 
 impl Host {
-    /// Its folder is on a real disk, which `/tmp` need not be.
+    /// Creates a shell with an empty working directory. The directory is under Cargo's target directory, because `/tmp` may not
+    /// be on a real disk.
     pub(crate) fn new() -> Self {
         fs::create_dir_all(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         Self { folder: folder.into(), variables: [("PATH", String::new())].into() }
     }
 
-    /// The same folder with one more variable.
+    /// Returns a copy of this shell, with the same working directory and the variable `name` set to `value`.
     pub(crate) fn with(&self, name: &'static str, value: impl ToString) -> Self {
         let mut host = self.clone();
         host.variables.insert(name, value.to_string());
@@ -82,14 +83,14 @@ impl Host {
 
     pub(crate) async fn typing(&self, line: &str, typed: &str) -> Ran {
         let mut child = self.command(line).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        // A command that asks nothing may have ended already.
+        // // A write error is ignored, because a command that reads no input may have exited already.
         let _ = child.stdin.take().unwrap().write_all(typed.as_bytes()).await;
         let output = tokio::time::timeout(PATIENCE, child.wait_with_output()).await.expect(line).unwrap();
         let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
         Ran { exit: output.status.code().unwrap(), out, err }
     }
 
-    /// The JSON of a command that is carried out.
+    /// Runs a command with `--json`, asserts that it succeeds, and returns its parsed output.
     pub(crate) async fn done(&self, line: &str) -> Value {
         self.run(&format!("{line} --json")).await.ended(0).json()
     }
@@ -125,7 +126,7 @@ impl Ran {
     }
 }
 
-/// Gives a command again until its answer is as wanted.
+/// Reruns `command` every second until `is_wanted` accepts its output. Panics after a timeout.
 pub(crate) async fn until(what: &str, command: impl AsyncFn() -> Ran, is_wanted: impl Fn(&Ran) -> bool) -> Ran {
     let (start, mut tick) = (Instant::now(), tokio::time::interval(Duration::from_secs(1)));
     loop {
@@ -138,7 +139,8 @@ pub(crate) async fn until(what: &str, command: impl AsyncFn() -> Ran, is_wanted:
     }
 }
 
-/// A development L1, and a host that knows only its endpoint. `withdrawer.key` there has ether and three stakes; its address is returned.
+/// Starts a development L1, and creates a shell that knows only its endpoint. The shell's `withdrawer.key` is the key of an
+/// account with ether and enough tokens for three stakes. That account's address is returned too.
 pub(crate) async fn on_l1() -> (DevL1, Host, Address) {
     let l1 = ollin_dev_l1::start(Options::new(Profile::Demo)).await.unwrap();
     let (host, withdrawer) = (Host::new().with("ETHEREUM_HOSTS", &l1.info().rpc_url), l1.info().publisher_keys[1].clone());
@@ -147,7 +149,7 @@ pub(crate) async fn on_l1() -> (DevL1, Host, Address) {
     (l1, host, withdrawer.address)
 }
 
-/// So many ether, or tokens.
+/// Converts `count` ether or tokens to the smallest unit, with 18 decimals.
 pub(crate) fn whole(count: u128) -> U256 {
     U256::from(count * 10_u128.pow(18))
 }

@@ -1,4 +1,4 @@
-//! `ollin keys`. The scenario `official-keys` holds it against the official tools.
+//! Tests `ollin keys`. The scenario `official-keys` compares the command with the official tools.
 
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;

@@ -1,4 +1,4 @@
-//! `ollin keys`, `ollin sequencer` and `ollin doctor` as an operator runs them, against the real contracts.
+//! Tests `ollin keys`, `ollin sequencer` and `ollin doctor` as an operator runs them, against the real contracts.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 

@@ -1,11 +1,12 @@
-//! Servers in front of real ones, which change some of their answers.
+//! Proxies and mock HTTP servers that simulate faulty endpoints by changing some responses.
 
 use axum::http::Uri;
 use axum::{Json, Router};
 use ollin_dev_l1::DevL1;
 use serde_json::{Value, json};
 
-/// An endpoint of `l1` whose results pass through `change`, with the request; `None` refuses it.
+/// Starts a proxy for `l1` and returns its URL. `change` receives each request with its result, and returns the result to send,
+/// or `None` to refuse the request.
 pub(crate) async fn endpoint(
     l1: &DevL1,
     change: impl Fn(&Value, Value) -> Option<Value> + Clone + Send + Sync + 'static,
@@ -24,17 +25,17 @@ pub(crate) async fn endpoint(
     format!("http://127.0.0.1:{}", serve(Router::new().fallback(answer)).await)
 }
 
-/// One that refuses requests which hold these words.
+/// Starts an L1 proxy that refuses every request containing `words`, and returns its URL.
 pub(crate) async fn without(l1: &DevL1, words: &'static str) -> String {
     endpoint(l1, move |request, result| (!request.to_string().contains(words)).then_some(result)).await
 }
 
-/// One that has its own result for a method.
+/// Starts an L1 proxy that answers `method` with the result `own`, and returns its URL.
 pub(crate) async fn answering(l1: &DevL1, method: &'static str, own: Value) -> String {
     endpoint(l1, move |request, result| Some(if request["method"] == method { own.clone() } else { result })).await
 }
 
-/// The port of a server with these documents, by path.
+/// Starts an HTTP server that answers each path with the JSON document that `by_path` holds for it, and returns its port.
 pub(crate) async fn documents(by_path: Value) -> u16 {
     serve(Router::new().fallback(async move |uri: Uri| Json(by_path[uri.path()].clone()))).await
 }
@@ -46,7 +47,7 @@ async fn serve(router: Router) -> u16 {
     port
 }
 
-/// Asks L1 itself.
+/// Sends a JSON-RPC request directly to the development L1, and returns the result.
 pub(crate) async fn ask(l1: &DevL1, method: &str, params: Value) -> Value {
     let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
     let answer: Value =

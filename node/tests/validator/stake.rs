@@ -1,4 +1,4 @@
-//! `ollin sequencer` through every state of a stake.
+//! Tests `ollin sequencer` by taking a stake through all its states.
 
 use alloy_primitives::{Address, U256};
 use ollin_dev_l1::DevL1;
@@ -111,7 +111,7 @@ async fn printed_calldata_exits(l1: &DevL1, host: &Host, attester: Address) {
     let call = &plan["transactions"][0];
     host.run(&format!("sequencer exit {attester} --print")).await.says(call["data"].as_str().unwrap());
     assert_eq!(status(host, attester).await["state"], "validating");
-    // anvil is the other wallet.
+    // // Send the printed calldata through anvil, which acts as the operator's external wallet.
     let transaction = json!({"from": plan["from"], "to": call["to"], "data": call["data"], "gas": "0x200000"});
     relay::ask(l1, "eth_sendTransaction", json!([transaction])).await;
     let look = async || host.run(&format!("sequencer status {attester}")).await;

@@ -1,6 +1,7 @@
-//! Table files of made-up rows: a third of their bytes are nullifiers, and the rest are the effects of transactions.
+//! Writes RocksDB table files of synthetic rows, to make an archive large. A third of the bytes are nullifiers, and the rest are
+//! transaction effects.
 //!
-//! The keys are spread over the whole field, so that the look-ups of real transactions land among them.
+//! The keys are spread over the whole key range, so that the lookups of real transactions fall between them.
 
 use std::path::{Path, PathBuf};
 
@@ -11,18 +12,19 @@ use ollin_protocol::hash::sha256_pair;
 use ollin_world_state::{column_families, sample, table_options};
 use rocksdb::{DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME, IngestExternalFileOptions, Options, SstFileWriter};
 
-/// Size of a table file, as RocksDB makes them.
+/// The size of one table file. It matches the files that RocksDB writes itself.
 const FILE_BYTES: u64 = 64 << 20;
 /// Approximate size on disk of a nullifier's row.
 const NULLIFIER_ROW_BYTES: u64 = 87;
-/// Size of a transfer's effect.
+/// The size of one transfer's stored effects, in bytes.
 const EFFECT_BYTES: usize = 45 * 32;
-/// First byte of the archive's keys of effects, which go on with the hash and ten bytes for the place.
+/// The first byte of the archive's keys for transaction effects. The transaction hash and ten bytes for its position in the chain
+/// follow.
 const EFFECT_TABLE: u8 = b'e';
-/// The nullifier tree has this many leaves from the start. The made-up leaves claim their places.
+/// The number of leaves in the nullifier tree at genesis. The synthetic rows reuse the indices of these leaves.
 const GENESIS_LEAVES: u64 = 128;
 
-/// The files for each column family.
+/// The generated table files, grouped by RocksDB column family.
 pub(super) struct Tables([(&'static str, Vec<PathBuf>); 2]);
 
 impl Tables {
@@ -32,7 +34,7 @@ impl Tables {
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
         for (family, files) in &self.0 {
-            // RocksDB takes away the names that it is given.
+            // // RocksDB removes the paths that it ingests, so pass hard links and keep the originals for the next replica.
             let links: Vec<PathBuf> = files.iter().map(|file| file.with_extension("link")).collect();
             files.iter().zip(&links).try_for_each(|(file, link)| std::fs::hard_link(file, link))?;
             match db.cf_handle(family) {
@@ -67,7 +69,7 @@ pub(super) fn write_tables(directory: &Path, megabytes: u64) -> Result<Tables> {
     Ok(tables)
 }
 
-/// Returns `count` rising field elements, evenly spread over the 248 bits that truncated hashes have.
+/// Returns `count` field elements in ascending order, evenly spread over the 248-bit range of truncated hashes.
 fn spread(count: u64) -> impl Iterator<Item = Fr> {
     let step: U256 = (U256::MAX >> 8) / U256::from(count + 1);
     (1..=count).filter_map(move |number| Fr::from_u256(step * U256::from(number)).ok())

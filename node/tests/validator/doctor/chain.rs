@@ -1,4 +1,5 @@
-//! The guide's "Sequencer not syncing", and what L1 says of the attester.
+//! Tests the doctor's checks of L1 and of the attester's stake. They cover the section "Sequencer not syncing" of Aztec's
+//! operator guide.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -17,7 +18,7 @@ fn number(quantity: &Value) -> Option<u64> {
     Some(quantity.as_str()?.parse::<U64>().ok()?.to())
 }
 
-/// An endpoint whose blocks bear another time: what a host with a wrong clock sees.
+/// Returns the URL of an L1 endpoint whose block timestamps are shifted by `seconds`. This simulates a host with a wrong clock.
 async fn shifted(l1: &DevL1, seconds: i64) -> String {
     relay::endpoint(l1, move |_, mut result| {
         if let Some(time) = number(&result["timestamp"]) {
@@ -72,7 +73,7 @@ pub(super) async fn rollup(patient @ Patient { l1, host, .. }: &Patient) {
 }
 
 pub(super) async fn blobs(patient @ Patient { l1, host, cluster, .. }: &Patient) {
-    // The development L1 has no beacon chain.
+    // // The development L1 has no beacon chain, so serve mock beacon responses.
     let beacon = async |is_syncing: bool, chain_id: &str| {
         let documents = json!({
             "/eth/v1/node/syncing": {"data": {"is_syncing": is_syncing}},

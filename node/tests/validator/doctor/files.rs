@@ -1,4 +1,5 @@
-//! The guide's "Keystore issues" and "Docker issues", and certificates.
+//! Tests the doctor's checks of settings, disk, keystore and certificates. They cover the sections "Keystore issues" and "Docker
+//! issues" of Aztec's operator guide.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ pub(super) async fn settings_and_disk(patient @ Patient { host, cluster, .. }: &
     let unread = host.with("OLLIN_DATABASE_PORT", UNUSED).with("OLLIN_PORTS_SECRET_FILE", "no-secrets");
     patient.finds(&unread, &[Ailment::PortsRefused]).await.says("no-secrets");
 
-    // A test cannot fill or slow the disk that it shares: it asks more of it than any disk has.
+    // // A test cannot fill or slow down a shared disk, so it sets requirements that no disk can meet.
     let modest = DiskNeeds { sync: Duration::MAX, ample_bytes: 0, least_bytes: 0 };
     let nowhere = format!("{}:{UNUSED}", cluster.ip(1)).parse().unwrap();
     for (disk, ailment) in [

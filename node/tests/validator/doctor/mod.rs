@@ -1,4 +1,4 @@
-//! `ollin doctor`: every ailment, provoked.
+//! Tests `ollin doctor` by causing every problem that it can diagnose.
 
 mod chain;
 mod files;

@@ -1,4 +1,4 @@
-//! The p2p settings of a replica that is stopped, that runs without p2p, and that has no peer.
+//! Tests the doctor's p2p checks on a replica that is stopped, on one that runs without p2p, and on one that has no peer.
 
 use std::net::{SocketAddrV4, TcpListener, UdpSocket};
 
@@ -14,7 +14,7 @@ use crate::relay;
 
 const P2P_PORT: u16 = 21_400;
 
-/// Provokes each p2p ailment. Replica 1 must be running without p2p.
+/// Causes each p2p problem that the doctor can diagnose. Replica 1 must be running without p2p.
 pub(super) async fn key_ports_and_peers(patient @ Patient { host, cluster, .. }: &Patient) {
     let address = |id| SocketAddrV4::new(cluster.ip(id).parse().unwrap(), P2P_PORT);
     let host = host.with("ETHEREUM_HOSTS", cluster.url(1, UNUSED)).with("P2P_ENABLED", true);
@@ -32,7 +32,7 @@ pub(super) async fn key_ports_and_peers(patient @ Patient { host, cluster, .. }:
     let found = patient.finds(&stopped, &[Ailment::PeerKeyUnusable, Ailment::P2pPortTaken, Ailment::ListedPeerUnreachable]).await;
     found.says(&format!("UDP {} is in use", address(1))).says(&key.peer_id().to_string()).hides(damaged).hides("nobody_to_dial");
 
-    // The sockets above and this status stand in for a replica that has joined the network.
+    // // The sockets bound above and this mock status simulate a replica that has joined the network.
     let warning = json!({"code": "no_peers", "message": "the replica's own words"});
     let status = json!({"replica": {"id": 1}, "p2p": {"in_use": true, "peers": 0}, "warnings": [warning]});
     let port = relay::documents(json!({"/cluster/status": status})).await;

@@ -1,4 +1,4 @@
-//! A cluster of the development L1's attester, and what the doctor has found in it.
+//! The test cluster on which the doctor runs, with a record of the diagnoses seen so far. It uses the development L1's attester.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use crate::host::{Host, RECIPIENT, Ran, on_l1, until};
 pub(super) struct Patient {
     pub(super) l1: DevL1,
     pub(super) cluster: Cluster,
-    /// That of replica 1.
+    /// The shell environment of replica 1.
     pub(super) host: Host,
     pub(super) withdrawer: Address,
     pub(super) provoked: RefCell<BTreeSet<Ailment>>,
@@ -33,12 +33,13 @@ impl Patient {
         Self { host: cluster.host(1), l1, cluster, withdrawer, provoked: RefCell::default() }
     }
 
-    /// An endpoint that spares the doctor the seconds in which it loads the trusted setup for blobs.
+    /// Returns the URL of an L1 endpoint that reports no checkpoints. The doctor then skips loading the trusted setup for blobs,
+    /// which takes seconds.
     pub(super) async fn without_checkpoints(&self) -> String {
         crate::relay::answering(&self.l1, "eth_getLogs", json!([])).await
     }
 
-    /// Waits until the doctor finds all of these on a host.
+    /// Runs the doctor on `host` repeatedly until it reports every diagnosis in `ailments`, and returns the last run's output.
     pub(super) async fn finds(&self, host: &Host, ailments: &[Ailment]) -> Ran {
         let lines = |ran: &Ran| -> Vec<Value> { serde_json::from_value(ran.json()["checks"].take()).unwrap() };
         let has_all = |ran: &Ran| ailments.iter().all(|ailment| lines(ran).iter().any(|line| line["code"] == json!(ailment)));

@@ -1,4 +1,5 @@
-//! The guide's "Port forwarding not working", and a cluster that starts, works and falls apart.
+//! Tests the doctor on a cluster that starts, works, and then loses its replicas. This also covers the section "Port forwarding
+//! not working" of Aztec's operator guide.
 
 use ollin_doctor::Ailment;
 use serde_json::{Value, json};
@@ -41,7 +42,8 @@ pub(super) async fn at_work(patient @ Patient { host, cluster, .. }: &Patient, [
     patient.finds(host, &[Ailment::NoQuorum, Ailment::MemberSilent, Ailment::ReplicaWarns]).await.says("drained");
 }
 
-/// One build has one version: the replica's real status is served again with other ones.
+/// Tests the doctor's check of the members' versions. The test has only one build, so it serves the replica's real status again
+/// with the versions changed.
 async fn versions(patient @ Patient { host, cluster, .. }: &Patient) {
     let status: Value = reqwest::get(format!("{}/cluster/status", cluster.url(1, PUBLIC))).await.unwrap().json().await.unwrap();
     let host = host.with("ETHEREUM_HOSTS", cluster.url(1, UNUSED));
