@@ -1,20 +1,51 @@
-//! The replicated signing log: what the cluster's attesters sign, and which L1 transactions it sends, agreed before anything leaves.
+//! The replicated signing log. Through it, the replicas of a cluster agree on what each attester signs and on which L1
+//! transactions are sent, before any signature or transaction leaves a process.
 //!
-//! [`SigningLog`] is the handle. It runs one replica of a Raft cluster (openraft over RocksDB, mutual TLS between replicas), whose
-//! state machine is the [`ollin_guard::Guard`] beside an [`attempt::AttemptLedger`].
+//! [`SigningLog`] is the handle. It runs one replica of a Raft cluster (openraft over RocksDB, with mutual TLS between replicas).
+//! The state machine holds the [`ollin_guard::Guard`], which binds each duty to at most one signing root, and an
+//! [`attempt::AttemptLedger`], which records L1 transactions.
 //!
-//! What holds:
+//! # From a claim to a grant
 //!
-//! - a [`Grant`] or an [`AttemptGrant`] exists only after its claim was committed by a quorum, synced to disk there, and applied
-//!   by this very process; it is made from this process's own state and cannot be copied, deserialised or built elsewhere;
-//! - whatever is granted is in the log with its payload, so that the next leader can finish it byte for byte;
-//! - a signature that its signer would not make again leaves only as the log has recorded it, the first one for ever (`signature.rs`);
-//! - applying an entry is a pure function of the log (`state::State::apply`): no clock, randomness, configuration or map order;
-//! - every entry extends a hash chain; replicas compare it in every frame, and one that differs stops (`chain.rs`);
-//! - bytes from disk or network that are damaged, foreign, oversized or of an unknown version change nothing.
+//! 1. The leader's sequencer or validator calls [`SigningLog::claim`] with a [`ClaimRequest`]: a payload, and the duties to sign
+//!    it for.
+//! 2. `claim` validates the request and computes the signing root from the payload. It rejects a slot beyond the horizon, which
+//!    is the latest slot that may be claimed at this time.
+//! 3. The `Writer` encodes the duties, the root and the payload as one command, and tags it with this process's identity and a
+//!    sequence number. It proposes the command to Raft, but only while this replica is the active leader.
+//! 4. Raft replicates the entry. Each replica's `LogStore` syncs the entry to disk before acknowledging it, and the entry commits
+//!    once a quorum has done so.
+//! 5. Every replica's `StateMachine` applies the entry through `State::apply`, and the guard returns a `Verdict` for each duty.
+//!    It binds an unbound duty to the root, grants the same root again, and refuses a different root. It also refuses a duty in a
+//!    closed slot or of a frozen attester, among other cases.
+//! 6. The `Writer` waits until this process has applied the entry, and checks by the tag that the verdicts belong to its own
+//!    command. After a timeout or a change of term the outcome is [`LogError::Unknown`]. The caller must then sign nothing, but
+//!    may claim the same payload again.
+//! 7. `claim` checks each positive verdict against this replica's applied state. The duty must be bound to the requested root,
+//!    and no later entry may forbid signing it. No grant is made while a replica may have forgotten a claim and the affected
+//!    slots are not closed yet.
+//! 8. For each duty, `claim` returns a [`Grant`] or a [`Refusal`]. The caller passes the grant to `ollin-keystore`, which signs
+//!    no duty without one.
 //!
-//! Left to others: computing payloads, deciding which duties to ask for, signing (`ollin-keystore`), sending to L1
-//! (`ollin-publisher`). This is the only crate that knows openraft; no type of it is public, stored or sent.
+//! An official node's claim enters through [`DropIn::hold`] at any full replica and is relayed to the leader. The replica that
+//! received it applies the entry and then makes the grant as in step 7.
+//!
+//! # Invariants
+//!
+//! - A [`Grant`] or an [`AttemptGrant`] exists only after a quorum has synced and committed its claim, and this same process has
+//!   applied it. It is made from this process's own state, and cannot be copied, deserialised or constructed elsewhere.
+//! - Everything that is granted is in the log with its payload, so that the next leader can finish it byte for byte.
+//! - If a signer might not produce the same signature twice, its signature is recorded in the log before it leaves the process.
+//!   Only the first signature recorded for a duty is ever used (see [`UnrecordedSignature`]).
+//! - Applying an entry (`State::apply`) is a pure function of the log. It depends on no clock, randomness, configuration or map
+//!   order.
+//! - Every entry extends a hash chain. Replicas compare the chain in every message, and a replica whose log has diverged halts.
+//! - Bytes from the disk or the network change nothing if they are damaged, foreign, oversized or of an unknown version.
+//!
+//! # Scope
+//!
+//! Other crates compute payloads, decide which duties to claim, sign (`ollin-keystore`) and send to L1 (`ollin-publisher`). This
+//! is the only crate that uses openraft, and no openraft type is public, stored or sent.
 
 mod admission;
 pub mod attempt;

@@ -1,4 +1,4 @@
-//! The cluster as this replica sees it, gathered for the HTTP ports.
+//! Gathers this replica's view of the cluster into the status that the HTTP ports serve.
 
 mod members;
 mod official;
@@ -28,51 +28,54 @@ use tokio_util::sync::CancellationToken;
 use crate::p2p::Peering;
 use crate::transactions::Transactions;
 
-/// How often the status is gathered.
+/// The interval at which the status is gathered.
 const EVERY: Duration = Duration::from_millis(250);
-/// How often balances are read from L1.
+/// The interval at which the publishers' balances are read from L1.
 const BALANCES_EVERY: Duration = Duration::from_secs(10);
-/// So many of the latest slots are read again each time: a follower may still be applying their entries.
+/// The number of most recently finished slots whose duties are reread on every pass, because a follower may still be applying
+/// their entries.
 const SETTLING_SLOTS: u64 = 2;
 
-/// Where the status is read from.
+/// The parts of the replica from which the status is read.
 pub(crate) struct Sources {
     pub(crate) log: SigningLog,
-    /// None on a witness that reads nothing of L1, and while L1 has not answered since the start.
+    /// The handles to L1 and the keystore. `None` on a witness without L1 settings, and if L1 has not been reachable since the
+    /// start.
     pub(crate) chain: Option<Chain>,
-    /// Of a replica that builds.
+    /// The transaction pool and the executor. `None` unless this replica builds blocks.
     pub(crate) transactions: Option<Transactions>,
-    /// Of a replica that builds.
+    /// The sender of block drafts, which records the slots that were unprotected. `None` unless this replica builds blocks.
     pub(crate) readiness: Option<Readiness>,
-    /// Of the ports for official nodes, if one is set.
+    /// The recent activity on the database port and the signer port. `None` if neither is configured.
     pub(crate) activity: Option<Activity>,
     pub(crate) signs_only: bool,
-    /// L1 has not answered.
+    /// True if L1 is configured but was not usable when this process started.
     pub(crate) misses_l1: bool,
-    /// Codes only: the messages name files, and warnings are public.
+    /// The codes of the keystore's warnings. Their messages are left out, because they contain file names and the status warnings
+    /// are public.
     pub(crate) keystore_warnings: Vec<&'static str>,
     pub(crate) cluster_file: PathBuf,
-    /// Of a replica that takes part in the p2p network.
+    /// The view of the p2p network. `None` unless this replica has joined the network.
     pub(crate) peering: Option<Peering>,
-    /// Whether its settings say that it should.
+    /// True if the settings enable p2p, even if the network has not started yet.
     pub(crate) wants_p2p: bool,
     pub(crate) leadership: watch::Receiver<LeadershipSection>,
 }
 
-/// What the servers read.
+/// The channels from which the HTTP servers read the latest tips, status and readiness.
 pub(crate) struct Feeds {
     pub(crate) l2_tips: watch::Receiver<L2Tips>,
     pub(crate) cluster: watch::Receiver<ClusterStatus>,
     pub(crate) ready: watch::Receiver<bool>,
 }
 
-/// The feed and what it feeds.
+/// A new status task, with the channels on which it publishes.
 pub(crate) struct Started {
     pub(crate) feed: StatusFeed,
     pub(crate) views: Feeds,
 }
 
-/// Gathers the status at a fixed pace.
+/// The task that gathers the status at a fixed interval and publishes it to the HTTP servers.
 pub(crate) struct StatusFeed {
     sources: Sources,
     started_ms: u64,
@@ -88,7 +91,7 @@ pub(crate) struct StatusFeed {
 }
 
 impl StatusFeed {
-    /// Makes a feed whose receivers hold a first status already.
+    /// Creates the task and gathers the status once, so that the returned channels never hold an empty status.
     pub(crate) fn start(sources: Sources) -> Started {
         let (l2_tips, l2_tips_view) = watch::channel(L2Tips::default());
         let (cluster, cluster_view) = watch::channel(ClusterStatus::default());
@@ -110,11 +113,11 @@ impl StatusFeed {
         Started { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view } }
     }
 
-    /// Gathers until `shutdown`.
+    /// Gathers the status periodically until `shutdown`.
     pub(crate) async fn run(self, shutdown: CancellationToken) {
         let balances = read_balances(self.sources.chain.clone(), self.balances.clone());
         let listed = members::read_cluster_file(self.sources.cluster_file.clone(), self.listed.clone());
-        // Apart from each other: an L1 that does not answer must not hold up the status.
+        // // Run the three loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
             () = balances => {}
             () = listed => {}
@@ -130,7 +133,7 @@ impl StatusFeed {
             tokio::select! {
                 () = shutdown.cancelled() => return,
                 _ = tick.tick() => {}
-                // Who leads is told at once.
+                // // A change of role is shown at once, without waiting for the next tick.
                 Ok(()) = role.changed() => {}
             }
             self.gather();
@@ -148,7 +151,8 @@ impl StatusFeed {
         if let Some(archiver) = archiver {
             self.note_landed(archiver);
         }
-        // A slot is worked on before its first L1 block: what is led now is the slot of the next one.
+        // // Work on a slot starts before its first L1 block, so the current leader is credited with the slot of the next L1
+        // block.
         let led = head.and_then(|head| schedule?.slot_of_next_block(head));
         self.leadership.note(now_ms(), led, view.leader, view.term.get());
         let mut status = self.status(&view, role, archiver);
@@ -179,14 +183,14 @@ impl StatusFeed {
         if let Some(tip) = archiver.tip.slot.filter(|slot| !self.landed.contains_key(slot))
             && let Some(store) = self.archiver().cloned()
         {
-            // One pass over L1 may have read several.
+            // // Check every recent slot, because the archiver may have read several checkpoints in one pass over L1.
             for slot in self.released.keys().copied().chain([tip]) {
                 if let Ok(InSlot::Checkpoint(checkpoint)) = store.checkpoint_in(slot) {
                     self.landed.insert(slot, checkpoint.l1_block);
                 }
             }
         }
-        // A reorg or prune takes slots back.
+        // // Forget the slots whose checkpoints a reorg or a prune has removed.
         self.landed.retain(|landed, _| archiver.tip.slot.is_some_and(|tip| *landed <= tip));
         while self.landed.len() > RECENT_SLOTS {
             self.landed.pop_first();
@@ -240,7 +244,7 @@ impl StatusFeed {
         }
     }
 
-    /// Those for whom the cluster signs.
+    /// Returns the attesters that the cluster signs for. Released attesters are left out.
     fn attesters(&self) -> Vec<Address> {
         let known = self.sources.log.attesters().into_iter();
         known.filter(|(_, state)| state.released.is_none()).map(|(address, _)| address).collect()
@@ -251,7 +255,8 @@ impl StatusFeed {
         balances.iter().map(|(address, balance_wei)| PublisherBalance { address: *address, balance_wei: *balance_wei }).collect()
     }
 
-    /// Slots that are over: what was claimed in them, never what is claimed in the current one (rule R25).
+    /// Records which kinds of duties were claimed in the most recently finished slots. Claims of the `current` slot are never
+    /// shown (rule R25).
     fn note_released(&mut self, current: Option<Slot>) {
         let Some(current) = current else { return };
         for slot in (1..=SETTLING_SLOTS).map(|ago| current.saturating_sub(ago)).filter(|slot| *slot < current) {
@@ -307,7 +312,8 @@ impl StatusFeed {
     }
 }
 
-/// Reads what the publishers hold, again and again. A replica that only signs pays for nothing.
+/// Polls the publishers' balances on L1 forever. Does nothing on a replica that only signs, because such a replica sends no
+/// transactions.
 async fn read_balances(chain: Option<Chain>, balances: watch::Sender<BTreeMap<Address, u128>>) {
     let Some(Chain { l1: Some(l1), archiver: Some(_), keystore, .. }) = chain else { return std::future::pending().await };
     loop {

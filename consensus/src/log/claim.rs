@@ -1,4 +1,5 @@
-//! Claims: from a request of this process to grants of this process.
+//! Turns this process's claims into grants. A claim is validated, committed through Raft, and checked against this replica's
+//! applied state before a grant is made.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,16 +17,17 @@ use crate::state::State;
 use crate::writer::MAX_COMMAND_BYTES;
 use crate::{runtime, submission};
 
-/// One payload and the duties that it is claimed for: one for a proposer's message, any number for an attestation.
+/// A request to sign one payload for one or more duties. An attestation may list many duties, one for each attester. A proposer's
+/// message has exactly one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClaimRequest {
-    /// The duties, all of the payload's slot and kind.
+    /// The duties to bind. Each must have the same slot and kind as the payload.
     pub duties: Vec<Duty>,
-    /// What is to be signed; its root is computed here, never taken from the caller.
+    /// The payload to sign. The signing log computes the signing root from it, and never accepts a root from the caller.
     pub payload: DutyPayload,
 }
 
-/// A request with its root.
+/// A validated claim, with the signing root computed from its payload.
 struct Asked {
     usage: Usage,
     duties: Vec<Duty>,
@@ -34,13 +36,16 @@ struct Asked {
 }
 
 impl SigningLog {
-    /// Asks the log to bind duties to payloads, all in one entry, and returns the answers: requests in order, duties in order.
+    /// Claims duties for their payloads, all in one log entry. Returns a grant or a refusal for each duty, in the order of the
+    /// requests and of their duties.
     ///
-    /// A grant is made only after this process has applied the entry, from what its own state binds, and carries the payload that
-    /// the log holds. A claim of the same root is granted again; it always goes through the log.
+    /// A grant is made only after this process has applied the entry, and only if its own state binds the duty to the root. The
+    /// grant carries the payload that the log holds. Claiming the same root again yields another grant, but also goes through the
+    /// log.
     ///
     /// # Errors
-    /// [`ClaimError`]. After [`LogError::Unknown`] the claim may still commit: sign nothing, and claim the same payloads again.
+    /// [`ClaimError`]. After [`LogError::Unknown`] the claim may still commit. The caller must then sign nothing, and claim the
+    /// same payloads again.
     pub async fn claim(&self, requests: Vec<ClaimRequest>, deadline: Instant) -> Result<Vec<Result<Grant, Refusal>>, ClaimError> {
         let started = runtime::now();
         let asked = self.admit(requests)?;
@@ -65,7 +70,8 @@ impl SigningLog {
         requests.into_iter().map(admit).collect()
     }
 
-    /// What the guard answers once the entry is applied here.
+    /// Submits the claims as one log entry, waits until this replica has applied it, and returns the guard's verdict for each
+    /// duty.
     async fn verdicts(&self, asked: &[Asked], deadline: Instant) -> Result<Vec<Verdict>, ClaimError> {
         let claims: Vec<_> =
             asked.iter().map(|asked| Claim::native(asked.duties.clone(), asked.root, asked.payload.encode())).collect();
@@ -73,7 +79,8 @@ impl SigningLog {
         Ok(self.inner.writer.submit(submission::claims(claims), deadline).await?.map_err(ClaimRejection::Guard)?)
     }
 
-    /// The grant for an official node whose claim was applied here; `None` as of [`grants`].
+    /// Returns the grant or refusal for an official node's claim that this replica has applied. Returns `None` if slots must be
+    /// closed first, or if the applied state does not bind the duty to the payload's root.
     pub(super) fn grant_drop_in(&self, duty: Duty, payload: DutyPayload) -> Option<Result<Grant, Refusal>> {
         let asked = Asked { usage: Usage::DropIn, duties: vec![duty], root: payload.signing_root(), payload: Arc::new(payload) };
         self.grants(&[asked], vec![Verdict::Granted { newly_bound: false }])?.pop()
@@ -87,8 +94,10 @@ impl SigningLog {
     }
 }
 
-/// Verdicts are hints: a grant needs the own applied state to bind exactly what was asked, and to refuse it for nothing that was applied
-/// since. `None` if they do not fit together.
+/// Converts the guard's verdicts into grants and refusals. A positive verdict alone is not enough: this replica's applied state
+/// must bind the duty to the requested root, and no entry applied since may forbid signing it.
+///
+/// Returns `None` if the verdicts do not match the requests or the state, or if slots must be closed first.
 fn grants(
     state: &State,
     closing_is_demanded: bool,
@@ -96,7 +105,8 @@ fn grants(
     verdicts: Vec<Verdict>,
 ) -> Option<Vec<Result<Grant, Refusal>>> {
     if closing_is_demanded && !planted(Fault::GrantBeforeClosing) {
-        // Somebody's memory came into doubt after the claim was proposed: nothing is granted before the closing.
+        // // Since the claim was proposed, a replica has become doubtful and may have forgotten a claim. Nothing is granted until
+        // the slots that have begun are closed (safety rule R7).
         return None;
     }
     let mut verdicts = verdicts.into_iter();
@@ -122,14 +132,16 @@ fn grants(
     verdicts.next().is_none().then_some(answers)
 }
 
-/// The payload that the log holds under the root, which may be an earlier claim's; the asked one if it was dropped.
+/// Returns the payload that the log holds for the duty, which may come from an earlier claim of the same root. Falls back to the
+/// requested payload if the log has dropped its copy.
 fn held(bound: Option<&[u8]>, asked: &Arc<DutyPayload>) -> Arc<DutyPayload> {
     let held = bound.and_then(|bytes| DutyPayload::decode(bytes).ok());
     held.map_or_else(|| Arc::clone(asked), Arc::new)
 }
 
 fn check_size(claims: &[Claim]) -> Result<(), InvalidClaim> {
-    /// More than a duty takes, a root with its lengths, or the head of a command.
+    /// An upper bound on the encoded size of each small part of a claim: one duty, one root with its length fields, or the
+    /// command's header.
     const ITEM_BYTES: usize = 48;
     let bytes = claims.iter().map(|claim| claim.payload.len() + ITEM_BYTES * (claim.duties.len() + 2)).sum();
     if bytes <= MAX_COMMAND_BYTES { Ok(()) } else { Err(InvalidClaim::TooLarge { bytes, limit: MAX_COMMAND_BYTES }) }
@@ -182,12 +194,12 @@ mod tests {
         check(ClaimRequest { duties: vec![duty], payload: DutyPayload::Attestation(payload) }).unwrap()
     }
 
-    /// A state that binds what `asked(1)` asks for.
+    /// Returns a state in which the duty of `asked(1)` is bound to that request's root.
     fn bound() -> State {
         bound_and([])
     }
 
-    /// The same, and what was applied after it.
+    /// Returns a state in which the claim of `asked(1)` was applied, followed by the commands in `later`.
     fn bound_and(later: impl IntoIterator<Item = GuardCommand>) -> State {
         let asked = asked(1);
         let binding = Binding::native(1, Address::ZERO, [ATTESTER]);
@@ -215,7 +227,8 @@ mod tests {
         }
     }
 
-    /// Between the entry of a claim and its answer others may be applied: another payload may have been signed before a gap in memory.
+    /// Checks that a closing or a freeze prevents a grant even if it is applied between the claim's entry and its response. In
+    /// both cases another payload may have been signed for the duty.
     #[test]
     fn nothing_is_granted_that_was_closed_or_frozen_after_the_claim() {
         let refused = |later| grants(&bound_and([later]), false, &[asked(1)], vec![GRANTED]).unwrap().remove(0).err();

@@ -1,4 +1,4 @@
-//! The log as official nodes use it, at any full replica.
+//! The signing log's interface for official nodes. It works on any full replica, and relays writes to the leader.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,65 +22,68 @@ use crate::view::MemberView;
 use crate::waiver::{NoDuty, Waiver};
 use crate::{runtime, submission};
 
-/// Pause before a claim is repeated that met a demand for a closing.
+/// The delay before a claim is retried that could not be granted yet, for example because slots must be closed first.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Of what an official node asks.
+/// An error from a request that was made on behalf of an official node.
 pub type HoldError = LogError<HoldRefusal>;
 
-/// Claims for official nodes: see [`SigningLog::drop_in`]. What it reads is as far as this replica has applied the log.
+/// The handle through which a replica claims duties for official nodes, returned by [`SigningLog::drop_in`]. Its queries read
+/// this replica's applied state, which may lag behind the leader's.
 #[derive(Clone)]
 pub struct DropIn {
     pub(super) log: SigningLog,
 }
 
-/// What the log holds of a bound duty.
+/// The signing log's record of a bound duty: its root, its holder and its signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DutyRecord {
     /// The only root that may be signed.
     pub root: SigningRoot,
-    /// The message hash; `None`, like the holder, where no official node has asked this cluster for the duty.
+    /// The message hash that the official node claimed. `None` if no official node has claimed the duty at this cluster, and then
+    /// `holder` is `None` too.
     pub hash: Option<B256>,
-    /// The last node that held it.
+    /// The official node that most recently held the duty.
     pub holder: Option<Holder>,
-    /// That node could not sign, and holds it no more.
+    /// True if the holder could not sign and has given the duty back.
     pub given_back: bool,
-    /// The first signature that was recorded, once a node has shown one.
+    /// The first signature recorded for the duty. `None` until an official node has reported a signature.
     pub signature: Option<Signature>,
 }
 
-/// Why a replica has nothing to say to official nodes.
+/// The reason why a replica cannot serve official nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unready {
-    /// It has stopped for good.
+    /// The replica has halted permanently.
     #[error("this replica is halted")]
     Halted,
-    /// It does not know yet what it has forgotten (safety rule R6).
+    /// The replica is still in its roll call, and does not know yet whether it has lost log entries (safety rule R6).
     #[error("this replica is recovering")]
     Recovering,
-    /// The log is not open.
+    /// The cluster has not been created yet.
     #[error("the cluster is not created")]
     Sealed,
 }
 
 impl DropIn {
-    /// The official nodes that the cluster signs for, if any.
+    /// Returns the family of official nodes that the cluster signs for, or `None` if none was declared.
     pub fn family(&self) -> Option<Family> {
         self.log.inner.state.read().family()
     }
 
-    /// The same, or what an operator must do first.
+    /// Returns the family of official nodes that the cluster signs for.
     ///
     /// # Errors
-    /// [`DropInRefusal`].
+    /// [`DropInRefusal`], which describes what the operator must do first.
     pub fn require_family(&self) -> Result<Family, DropInRefusal> {
         self.log.inner.state.read().require_family()
     }
 
-    /// Writes the family into the log, for good; before any attester is bound as drop-in. Of an open cluster the leader must be asked.
+    /// Records the family of official nodes in the log, permanently. This must happen before any attester is bound as drop-in.
+    /// Once the cluster is created, only the leader accepts this call.
     ///
     /// # Errors
-    /// [`CreateError`]; to ask again is safe.
+    /// [`CreateError`]. Retrying is safe.
     pub async fn declare(&self, family: Family) -> Result<(), CreateError> {
         let (inner, deadline) = (&self.log.inner, runtime::now() + create::DEADLINE);
         if inner.state.read().guard().phase() != Phase::Open && inner.writer.leader().is_some() {
@@ -94,19 +97,19 @@ impl DropIn {
         Ok(())
     }
 
-    /// Adds an attester for official nodes; nothing is bound for it at or below `floor`.
+    /// Adds an attester that signs for official nodes. None of its duties at or below the slot `floor` can be claimed.
     ///
     /// # Errors
-    /// [`CreateError::DropIn`] without a family; else as [`SigningLog::add_attester`].
+    /// [`CreateError::DropIn`] if no family was declared. Otherwise the same as [`SigningLog::add_attester`].
     pub async fn add_attester(&self, attester: Address, floor: Slot, deadline: Instant) -> Result<(), CreateError> {
         self.require_family()?;
         Ok(self.log.command(GuardCommand::AddAttester { attester, usage: Usage::DropIn, floor }, deadline).await?)
     }
 
-    /// Whether this replica's state may be answered from.
+    /// Checks that this replica may answer official nodes from its own state.
     ///
     /// # Errors
-    /// [`Unready`].
+    /// [`Unready`] if the replica is halted or recovering, or if the cluster is not created.
     pub fn ready(&self) -> Result<(), Unready> {
         let inner = &self.log.inner;
         if inner.shared.halt.is_halted() {
@@ -118,17 +121,22 @@ impl DropIn {
         if inner.state.read().guard().phase() == Phase::Open { Ok(()) } else { Err(Unready::Sealed) }
     }
 
-    /// When a claim made here was last known to get through: the leader answers this replica, which applies its entries and gets its
-    /// heartbeats. A way may be closed in one direction, so both are looked at.
+    /// Tests whether a claim made at this replica can reach the leader and be applied here. Returns the time of the last contact
+    /// from the leader, or `None` if the test fails.
+    ///
+    /// A connection may be broken in one direction only. The leader must therefore both answer this replica's request and have
+    /// sent it entries or heartbeats recently.
     pub async fn probe(&self, deadline: Instant) -> Option<Instant> {
-        // Without a family the leader may be of a release that relays nothing; nodes then connect only to be told what lacks.
+        // // Without a family, the leader may run an older release that cannot take relayed requests, so skip the request.
+        // Official nodes then connect only to get the error about the missing setup.
         if self.family().is_some() {
             self.catch_up(deadline).await.ok()?;
         }
         runtime::now().checked_sub(self.led()?)
     }
 
-    /// How long ago this replica was last led, if that was a moment ago: it acts itself, or takes a leader's entries and can store them.
+    /// Returns the time since this replica last accepted entries or a heartbeat from the leader, or zero if it is the active
+    /// leader itself. Returns `None` if there was no recent contact or if its disk is stalled.
     pub fn led(&self) -> Option<Duration> {
         let inner = &self.log.inner;
         if inner.role.borrow().active_term().is_some() {
@@ -138,11 +146,11 @@ impl DropIn {
         (silent < MemberView::SILENT && !*inner.writer.stalled.borrow()).then_some(silent)
     }
 
-    /// Claims a duty through the leader, whoever that is or becomes until `deadline`. The grant is made as for our own engines, from this
-    /// replica's state once it has applied the claim (safety rule R3).
+    /// Claims a duty for an official node by relaying it to the leader, and retries across leader changes until `deadline`. As
+    /// for a native claim, the grant is made from this replica's own state after it has applied the entry (safety rule R3).
     ///
     /// # Errors
-    /// [`HoldError`]. After [`LogError::Unknown`] the claim may still commit: the same token is granted again.
+    /// [`HoldError`]. After [`LogError::Unknown`] the claim may still commit, and a retry with the same token is granted again.
     pub async fn hold(&self, hold: Hold, deadline: Instant) -> Result<Grant, HoldError> {
         let (started, writer) = (runtime::now(), &self.log.inner.writer);
         let (duty, payload) = (hold.duty, hold.payload(self.require_family().map_err(HoldRefusal::from)?));
@@ -160,15 +168,17 @@ impl DropIn {
         Err(LogError::unknown(started))
     }
 
-    /// Ends a holding, if that token holds and no node has shown a signature. The root stays.
+    /// Gives a duty back, so that another official node can claim it. Has no effect unless `token` is the holder's and no node
+    /// has reported a signature. The duty stays bound to its root.
     ///
     /// # Errors
-    /// [`HoldError`]; to ask again is safe.
+    /// [`HoldError`]. Retrying is safe.
     pub async fn give_back(&self, duty: Duty, token: Token, deadline: Instant) -> Result<(), HoldError> {
         self.log.inner.writer.relay(&Relayed::GiveBack { duty, token }, deadline).await.map(drop)
     }
 
-    /// Returns once this replica has applied all that the leader has: a node's last request may have gone to another replica.
+    /// Waits until this replica has applied every entry that the leader has applied. This is needed because an official node's
+    /// previous request may have gone to another replica.
     ///
     /// # Errors
     /// [`HoldError`] if no leader has answered by `deadline`.
@@ -176,24 +186,27 @@ impl DropIn {
         self.log.inner.writer.relay(&Relayed::Position, deadline).await.map(drop)
     }
 
-    /// Why the guard would not grant that root.
+    /// Returns the reason why the guard would refuse an official node's claim of `root` for `duty`, or `None` if it would grant
+    /// the claim.
     pub fn refusal(&self, duty: &Duty, root: &SigningRoot) -> Option<Refusal> {
         self.log.inner.state.read().guard().refusal(duty, Usage::DropIn, root)
     }
 
-    /// Tells whether another node may take a duty of this kind over when its holder is silent (safety rule R28).
+    /// Checks whether another official node may take over a duty of this kind when its holder stops responding (safety rule R28).
     pub fn allows_take_over(&self, kind: DutyKind) -> bool {
         self.log.inner.state.read().allows_take_over(kind)
     }
 
-    /// Returns the reason why the claim's node may not build the slot (safety rule R28).
+    /// Returns the reason why the node that sent `hold` may not build the slot, if there is one (safety rule R28).
     ///
-    /// Call it after [`Self::hold`] has answered [`HoldRefusal::Held`]. Before that, this replica may not have applied block 0 yet.
+    /// Call this only after [`Self::hold`] has returned [`HoldRefusal::Held`]. Before that, this replica may not have applied the
+    /// claim of block 0 yet.
     pub fn builder_refusal(&self, hold: &Hold) -> Option<BuilderRefusal> {
         self.log.inner.state.read().builder_refusal(hold)
     }
 
-    /// Whether a signature may leave now: the root is bound, would be granted again, and no closing is demanded (safety rules R4, R7).
+    /// Checks whether a signature of `root` may be returned to an official node now. The duty must be bound to that root, the
+    /// guard must still grant it, and no closing of slots may be pending (safety rules R4 and R7).
     pub fn may_leave(&self, duty: &Duty, root: &SigningRoot) -> bool {
         let is_ready = self.ready().is_ok();
         let state = self.log.inner.state.read();
@@ -201,7 +214,8 @@ impl DropIn {
         is_ready && stands && !self.log.closing_is_demanded(&state)
     }
 
-    /// Whether no signature of a duty may leave, whatever its root: another one may have been signed, in a gap of memory or elsewhere.
+    /// Checks whether every signature of `duty` must be withheld, whatever its root. That is the case if another root may have
+    /// been signed, either under a claim that the cluster has forgotten or by another holder of the key.
     pub fn is_withdrawn(&self, duty: &Duty) -> bool {
         let state = self.log.inner.state.read();
         let refusal = state.guard().refusal(duty, Usage::DropIn, &SigningRoot::new(B256::ZERO));
@@ -209,36 +223,39 @@ impl DropIn {
             || matches!(refusal, Some(Refusal::Closed { .. } | Refusal::Frozen { .. } | Refusal::Thawed { .. }))
     }
 
-    /// Takes a signature that an official node shows, if it is the attester's under the bound root and [may leave](Self::may_leave).
+    /// Validates a signature that an official node reports. Returns it, ready to be recorded, if it is the attester's signature
+    /// of the bound root and [`Self::may_leave`] allows it.
     pub fn accept(&self, duty: Duty, signature: Signature) -> Option<UnrecordedSignature> {
         let root = self.record(&duty)?.root;
         let shown = UnrecordedSignature::shown(duty, root, signature, Arc::downgrade(&self.log.inner.writer));
         shown.ok().filter(|_| self.may_leave(&duty, &root))
     }
 
-    /// Permission to sign what is no duty; `None` in 4.x, and for an attester that does not sign for official nodes.
+    /// Returns a permission to sign a message that is not a duty. Returns `None` if this replica is not ready, if the cluster's
+    /// family is 4.x, or if the attester does not sign for official nodes.
     pub fn waive(&self, attester: Address, message: NoDuty) -> Option<Waiver> {
         self.ready().ok()?;
         Waiver::of(&self.log.inner.state.read(), attester, message)
     }
 
-    /// The duty under which an official node has claimed that message hash.
+    /// Returns the duty for which an official node has claimed the message hash `hash`.
     pub fn duty_of(&self, attester: Address, hash: B256) -> Option<Duty> {
         self.log.inner.state.read().holders().duty_of(attester, hash)
     }
 
-    /// What the log holds of a duty; `None` if it is not bound.
+    /// Returns the log's record of a duty, or `None` if the duty is not bound.
     pub fn record(&self, duty: &Duty) -> Option<DutyRecord> {
         DutyRecord::of(&self.log.inner.state.read(), duty)
     }
 
-    /// Up to `count` duties that official nodes have claimed, the latest slot first.
+    /// Returns up to `count` duties that official nodes have claimed, starting with the latest slot.
     pub fn latest(&self, count: usize) -> Vec<(Duty, DutyRecord)> {
         let state = self.log.inner.state.read();
         state.holders().duties().rev().take(count).filter_map(|duty| Some((*duty, DutyRecord::of(&state, duty)?))).collect()
     }
 
-    /// The first slot that this replica has refused, as leader, for lying just beyond its horizon since the last call; and how long ago.
+    /// Returns the first claim since the last call that this replica, as leader, refused for being one slot beyond its horizon.
+    /// The result is the claimed slot and the time since the refusal. Such a claim suggests that the clocks differ.
     pub fn take_early(&self) -> Option<(Slot, Duration)> {
         self.log.inner.horizon.take_early().map(|(slot, at)| (slot, runtime::elapsed(at)))
     }
@@ -256,7 +273,7 @@ impl DutyRecord {
         })
     }
 
-    /// Whoever holds the duty now.
+    /// Returns the official node that holds the duty now, or `None` if it was given back or never held.
     pub fn held_by(&self) -> Option<&Holder> {
         self.holder.as_ref().filter(|_| !self.given_back)
     }

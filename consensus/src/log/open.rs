@@ -14,23 +14,24 @@ use crate::membership::{Member, founders};
 use crate::recovery::{Anchor, AnchorFile, Marker, StartRefusal, memory_backed};
 use crate::store::{Database, Disk, Fatal, RocksDisk, abort_process};
 
-/// What a replica stands on. [`SigningLog::open`] makes it of directories and an address; a simulation, of a seed.
+/// The disk, network and other resources that a replica runs on. [`SigningLog::open`] builds them from directories and an
+/// address, and a simulation builds them from a seed.
 pub struct Parts {
-    /// Who the replicas are.
+    /// The contents of `cluster.json`, which lists the replicas.
     pub cluster: ClusterFile,
-    /// Where the store lives.
+    /// The storage backend of the replica's store.
     pub disk: Box<dyn Disk>,
-    /// How frames travel.
+    /// The transport that carries messages between replicas.
     pub wire: Arc<dyn Wire>,
     /// The local anchor (safety rule R6), if there is one.
     pub anchor: Option<Box<dyn Anchor>>,
-    /// What ends the process when the disk refuses to be synced.
+    /// The function that ends the process when a disk sync fails.
     pub fatal: Fatal,
 }
 
 impl Parts {
-    /// The real ones: RocksDB in the data directory, which is locked, mutual TLS, an anchor where one is configured. Whoever opens
-    /// them by [`SigningLog::open_with`] may put something around one of them first.
+    /// Opens the production resources: RocksDB in the locked data directory, mutual TLS, and the anchor if one is configured. A
+    /// caller may wrap any of them before passing them to [`SigningLog::open_with`].
     ///
     /// # Errors
     /// [`OpenError`].
@@ -42,17 +43,17 @@ impl Parts {
         Self::in_directories(config, cluster, wire)
     }
 
-    /// Takes the data directory, and opens what lies in it and in the anchor's directory.
+    /// Locks the data directory, and opens the store in it and the anchor. The caller supplies the transport.
     ///
     /// # Errors
-    /// [`OpenError`]; the directory is free again.
+    /// [`OpenError`]. The directory is unlocked again.
     pub fn in_directories(config: &ConsensusConfig, cluster: ClusterFile, wire: Arc<dyn Wire>) -> Result<Self, OpenError> {
         let Opened { disk, anchor } = Opened::new(config, &cluster)?;
         Ok(Self { cluster, disk: Box::new(disk), wire, anchor, fatal: abort_process })
     }
 }
 
-/// What a replica keeps in files, opened.
+/// A replica's opened store and anchor.
 pub(crate) struct Opened {
     pub(crate) disk: RocksDisk,
     pub(crate) anchor: Option<Box<dyn Anchor>>,
@@ -62,7 +63,8 @@ impl Opened {
     pub(crate) fn new(config: &ConsensusConfig, cluster: &ClusterFile) -> Result<Self, OpenError> {
         let lock = DirectoryLock::take(&config.data_directory)?;
         if let Err(copied) = check_marker(config) {
-            // A store of another replica is in its place by mistake, and may be sound: it is not to be laid aside as a copy.
+            // // If this is another replica's store, report that instead. It may be intact and only misplaced, so the operator
+            // must not be advised to discard it as a copy.
             let disk = RocksDisk::open(&config.data_directory, lock).ok();
             if let Some((database, _)) = disk.and_then(|disk| Database::open(Box::new(disk)).ok()) {
                 database.identity(cluster.cluster_id_bytes()?, config.replica)?;
@@ -76,10 +78,11 @@ impl Opened {
 }
 
 impl SigningLog {
-    /// Opens the replica in its data directory, with its certificates, on its address: see [`SigningLog::open_with`].
+    /// Opens a replica with the data directory, certificates and listen address in `config`. See [`SigningLog::open_with`] for
+    /// the steps.
     ///
     /// # Errors
-    /// [`OpenError`]; nothing is running then.
+    /// [`OpenError`]. Nothing is left running.
     pub async fn open(config: ConsensusConfig) -> Result<Self, OpenError> {
         let faults = config.validate();
         if !faults.is_empty() {
@@ -90,11 +93,11 @@ impl SigningLog {
         Self::open_with(config, parts).await.map_err(|error| error.of(replica))
     }
 
-    /// Opens the replica on what it is given: verifies its store, makes sure that no other process acts under its id, and starts
-    /// Raft and the listener. A replica without a cluster waits to be created or joined.
+    /// Opens a replica on the given `parts`. Verifies its store, checks that no other process uses its Raft id, and starts Raft
+    /// and the listener. A replica that is not in a cluster yet waits until a cluster is created or adds it.
     ///
     /// # Errors
-    /// [`OpenError`]; nothing is running then.
+    /// [`OpenError`]. Nothing is left running.
     pub async fn open_with(config: ConsensusConfig, parts: Parts) -> Result<Self, OpenError> {
         let faults = config.validate();
         if !faults.is_empty() {
@@ -106,14 +109,14 @@ impl SigningLog {
         let closed = database.closed();
         let opened = start(config, Verified { cluster, database, index, wire, anchor, fatal }).await;
         if opened.is_err() {
-            // Tasks that had begun end a moment later.
+            // // Tasks that were already spawned take a moment to end, so wait until they have released the store.
             wait_until_closed(closed).await;
         }
         opened
     }
 }
 
-/// A copy of a data directory is not the replica (safety rule R8).
+/// Refuses a data directory that is a copy of the original, because a copy must not act as the replica (safety rule R8).
 fn check_marker(config: &ConsensusConfig) -> Result<(), OpenError> {
     let path = config.data_directory.clone();
     match Marker::check(&path).map_err(|source| DirectoryError::Io { path, source })? {

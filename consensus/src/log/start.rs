@@ -1,4 +1,4 @@
-//! Starts a replica over a verified store, in three stages.
+//! Starts a replica on a verified store, in three stages.
 //!
 //! 1. [`identify`] finds out which member this process is, and checks that it may act as that member.
 //! 2. [`start_raft`] opens the listener and starts Raft over the store.
@@ -44,11 +44,12 @@ use crate::transport::{Client, LocalProcess, Network, Order, Server, Shared, Sou
 use crate::writer::Writer;
 use crate::{relayed, runtime};
 
-/// The number of requests from other replicas that may wait. It is small because membership changes come one at a time.
+/// The capacity of the queue for requests that other replicas forward to this one. It is small because membership changes come
+/// one at a time.
 const REQUEST_QUEUE: usize = 4;
-/// The number of broken connections that may wait to be examined.
+/// The capacity of the queue of broken connections. Each is examined to find out whether the leader has exited.
 const BROKEN_CONNECTION_QUEUE: usize = 16;
-/// The time allowed for a snapshot to get from one replica's memory to another's disk.
+/// The time allowed for sending a snapshot to another replica and storing it on that replica's disk, in milliseconds.
 const SNAPSHOT_TIMEOUT_MS: u64 = 30_000;
 
 /// A replica's [`super::Parts`] after its store was opened and found to hold an unbroken log.
@@ -61,7 +62,8 @@ pub(super) struct Verified {
     pub(super) fatal: Fatal,
 }
 
-/// A process that knows which member it is. If a check has refused it, it is halted and only reports its status.
+/// The state of a starting process once it knows which member it is. If a startup check has failed, the process is halted and
+/// only reports its status.
 struct Identified {
     config: ConsensusConfig,
     cluster: ClusterFile,
@@ -88,12 +90,12 @@ struct StartedRaft {
     serving: Serving,
     orders: (mpsc::Sender<Order>, mpsc::Receiver<Order>),
     errands: (mpsc::Sender<Errand>, mpsc::Receiver<Errand>),
-    /// The members whose connection to this replica has broken.
+    /// The channel that receives the id of each member whose connection to this replica breaks.
     disconnected: mpsc::Receiver<RaftId>,
     stop: CancellationToken,
 }
 
-/// Runs the three stages.
+/// Starts a replica on a verified store: identifies the member, starts Raft, and spawns the background tasks.
 pub(super) async fn start(config: ConsensusConfig, verified: Verified) -> Result<SigningLog, OpenError> {
     let raft_config = raft_config(&config)?;
     let identified = identify(config, verified).await?;
@@ -121,7 +123,8 @@ async fn identify(config: ConsensusConfig, verified: Verified) -> Result<Identif
     shared.contacts.note_program(me.incarnation(), Program::own(config.rules));
     let client = Client::new(shared.clone(), Arc::clone(&wire), RetiredMark::new(&database));
 
-    // Only a retirement of this cluster counts, because a store without an identity may be given another cluster's file.
+    // // Halt only if the retired cluster is the configured one. A store without a Raft id may since have been given another
+    // cluster's `cluster.json`.
     if let Some(retired) = database.retired()?.filter(|retired| retired.cluster == id) {
         halt.halt(retired.to_string());
     }
@@ -134,8 +137,8 @@ async fn identify(config: ConsensusConfig, verified: Verified) -> Result<Identif
     {
         halt.halt(refusal.to_string());
     }
-    // The anchor is touched only now, because until the check above it might have belonged to a running process. A refused process
-    // leaves it alone: if the wrong store is here by mistake, the anchor is still needed for the right one.
+    // // The anchor is used only now, because until the check for a second process it might have belonged to a running one. A
+    // halted process leaves the anchor unchanged: if the wrong store is here by mistake, the right store still needs it.
     let anchor = anchor.filter(|_| !halt.is_halted());
     let descent = AnchorCheck { me: &me, has_id: admitted.has_id, recovery: &recovery, database: &database, log: &chain.read() }
         .continue_from(anchor)?;
@@ -143,7 +146,7 @@ async fn identify(config: ConsensusConfig, verified: Verified) -> Result<Identif
     Ok(Identified { config, cluster, listed, membership, database, wire, fatal, shared, client, enlistment, descent })
 }
 
-/// Opens the listener, and starts Raft over the store.
+/// Opens the listener for other replicas, and starts Raft on the store.
 async fn start_raft(identified: &Identified, raft_config: Config) -> Result<StartedRaft, OpenError> {
     let Identified { config, database, shared, client, .. } = identified;
     let state: SharedState = Arc::new(RwLock::new(State::default()));
@@ -320,18 +323,21 @@ fn raft_config(config: &ConsensusConfig) -> Result<Config, OpenError> {
         install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
         max_payload_entries: 64,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_every),
-        // Greater than the distance between snapshots, or a snapshot might not cure the lag it is sent for.
+        // // The threshold must exceed the number of entries between snapshots. Otherwise a follower could still count as lagging
+        // after it has installed a snapshot.
         replication_lag_threshold: config.snapshot_every.saturating_mul(2),
-        // With the default distance the chains of at least the last 10,000 entries can be compared (safety rule R2).
+        // // With the default snapshot interval this keeps at least the last 10,000 entries, so that replicas can compare their
+        // hash chains (safety rule R2).
         max_in_snapshot_log_to_keep: config.snapshot_every.saturating_mul(2),
-        // The entry is on its way while our own disk still syncs it.
+        // // Send an entry to the followers while the leader's own disk is still syncing it.
         broadcast_submitted_on_append: Some(true),
-        // A replica that was cut off must not depose a healthy leader when it comes back.
+        // // Pre-vote keeps a replica that was partitioned from deposing a healthy leader when it reconnects.
         enable_pre_vote: Some(true),
-        // No leader by memory (safety rule R1); the log store sees to it a second time.
+        // // A restarted leader must win a new election, whatever its disk records (safety rule R1). The log store enforces this
+        // too.
         enable_leader_restore: Some(planted(Fault::LeaderByMemory)),
         allow_log_reversion: Some(false),
-        // Nobody campaigns before it knows what it may have forgotten (safety rule R6).
+        // // Elections stay off until recovery has established whether this replica has lost any state (safety rule R6).
         enable_elect: false,
         ..Config::default()
     };

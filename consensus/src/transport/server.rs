@@ -1,4 +1,4 @@
-//! Serving other replicas.
+//! Handles the requests that other replicas send to this replica, and passes Raft's messages on to openraft.
 
 mod sender_check;
 
@@ -45,7 +45,7 @@ use crate::store::{SharedState, StateMachine};
 
 type RaftHandle = openraft::Raft<Raft, StateMachine>;
 
-/// Answers the frames of other replicas. Clones are the same one.
+/// The handler for requests from other replicas. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct Server {
     inner: Arc<Inner>,
@@ -58,19 +58,19 @@ struct Inner {
     /// The latest membership that the store held when the process started.
     stored: StoredMembership,
     enlistment: Enlistment,
-    /// To whoever puts commands of other replicas into the log.
+    /// The queue to the task that proposes other replicas' requests to the log.
     orders: mpsc::Sender<Order>,
     errands: mpsc::Sender<Errand>,
     /// The versions of the rules that this program supports.
     rules: Supported,
-    /// To whoever looks whether the leader has ended.
+    /// The queue that reports broken connections to the task that checks whether the leader has exited.
     broken: mpsc::Sender<RaftId>,
     turns: Turns,
-    /// Set once Raft runs; until then only greetings are answered.
+    /// The Raft handle, set once Raft runs. Until then, only hellos, identity checks and roll calls are answered.
     raft: OnceCell<RaftHandle>,
 }
 
-/// What another replica asks of the log. Whoever receives it answers once.
+/// A request that another replica has forwarded for the log, with a channel for its one response.
 pub(crate) enum Order {
     Enlist { id: RaftId, token: EnlistToken, rules: Supported, answer: OrderAnswer<(), EnlistRefusal> },
     Members { order: MemberOrder, answer: OrderAnswer<MemberChanged, MemberRefusal> },
@@ -80,7 +80,7 @@ pub(crate) enum Order {
 
 pub(crate) type OrderAnswer<T, R> = oneshot::Sender<Result<T, LogError<R>>>;
 
-/// What a server answers from.
+/// The state and channels from which a `Server` is built.
 pub(crate) struct Sources {
     pub(crate) shared: Shared,
     pub(crate) client: Client,
@@ -114,13 +114,14 @@ impl Server {
         }
     }
 
-    /// From here on Raft's frames are served.
+    /// Connects the server to the running Raft instance. Raft's messages are served from then on.
     pub(crate) fn attach(&self, raft: RaftHandle) {
-        // Set once, by `open`; a second call would keep the first handle, which is the same one.
+        // // This is called once, at startup. A second call would keep the first handle, which refers to the same Raft instance.
         drop(self.inner.raft.set(raft));
     }
 
-    /// The latest membership in the log, applied or not: Raft counts by it from the moment it is there (safety rule R6).
+    /// Returns the latest membership in the log, even if it is not applied yet. Raft uses a membership for its quorums as soon as
+    /// it is appended (safety rule R6).
     fn latest_membership(&self) -> StoredMembership {
         let applied = self.inner.state.read().membership().clone();
         let in_log = self.inner.raft.get().and_then(membership_in_force).unwrap_or_else(|| self.inner.stored.clone());
@@ -135,7 +136,7 @@ impl Server {
         Refused::RetiredCluster { by: self.inner.shared.me.cluster }
     }
 
-    /// A state under rules that this program does not support is not taken over: this replica stops before it (safety rule R13).
+    /// Halts this replica and refuses the snapshot `state` if this program does not support its rules version (safety rule R13).
     fn require_rules(&self, state: &[u8]) -> Result<(), Refused> {
         let version = State::rules_of(state).map_err(|error| Refused::Request { reason: error.to_string() })?;
         let supported = self.inner.rules;
@@ -155,7 +156,7 @@ impl Server {
             .ok_or_else(|| Refused::NotServing { reason: "nobody takes that now".to_owned() })
     }
 
-    /// Hands an order to the log, and waits for its answer. `busy` is the refusal where too many wait.
+    /// Queues a forwarded request for the log, and waits for the response. `busy` is the refusal to return if the queue is full.
     async fn order<T, R: std::error::Error + 'static>(
         &self,
         order: impl FnOnce(OrderAnswer<T, R>) -> Order,
@@ -176,15 +177,19 @@ impl Server {
         }
     }
 
-    /// What was applied here is committed, and so in the log of every later leader; unless enough others have forgotten it. Then this replica
-    /// cannot follow them: openraft would end the process, again and again.
+    /// Halts this replica if the leader's log contradicts an entry that this replica has applied.
+    ///
+    /// An applied entry is committed, so every later leader has it unless enough other replicas have lost it. This replica cannot
+    /// follow such a leader, because openraft would end the process after every restart.
     fn keep_applied(&self, vote: &VoteRecord, prev: Option<Place>, entries: &[Entry]) -> Result<(), Refused> {
         let Some(applied) = self.inner.state.read().applied() else { return Ok(()) };
-        // Raft refuses a leader of the past. What this replica has applied is of no later term than the vote on its disk.
+        // // Skip a leader whose term is below this replica's stored vote, because Raft rejects it anyway. No applied entry has a
+        // term above that vote.
         if vote.term < self.inner.shared.recovery.promise().term() || planted(Fault::AppliedEntryTaken) {
             return Ok(());
         }
-        // Terms rise along a log: its entries up to the applied one are of that one's term at most.
+        // // Terms never decrease along a log. A matching log therefore has the applied entry's term at the applied index, and no
+        // higher term before it.
         let differs = |(term, index): &Place| {
             *index < applied.index && *term > applied.term || *index == applied.index && *term != applied.term
         };
@@ -201,7 +206,7 @@ impl Server {
         Err(self.halted(reason))
     }
 
-    /// Puts entries of a process into Raft's queue in their turn, and answers for them.
+    /// Passes an append request to Raft, in the order in which the leader sent its requests, and returns Raft's response.
     async fn append(&self, raft: &RaftHandle, from: Incarnation, asked: AppendAsked) -> Result<Response, Refused> {
         let AppendAsked { vote, prev, prev_chain, entries, commit, follows } = asked;
         if let (Some((term, index)), Some(chain)) = (prev, prev_chain) {
@@ -216,7 +221,7 @@ impl Server {
         if follows {
             self.inner.turns.wait_for(prev).await;
         }
-        // Polled for the first time, it puts the request into Raft's queue.
+        // // The first poll puts the request into Raft's queue. Only after that may the next append proceed.
         let mut answer = pin!(raft.append_entries(request));
         let at_once = poll!(answer.as_mut());
         self.inner.turns.give(last);
@@ -236,7 +241,7 @@ impl Server {
                 Ok(Response::Append(Appended::Conflict))
             }
             AppendEntriesResponse::HigherVote(vote) => Ok(Response::Append(Appended::HigherVote((&vote).into()))),
-            // openraft takes all or nothing.
+            // // This is not expected, because openraft accepts either all entries of a request or none.
             AppendEntriesResponse::PartialSuccess(_) => {
                 Err(Refused::Request { reason: "the entries were taken in part".to_owned() })
             }
@@ -246,7 +251,7 @@ impl Server {
     async fn dispatch(&self, raft: &RaftHandle, sender: Incarnation, request: Request) -> Result<Response, Refused> {
         let from = sender.raft_id;
         match request {
-            // Answered before Raft is asked.
+            // // `receive` has already answered these requests, so they never get here.
             Request::Hello | Request::RollCall | Request::TakePart | Request::Identify => Ok(Response::Hello),
             Request::Append(asked) => self.append(raft, sender, asked).await,
             Request::Vote(asked) => Ok(voted(&raft.vote(vote_request(asked)).await.map_err(|error| request_refused(&error))?)),
@@ -328,7 +333,7 @@ impl Handler for Server {
 
     fn connection_ended(&self, sender: &Fingerprint) {
         if let Some(member) = self.inner.shared.member_with(sender) {
-            // A full queue holds the same news.
+            // // If the queue is full, it already reports broken connections, so this report can be dropped.
             let _ = self.inner.broken.try_send(member);
         }
     }
@@ -351,7 +356,7 @@ impl Handler for Server {
         Box::pin(async move {
             let frame = match Frame::<Request>::decode(frame) {
                 Ok(frame) => frame,
-                // So that the sender can name the version that is spoken here.
+                // // Reply with this replica's frame version, so that the sender can name it in its error message.
                 Err(FrameError::Version { .. }) => return Some(Bytes::from_static(&[FRAME_VERSION])),
                 Err(FrameError::Body(_)) => return None,
             };
@@ -374,7 +379,8 @@ impl Handler for Server {
     }
 }
 
-/// What Raft counts by; `None` before it has said so for the first time, and before the first membership.
+/// Returns the membership that Raft currently uses for its quorums. Returns `None` until Raft has published its first metrics,
+/// and while the log has no membership.
 fn membership_in_force(raft: &RaftHandle) -> Option<StoredMembership> {
     let known = Arc::clone(&raft.metrics().borrow_watched().membership_config);
     let set_by = known.log_id().as_ref().map(from_log_id)?;
@@ -400,7 +406,8 @@ fn voted(answer: &VoteResponse<Raft>) -> Response {
     Response::Vote { vote, granted: answer.vote_granted, last: place(answer.last_log_id.as_ref()) }
 }
 
-/// A snapshot names its own place and members: nothing beside it has to be believed.
+/// Decodes a received snapshot. Its log position and membership are read from the snapshot's own bytes, so no separate metadata
+/// from the sender has to be trusted.
 pub(super) fn announced(bytes: Bytes) -> Result<openraft::type_config::alias::SnapshotOf<Raft, Bytes>, Refused> {
     let state = State::decode(&bytes).map_err(|error| request_refused(&error))?;
     let last_log_id = state.applied().map(|applied| log_id(applied.term, applied.index));

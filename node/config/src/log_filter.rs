@@ -1,14 +1,14 @@
-//! `LOG_LEVEL` in the official syntax, as directives for `tracing_subscriber::EnvFilter`.
+//! Translates `LOG_LEVEL` from the official node's syntax into directives for `tracing_subscriber::EnvFilter`.
 //!
 //! Source: npm @aztec/foundation 4.1.2, `src/log/log-filters.ts`.
 
 use crate::fault::Expected;
 
-/// Libraries that say too much at `debug` and `trace`: they stay at `info` unless named.
+/// The libraries that are too noisy at `debug` and `trace`. They stay at `info` unless `LOG_LEVEL` names them.
 const LIBRARIES: [&str; 11] =
     ["discv5", "h2", "hyper", "hyper_util", "libp2p", "multistream_select", "openraft", "reqwest", "rustls", "tower", "yamux"];
 
-/// Official module names and the parts of this program that stand for them.
+/// The official node's module names, each with the log targets that correspond to it in Ollin.
 const MODULES: [(&str, &[&str]); 16] = [
     ("archiver", &["ollin_archiver"]),
     ("sequencer", &["ollin_sequencer", "ollin_builder"]),
@@ -28,16 +28,16 @@ const MODULES: [(&str, &[&str]); 16] = [
     ("node", &["ollin"]),
 ];
 
-/// What `LOG_LEVEL` means here.
+/// The result of parsing `LOG_LEVEL`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogFilter {
     /// Directives for `EnvFilter`.
     pub(crate) directives: String,
-    /// Modules named that no part of this program stands for.
+    /// The module names in `LOG_LEVEL` that have no equivalent in Ollin.
     pub(crate) unknown_modules: Vec<String>,
 }
 
-/// Reads `level;level:module,module;...`; a later filter wins.
+/// Parses a value of the form `level;level:module,module;...`. A later filter overrides an earlier filter for the same module.
 pub(crate) fn parse(text: &str) -> Result<LogFilter, Expected> {
     let rule = || {
         Expected::rule("a level, then filters, such as info;debug:sequencer,archiver")
@@ -64,7 +64,7 @@ pub(crate) fn parse(text: &str) -> Result<LogFilter, Expected> {
     Ok(LogFilter { directives: directives.join(","), unknown_modules })
 }
 
-/// Eight official levels on six of `tracing`.
+/// Maps one of the official node's eight log levels to one of the six levels of `tracing`.
 fn level(word: &str) -> Option<&'static str> {
     Some(match word {
         "silent" => "off",
@@ -77,7 +77,8 @@ fn level(word: &str) -> Option<&'static str> {
     })
 }
 
-/// Targets of a module; a Rust path of ours stands for itself. `None`: not a module name at all.
+/// Returns the log targets for a module name, or an empty list for an unknown module. An Ollin module path or a known library is
+/// its own target. Returns `None` if the name has invalid characters.
 fn targets(module: &str) -> Option<Vec<String>> {
     if !module.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-:".contains(&byte)) {
         return None;
@@ -85,7 +86,8 @@ fn targets(module: &str) -> Option<Vec<String>> {
     if module.starts_with("ollin") || LIBRARIES.contains(&module) {
         return Some(vec![module.to_owned()]);
     }
-    // The official node matches `sequencer` and `sequencer:publisher` alike; the part before the colon names the module.
+    // // The official node treats `sequencer:publisher` as part of `sequencer`, so only the text before the colon selects the
+    // module.
     let head = module.split(':').next().unwrap_or(module);
     let known = MODULES.iter().find(|(name, _)| *name == head);
     Some(known.map(|(_, targets)| targets.iter().map(|&target| target.to_owned()).collect()).unwrap_or_default())

@@ -1,4 +1,4 @@
-//! The loop that takes claimed bundles to L1.
+//! The publisher's main loop, which sends each slot's claimed bundle to L1.
 
 mod attempt;
 mod error;
@@ -35,36 +35,36 @@ use crate::material::Material;
 use crate::report::{PublishHindrance, PublishReport};
 use crate::sidecar::{self, Proofs};
 
-/// Pause between looks when nothing else wakes the loop.
+/// The interval at which the loop polls when no event wakes it.
 const TICK: Duration = Duration::from_millis(100);
-/// Pause between looks at what was mined but is not final.
+/// The interval between checks of the transactions that are mined but not final yet.
 const SETTLE_EVERY: Duration = Duration::from_secs(2);
 
-/// What the publisher needs to know besides L1 and the log.
+/// The publisher's limits on fees, retries and waiting.
 #[derive(Clone, Debug)]
 pub struct PublisherConfig {
-    /// The most to pay.
+    /// The highest fees that an attempt may offer.
     pub caps: FeeCaps,
-    /// Seconds of L1 time without inclusion after which an attempt is bumped.
+    /// The seconds of L1 time that an attempt may stay unmined before it is replaced with higher fees.
     pub stall: u64,
-    /// Most attempts of one slot at one nonce: the first and its bumps.
+    /// Maximum number of attempts for one slot at one nonce, counting the first attempt and its fee bumps.
     pub max_attempts: usize,
-    /// How long one command to the log may take before its outcome counts as unknown.
+    /// The time allowed for one command to the signing log. After that its outcome counts as unknown.
     pub claim_timeout: Duration,
 }
 
-/// How a look at a slot's bundle ended.
+/// The result of one publishing step for a slot's bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Look {
-    /// The slot is concluded.
+    /// The checkpoint is on L1, so the slot needs no more work.
     Concluded,
-    /// Something was found out that changes what comes next: look again at once.
+    /// The step changed what must happen next, so the next step can run without waiting for L1.
     Again,
-    /// L1 has to move first.
+    /// Nothing more can be done until L1 advances.
     Rest,
 }
 
-/// Publishes the bundles that the log holds while this replica is active.
+/// The task that sends the bundles in the signing log to L1. It acts only while this replica is the active leader.
 pub struct Publisher {
     log: SigningLog,
     keystore: Arc<Keystore>,
@@ -73,27 +73,30 @@ pub struct Publisher {
     config: PublisherConfig,
     schedule: Schedule,
     job: Option<Job>,
-    /// The last slot that is over for this process.
+    /// The latest slot that this process has finished publishing.
     concluded: Option<Slot>,
-    /// The slot whose checkpoint the archiver has read from L1.
+    /// The slot being published, once the archiver has read its checkpoint from L1. It is kept to detect a reorg that removes the
+    /// checkpoint.
     read_on_l1: Option<Slot>,
-    /// The term in which `job` and `concluded` were derived.
+    /// The Raft term in which `job` and `concluded` were derived from the log. A new term resets both.
     term: Option<Term>,
-    /// Publishers with a nonce that L1 and the log see differently, and looks at it.
+    /// The publisher accounts with a nonce on which L1 and the log disagree, each with the number and time of the polls so far.
     unresolved: BTreeMap<Address, Looks>,
-    /// Hashes of the attempts that were signed in this term: what becomes of them is asked for every few seconds.
+    /// The transaction hashes of the attempts signed in this term. They are cached because L1 is polled for their outcome every
+    /// few seconds.
     hashes: HashMap<RecordedAttempt, B256>,
-    /// Nonces of which L1's endpoints say different things.
+    /// The nonces, by publisher account, for which the L1 endpoints give conflicting answers.
     disputes: BTreeMap<(Address, u64), Dispute>,
-    /// What was last told of a bundle that cannot be taken up.
+    /// The last report about a claimed bundle whose publishing could not be started. It is kept so that the same report is not
+    /// sent twice.
     not_ready: Option<PublishReport>,
-    /// When it last could not be.
+    /// The time of the last failure to start publishing a claimed bundle.
     not_ready_at: Option<Instant>,
     reports: mpsc::Sender<PublishReport>,
 }
 
 impl Publisher {
-    /// Wires a publisher; [`Self::run`] starts it. Slots whose bundle did not land are told to `reports`.
+    /// Creates a publisher, which [`Self::run`] starts. Each slot whose bundle does not reach L1 is reported to `reports`.
     pub fn new(
         log: SigningLog,
         keystore: Arc<Keystore>,
@@ -123,7 +126,7 @@ impl Publisher {
         }
     }
 
-    /// Publishes until `shutdown`.
+    /// Runs the publishing loop until `shutdown`.
     pub async fn run(mut self, shutdown: CancellationToken) {
         let mut role = self.log.role();
         let mut applied = self.log.applied();
@@ -139,7 +142,8 @@ impl Publisher {
                 changed = applied.changed() => if changed.is_err() { return },
                 changed = role.changed() => {
                     if changed.is_err() { return }
-                    // Another term: everything is derived from the log again. A lease lost and found in one term changes nothing.
+                    // // In a new term, derive all progress from the log again. Losing and regaining the lease within one term
+                    // changes nothing.
                     let term = role.borrow().active_term();
                     if term.is_some() && term != self.term {
                         self.term = term;
@@ -162,14 +166,14 @@ impl Publisher {
         }
     }
 
-    /// One look at the slot of the next L1 block.
+    /// Runs one publishing step for the slot that the next L1 block belongs to.
     async fn publish(&mut self, view: &ArchiverView) {
         let Some(head) = &view.l1_head else { return };
         let Some(slot) = slot_to_publish(&self.schedule, head.timestamp) else {
             return;
         };
         if let Some(job) = self.job.take_if(|job| view.tip.slot.is_some_and(|tip| tip >= job.slot)) {
-            // The archiver has read it: who saw the receipt, and whether anyone did, does not matter.
+            // // The archiver has read the checkpoint from L1, so the slot is done even if no replica has seen the receipt.
             self.concluded = Some(job.slot);
         }
         if self.job.as_ref().is_some_and(|job| job.slot != slot) {
@@ -180,7 +184,8 @@ impl Publisher {
             return;
         }
         if self.read_on_l1 == Some(slot) {
-            // The archiver had read it and has it no more: L1 took it back while there may be time left (rule R22).
+            // // The archiver had read this slot's checkpoint, but a reorg has removed it. There may still be time to send it
+            // again (rule R22).
             tracing::warn!(%slot, "the slot's checkpoint is gone from L1: publishing it again");
             (self.read_on_l1, self.concluded) = (None, None);
             self.settle_all().await;
@@ -189,7 +194,7 @@ impl Publisher {
             return;
         }
         if self.job.is_none() {
-            // Each try writes to the log, which wakes the publisher.
+            // // Limit the rate of retries. Each try writes to the log, which wakes this loop again at once.
             if self.not_ready_at.is_some_and(|at| at.elapsed() < LOOK_AGAIN) {
                 return;
             }
@@ -211,7 +216,8 @@ impl Publisher {
             Ok(Look::Again) => {}
             Ok(Look::Rest) => job.rest(head.hash, self.log.publisher_state(job.publisher)),
             Err(error) => {
-                // Receipts come some time after the count, and not with a block.
+                // // For an unresolved nonce, do not wait for the next L1 block. The receipt appears shortly after the
+                // transaction count rises, not with a new block.
                 if !matches!(error, StepError::Unresolved { .. }) {
                     job.rest(head.hash, self.log.publisher_state(job.publisher));
                 }
@@ -230,7 +236,8 @@ impl Publisher {
         }
     }
 
-    /// A bundle that is bound and cannot be taken up: no job begins that could report it at the slot's end.
+    /// Reports that publishing cannot be started for a claimed bundle. It is reported now because no job exists that would report
+    /// it at the end of the slot.
     fn not_ready(&mut self, slot: Slot, error: &StepError) {
         self.not_ready_at = Some(Instant::now());
         let report = PublishReport { slot, hindrance: error.hindrance(), detail: error.to_string() };
@@ -247,7 +254,8 @@ impl Publisher {
         }
     }
 
-    /// The bundle of a drop-in attester is published by the official node that made it.
+    /// Returns the duty of the slot's claimed bundle. Bundles of drop-in attesters are skipped, because the official node that
+    /// built such a bundle also publishes it.
     fn bound_bundle(&self, slot: Slot) -> Option<Duty> {
         let mut bundles = self.log.duties_in_slot(slot).into_iter().filter(|duty| duty.kind == DutyKind::AttestationsAndSigners);
         bundles.find(|duty| !self.log.is_drop_in(&duty.attester))
@@ -257,7 +265,8 @@ impl Publisher {
         self.log.bound(&duty).and_then(|bound| bound.payload)
     }
 
-    /// Takes up a claimed bundle, and makes its checkpoint's blobs again.
+    /// Creates the job that publishes a claimed bundle. It chooses the publisher account, signs the bundle, and rebuilds the
+    /// checkpoint's blobs.
     async fn take_up(&self, duty: Duty) -> Result<Job, StepError> {
         let checkpoint_duty = Duty { kind: DutyKind::CheckpointProposal, ..duty };
         let Some(DutyPayload::Checkpoint(checkpoint)) = self.payload(checkpoint_duty) else {
@@ -267,13 +276,14 @@ impl Publisher {
         let (proofs, material) = (self.proofs().await, self.material(duty).await?);
         let archiver = self.archiver.clone();
         let make = move || sidecar::of_checkpoint(&checkpoint, archiver.executed(&checkpoint.header)?, proofs);
-        // Not on the runtime's threads: the log's heartbeats share them.
+        // // Build the blobs on a blocking thread, because the runtime's threads also send Raft's heartbeats.
         let blobs = tokio::task::spawn_blocking(make).await??;
         Ok(Job::new(publisher, material, blobs))
     }
 
-    /// The publisher that sends a slot's bundle: the one that has begun, also if another replica led then; or else the first one at whose next
-    /// nonce no lost slot has left an attempt that would have to be outbid.
+    /// Chooses the publisher account for a slot's bundle. An account that already has an attempt for the slot comes first, even
+    /// from an earlier leader. Next is the first account without open attempts, since those would have to be outbid. The last
+    /// resort is the attester's first account.
     fn publisher_for(&self, duty: &Duty) -> Option<Address> {
         let publishers = self.keystore.publishers_of(&duty.attester);
         let is_free = |publisher: &&Address| self.log.publisher_state(**publisher).open.is_empty();
@@ -281,7 +291,7 @@ impl Publisher {
         begun.or_else(|| publishers.iter().find(is_free)).or(publishers.first()).copied()
     }
 
-    /// Whether a bundle of that slot is recorded at a publisher.
+    /// Checks whether the log holds an attempt by `publisher` to send the bundle of `slot`.
     fn has_begun(&self, publisher: Address, slot: Slot) -> bool {
         let state = self.log.publisher_state(publisher);
         let mined = state.mined.iter().flat_map(|mined| &mined.attempts);
@@ -291,8 +301,9 @@ impl Publisher {
         state.open.iter().chain(mined).any(is_of_slot)
     }
 
-    /// The attester's next publisher takes over from one that cannot send, unless that one has begun: two would pay for one checkpoint.
-    /// After the last one it is the first one's turn again, at the next look.
+    /// Switches the job to the attester's next publisher account after the current account has failed. There is no switch once an
+    /// attempt is recorded for the slot, because two accounts would then pay for one checkpoint. After the last account, the
+    /// first is tried again at the next poll.
     fn hand_on(&self, job: &mut Job, hindered: StepError) -> Result<Look, StepError> {
         let publishers = self.keystore.publishers_of(&job.material.duty.attester);
         if publishers.len() < 2 || self.has_begun(job.publisher, job.slot) {
@@ -300,7 +311,7 @@ impl Publisher {
         }
         let next = publishers.iter().skip_while(|publisher| **publisher != job.publisher).nth(1);
         if let Some(next) = next {
-            tracing::debug!(slot = %job.slot, publisher = %job.publisher, %next, error = %hindered, "the attester's next publisher is asked");
+            tracing::debug!(slot = %job.slot, publisher = %job.publisher, %next, error = %hindered, "switching to the attester's next publisher");
         }
         job.hand_on(next.or(publishers.first()).copied().unwrap_or(job.publisher));
         if next.is_some() { Ok(Look::Again) } else { Err(hindered) }
@@ -314,7 +325,8 @@ impl Publisher {
         }
     }
 
-    /// Signs a claimed bundle under its own grant: the same bytes whoever does it.
+    /// Claims the slot's bundle again to get a grant, and signs it. The resulting bytes are the same on whichever replica does
+    /// this.
     async fn material(&self, duty: Duty) -> Result<Material, StepError> {
         let Some(payload @ DutyPayload::Bundle(_)) = self.payload(duty) else {
             return Err(StepError::PayloadGone { duty });
@@ -329,7 +341,8 @@ impl Publisher {
         Ok(Material { duty, bundle: Arc::new(bundle.clone()), signature: signed.signature })
     }
 
-    /// One action for the job, or another account for it.
+    /// Takes the next action for the job. If that fails for a reason specific to the publisher account, tries to switch to
+    /// another account.
     async fn step(&mut self, job: &mut Job, head: &L1Head) -> Result<Look, StepError> {
         match self.act(job, head).await {
             Err(error) if error.is_the_accounts() => self.hand_on(job, error),
@@ -380,7 +393,8 @@ impl Publisher {
                     None => first_nonce::of(&self.l1, publisher).await?,
                 };
                 match (self.record(job, head, nonce, open).await, newest) {
-                    // The price is the next one's. The newest is sent again: the pools may have lost it.
+                    // // Only the fee bump is too expensive. Resend the newest recorded attempt, because L1's mempools may have
+                    // dropped it.
                     (Err(error), Some(newest)) if error.is_too_dear() && newest.request.slot == job.slot => {
                         self.resume(job, head, newest).await?;
                         job.not_raised(&error.to_string());
@@ -396,11 +410,12 @@ impl Publisher {
         }
     }
 
-    /// What a mined attempt means for the job.
+    /// Updates the job after a nonce was spent, and returns whether the slot is done. `mined` is `None` if none of the recorded
+    /// attempts spent the nonce.
     fn judge(&self, job: &mut Job, mined: Option<(RecordedAttempt, Receipt)>) -> Look {
         let Some((attempt, receipt)) = mined else { return Look::Again };
         if matches!(attempt.request.content, AttemptContent::Cancellation) {
-            tracing::info!(nonce = attempt.request.nonce, l1_block = %receipt.block, "a cancellation was mined: the next attempt pays what L1 asks for");
+            tracing::info!(nonce = attempt.request.nonce, l1_block = %receipt.block, "a cancellation was mined: the next attempt pays market fees");
             return Look::Again;
         }
         if attempt.request.slot != job.slot {
@@ -412,7 +427,10 @@ impl Publisher {
         }
         job.reverted = job.reverted.saturating_add(1);
         job.gas_limit = None;
-        let reason = format!("attempt {} was mined in L1 block {} without being taken", attempt.number, receipt.block);
+        let reason = format!(
+            "attempt {} was mined in L1 block {}, but the rollup did not accept its checkpoint",
+            attempt.number, receipt.block
+        );
         job.hindered(PublishHindrance::Failed, reason);
         Look::Again
     }

@@ -1,4 +1,4 @@
-//! Warnings about other members. They are public, and so name no address.
+//! The status warnings about other members. They are shown on the public port, so they contain no addresses.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -8,10 +8,11 @@ use ollin_lead::{Shortfall, Stragglers};
 use ollin_schema::view::Warning;
 use tokio::sync::watch;
 
-/// So often `cluster.json` is read: a corrected file ends the warning without a restart.
+/// The interval at which `cluster.json` is reread, so that correcting the file clears its warning without a restart.
 const READ_EVERY: Duration = Duration::from_secs(2);
 
-/// Reads the file again and again. While it is being written, what was read before stays.
+/// Rereads `cluster.json` periodically and publishes it on `listed`. If a read fails, for example while the file is being
+/// written, the previous contents are kept.
 pub(super) async fn read_cluster_file(path: PathBuf, listed: watch::Sender<Option<ClusterFile>>) {
     loop {
         let path = path.clone();
@@ -28,7 +29,10 @@ pub(super) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: 
     let moved = view.members.iter().filter(differs).map(|MemberView { id, .. }| {
         let remedy =
             format!("if it has moved, `ollin cluster move {id} HOST:PORT` at another replica; otherwise correct the file");
-        ("address_changed", format!("cluster.json names another address for replica {id} than the members dial: {remedy}"))
+        (
+            "address_changed",
+            format!("cluster.json names another address for replica {id} than the one that the members connect to: {remedy}"),
+        )
     });
     let short =
         stragglers.look(&view.members, view.committed, Instant::now()).into_iter().map(|(id, shortfall)| match shortfall {
@@ -41,7 +45,8 @@ pub(super) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: 
                 format!("replica {id} runs, and has not stored entry {index}: see `ollin status` there and at the leader"),
             ),
         });
-    // A halted replica asks nobody, and its members may be long gone.
+    // // A halted replica shows none of these warnings. It no longer contacts other members, and its list of members may be
+    // outdated.
     moved
         .chain(short)
         .filter(|_| view.halted.is_none())

@@ -1,4 +1,5 @@
-//! Official nodes in the status. They log a refused duty at `verbose` only, so it is here that an operator learns of it.
+//! Builds the status section and the warnings about official nodes. Those nodes log a refused duty only at the `verbose` level,
+//! so the status is where an operator sees it.
 
 use std::time::Duration;
 
@@ -8,7 +9,8 @@ use ollin_lead::Chain;
 use ollin_protocol::official::Family;
 use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, Warning};
 
-/// Refusals that go on until an operator acts. The others pass by themselves, have a warning of their own, or can be caused by any stranger.
+/// The codes of the refusals that persist until an operator acts, and therefore cause a warning. Other refusals are temporary,
+/// have their own warning, or can be triggered by anyone who connects.
 const LASTING: [&str; 10] = [
     "unbound",
     "native",
@@ -21,10 +23,11 @@ const LASTING: [&str; 10] = [
     "other_database",
     "secret_file",
 ];
-/// How long such a refusal is a warning.
+/// The time for which a warning is shown after the last persistent refusal, in milliseconds.
 const WARNED_MS: u64 = 600_000;
 
-/// `None` where neither a port is set nor the cluster signs for official nodes.
+/// Returns the status section about official nodes. Returns `None` if no port for them is configured and the cluster does not
+/// sign for any.
 pub(super) fn section(log: &SigningLog, chain: Option<&Chain>, activity: Option<&Activity>) -> Option<OfficialNodesSection> {
     let family = log.drop_in().family();
     let off = |_| {
@@ -52,7 +55,7 @@ pub(super) fn section(log: &SigningLog, chain: Option<&Chain>, activity: Option<
     })
 }
 
-/// Of a replica that has ports, in an open cluster.
+/// Returns the warnings about official nodes. Call it only if this replica has a port for them and the cluster is created.
 pub(super) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<Warning> {
     let closed =
         section.closed_because.iter().map(|reason| ("ports_closed", format!("official nodes cannot connect here: {reason}")));
@@ -70,7 +73,7 @@ pub(super) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<Warni
     closed.chain(refused).chain(early).map(|(code, message)| Warning { code: code.to_owned(), message }).collect()
 }
 
-/// Those whose statements the database port knows.
+/// Returns the releases of `family` whose SQL statements the database port supports.
 const fn releases(family: Family) -> &'static str {
     match family {
         Family::V4 => "4.1.2",

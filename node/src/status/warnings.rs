@@ -8,7 +8,7 @@ use ollin_schema::view::{L1Section, Warning};
 
 use super::StatusFeed;
 
-/// Below this a publisher is warned about: 0.1 ether, as the operators' guide asks.
+/// The publisher balance below which the status warns. It is 0.1 ether, the minimum that the operators' guide recommends.
 const LOW_BALANCE_WEI: u128 = 100_000_000_000_000_000;
 
 impl StatusFeed {
@@ -16,7 +16,8 @@ impl StatusFeed {
         let mut warnings = Vec::new();
         let mut warn = |code: &str, message: String| warnings.push(Warning { code: code.to_owned(), message });
         if view.halted.is_some() {
-            // It does not follow the cluster any more: what it knows of it is of no use.
+            // // A halted replica no longer follows the cluster, so its view of the phase and the leader is outdated and causes
+            // no warning.
         } else if view.phase != Phase::Open {
             warn("not_created", "the cluster is not created: run `ollin cluster create` once, on one replica".to_owned());
         } else if view.leader.is_none() {
@@ -38,15 +39,15 @@ impl StatusFeed {
         }
         for replica in &view.diverged {
             let message = format!(
-                "the log of replica {replica} has another entry than this one, and neither hears the other. It stops where most voters \
-                 share this log: then lay its store aside there (`ollin cluster discard`), start it, and `ollin cluster heal {replica}`"
+                "the log of replica {replica} has another entry than this one, and they refuse each other. It stops if most voters \
+                 share this log: then discard its store there (`ollin cluster discard`), start it, and `ollin cluster heal {replica}`"
             );
             warn("diverged", message);
         }
         for Evidence { duty, root, seen } in &view.frozen {
             let Duty { attester, slot, .. } = *duty;
             let message = format!(
-                "attester {attester} is frozen, for its key has signed elsewhere: {duty}, root {root} ({seen}). Somebody else holds \
+                "attester {attester} is frozen, because its key has signed elsewhere: {duty}, root {root} ({seen}). Somebody else holds \
                  the key. When that copy is gone for good: `ollin attester unfreeze {attester} --last-seen {slot} --reason TEXT` \
                  at the leader"
             );
@@ -62,10 +63,10 @@ impl StatusFeed {
         }
         if self.sources.misses_l1 {
             let does = "this replica votes, and does nothing else until it answers";
-            warn("l1_missing", format!("L1 has been of no use since the start: {does}. The log says why"));
+            warn("l1_missing", format!("L1 has not been usable since the start: {does}. See the log for the reason"));
         }
         for code in &self.sources.keystore_warnings {
-            warn(code, "something about the keystore's files wants a look: the log of this replica's start says what".to_owned());
+            warn(code, "the keystore's files need attention: see this replica's startup log for details".to_owned());
         }
         let slot_s = self.sources.chain.as_ref().map_or(u64::MAX, |chain| chain.outline.schedule().slot_duration);
         if let Some(reason) = archiver.and_then(|archiver| archiver.fault.clone().or_else(|| lasting_error(archiver, slot_s))) {
@@ -96,7 +97,7 @@ impl StatusFeed {
     }
 }
 
-/// Why nothing could be read of L1 for longer than a slot, though its head is known.
+/// Returns the archiver's last error if the archiver is more than one slot behind the known L1 head.
 fn lasting_error(archiver: &ArchiverView, slot_s: u64) -> Option<String> {
     let behind = archiver.l1_head?.timestamp.saturating_sub(archiver.synced_at.map_or(0, |synced| synced.timestamp));
     archiver.last_error.clone().filter(|_| behind > slot_s)

@@ -17,13 +17,13 @@ use crate::state::{State, StateBytesError};
 use crate::store::{Database, StoreError};
 use crate::transport::{CallError, Client, LocalProcess, Refused, Shared};
 
-/// The time that another process with our Raft id has to answer a greeting.
+/// The time allowed for each reply when a starting process checks for another process with its Raft id.
 const GREETING_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A process that starts over a store.
+/// The inputs for comparing a starting process's store with its local anchor.
 pub(super) struct AnchorCheck<'a> {
     pub(super) me: &'a LocalProcess,
-    /// Whether the store has its Raft id.
+    /// True if the store has been assigned its Raft id.
     pub(super) has_id: bool,
     pub(super) recovery: &'a Recovery,
     pub(super) database: &'a Database,
@@ -31,9 +31,11 @@ pub(super) struct AnchorCheck<'a> {
 }
 
 impl AnchorCheck<'_> {
-    /// Compares the store with the local anchor. If that proves that the store is the one that the last process left, this one takes part
-    /// with it at once, and the store names it; otherwise the anchor is removed until there is something to prove again. Returns the
-    /// processes that the store names.
+    /// Compares the store with the local anchor, and returns the boot nonces of the processes that have used the store.
+    ///
+    /// If the anchor proves that the store is exactly as the previous process left it, this process adds its boot nonce to the
+    /// store and may join Raft without a roll call. Otherwise the anchor is removed, and is written again once there is a state
+    /// for it to prove.
     pub(super) fn continue_from(&self, anchor: Option<Box<dyn Anchor>>) -> Result<Descent, OpenError> {
         let Self { me, has_id, recovery, database, log } = *self;
         let mut descent = database.descent()?;
@@ -48,7 +50,8 @@ impl AnchorCheck<'_> {
         }
         let stale = |error| OpenError::Raft { reason: format!("a stale anchor can neither be written nor removed: {error}") };
         if let Continuity::Proven(LastWord { successions, .. }) = continuity {
-            // Both: this process may end before the store names it.
+            // // The anchor lists both the previous and the new boot nonce, because this process may crash before the store
+            // records the new one.
             let left_by = descent.last().into_iter().chain([me.boot]).collect();
             let word = LastWord { promise: store, left_by, successions };
             replace(anchor.as_ref(), me.raft_id, &word).map_err(stale)?;
@@ -65,8 +68,8 @@ impl AnchorCheck<'_> {
     }
 }
 
-/// A state under rules that this program does not support is not gone on from (safety rule R13). Where the rules are raised by an entry
-/// behind the snapshot, it is noticed when that is applied.
+/// Refuses a snapshot whose rules version this program does not support (safety rule R13). An upgrade in a log entry after the
+/// snapshot is detected later, when that entry is applied.
 pub(super) fn require_rules(database: &Database, supported: Supported) -> Result<(), OpenError> {
     let Some(snapshot) = database.snapshot()? else { return Ok(()) };
     let damaged = |source| StoreError::Snapshot { source: Box::new(StateBytesError::Seal(source)) };
@@ -74,7 +77,8 @@ pub(super) fn require_rules(database: &Database, supported: Supported) -> Result
     if supported.includes(version) { Ok(()) } else { Err(OpenError::Rules { version, supported }) }
 }
 
-/// The latest membership that the store holds: of the log, or of the snapshot; the cluster file's while there is none.
+/// Returns the latest membership in the store's log or snapshot. If the store has none yet, returns `members`, which come from
+/// the cluster file.
 pub(super) fn stored_membership(database: &Database, members: &BTreeMap<RaftId, Member>) -> Result<StoredMembership, OpenError> {
     if let Some(stored) = database.membership()? {
         return Ok(stored);
@@ -83,7 +87,8 @@ pub(super) fn stored_membership(database: &Database, members: &BTreeMap<RaftId, 
     Ok(StoredMembership { set_by: None, membership: MembershipRecord { configurations, members: members.clone() } })
 }
 
-/// Asks our own address whether somebody is there already, and the others whether they know another live process with our id.
+/// Fails if another live process has this replica's Raft id. Sends a hello to this replica's own address to see whether a process
+/// answers there, and to the other members, which refuse it if they know such a process.
 pub(super) async fn refuse_second_process(config: &ConsensusConfig, client: &Client, shared: &Shared) -> Result<(), OpenError> {
     let own = shared.me.raft_id;
     let greetings =

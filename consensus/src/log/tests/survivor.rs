@@ -1,4 +1,4 @@
-//! Going on from one replica when the others are lost (safety rule R12).
+//! Tests continuing from one surviving replica after the others are lost (safety rule R12).
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ async fn recover(cluster: &Cluster, survivor: u64, lost: &[u64]) -> Result<Recov
     recover_from_survivor(&cluster.config(survivor), &confirmed(lost), None).await
 }
 
-/// Three replicas of which something is signed, all stopped, and what was signed.
+/// Creates a cluster of three, claims one attestation, and stops all replicas. Returns the cluster and the claimed payload.
 async fn stopped() -> (Cluster, DutyPayload) {
     let mut cluster = Cluster::created().await;
     let ours = attestation(10, 1);
@@ -40,7 +40,8 @@ async fn stopped() -> (Cluster, DutyPayload) {
     (cluster, ours)
 }
 
-/// The schedule of the rule: what the lost ones may have signed in a slot that had begun is not signed anew.
+/// Checks the case that rule R12 exists for. The lost replicas may have signed in a slot that had begun, so the survivor must
+/// grant nothing there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_survivor_goes_on_with_all_that_was_bound_and_grants_nothing_in_slots_that_had_begun() {
     let (mut cluster, ours) = stopped().await;
@@ -83,7 +84,7 @@ async fn a_member_of_the_retired_cluster_stops_when_it_hears_of_it_and_stays_sto
     let (mut cluster, _) = stopped().await;
     let recovered = recover(&cluster, 3, &[1, 2]).await.unwrap();
     let survivor = cluster.start(name(3)).await.unwrap();
-    // Its old copy comes back, with its old cluster.json.
+    // // A lost replica comes back with its old store and its old cluster.json.
     let old = cluster.start(name(1)).await.unwrap();
     until(|| old.view().halted.is_some()).await;
     let reason = old.view().halted.unwrap();
@@ -93,7 +94,7 @@ async fn a_member_of_the_retired_cluster_stops_when_it_hears_of_it_and_stays_sto
     assert_eq!(survivor.view().halted, None);
     drop(old);
     cluster.kill(name(1)).await;
-    // Nobody is there to tell it again.
+    // // Stop the survivor, so that after a restart the old replica can know of the retirement only from its own store.
     drop(survivor);
     cluster.kill(name(3)).await;
     let old = cluster.start(name(1)).await.unwrap();
@@ -120,11 +121,11 @@ async fn only_who_shows_the_recorded_certificate_can_stop_a_replica() {
     let error = intruder::refused(&client, 3, Request::Hello).await;
     assert!(matches!(error, CallError::Unreachable { .. }), "another certificate at its address: {error}");
     assert!(!shared.halt.is_halted());
-    // A replica that had another cluster, which nobody retired.
+    // // A replica of an unrelated cluster is refused but not halted, because that cluster was never retired.
     let (client, shared) = intruder::intruder([0xee; 16], 3, cluster.config(3).cluster_directory, members.clone());
     intruder::refused(&client, 3, Request::Hello).await;
     assert!(!shared.halt.is_halted(), "{:?}", shared.halt.reason());
-    // The member itself.
+    // // A member of the retired cluster that reaches the real survivor is refused and halts.
     let (client, shared) = intruder::intruder(id, 2, files(), members);
     let error = intruder::refused(&client, 3, Request::Hello).await;
     let by = |refused: &Refused| matches!(refused, Refused::RetiredCluster { by } if hex::encode(by) == recovered.cluster_id);
@@ -148,7 +149,7 @@ async fn a_lost_host_is_taken_in_again_under_its_name_with_the_new_cluster_file(
     hex::decode_to_slice(&own.fingerprint, &mut fingerprint).unwrap();
     let order = MemberOrder::Add { replica: name(1), address: own.address.clone(), fingerprint, kind: MemberKind::Full };
     survivor.change_members(order).await.unwrap();
-    // With the old cluster's file it is told so.
+    // // With the old cluster.json the replica halts, and the reason explains how to get the new file.
     let old_file = cluster.start(name(1)).await.unwrap();
     until(|| old_file.view().halted.is_some()).await;
     let reason = old_file.view().halted.unwrap();
@@ -160,7 +161,8 @@ async fn a_lost_host_is_taken_in_again_under_its_name_with_the_new_cluster_file(
     let joined = cluster.start(name(1)).await.unwrap();
     until(|| joined.bound(&duty_of(&ours)).is_some()).await;
     assert!(joined.view().raft_id > survivor.view().raft_id);
-    // Its store has heard that the old cluster was retired. That says nothing of the one that it is of now.
+    // // Replica 1's store records that the old cluster was retired. That must not keep it from being the survivor of its current
+    // cluster.
     cluster.change(MemberOrder::Promote { replica: name(1) }).await;
     until(|| joined.view().members.iter().filter(|member| member.voter).count() == 2).await;
     drop((joined, survivor));
@@ -199,7 +201,7 @@ async fn a_running_replica_a_living_quorum_unnamed_losses_and_an_older_disk_are_
     copy.data_directory = cluster.saved(name(3));
     let refused = recover_from_survivor(&copy, &confirmed(&[1, 2]), None).await.unwrap_err();
     assert_eq!(refused.code(), "copied", "{refused}");
-    // In place, an older one.
+    // // An older copy of the store is refused too, even when it is restored into the original directory.
     cluster.start(name(1)).await.unwrap();
     cluster.start(name(3)).await.unwrap();
     claim_one(&cluster.leader().await, &attestation(11, 1)).await.unwrap();
@@ -213,7 +215,8 @@ async fn a_running_replica_a_living_quorum_unnamed_losses_and_an_older_disk_are_
     cluster.shutdown().await;
 }
 
-/// The schedule: replica 1 went on and signs; its cluster does not know replica 3 any more, and would never dial it.
+/// Checks that replica 3 cannot become a second survivor while replica 1 already runs a new cluster. Replica 3 must detect this
+/// itself, because the new cluster no longer lists it and never connects to it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_second_survivor_does_not_go_on_beside_the_first() {
     let (mut cluster, _) = stopped().await;
@@ -226,7 +229,8 @@ async fn a_second_survivor_does_not_go_on_beside_the_first() {
     cluster.shutdown().await;
 }
 
-/// The schedule: of five, three that cannot be reached from here go on signing, and the one that can is confirmed as lost.
+/// Checks that recovery is refused if a voter that the operator confirmed as lost still answers. With five voters, the three that
+/// the survivor cannot reach may still be a quorum and keep signing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn no_voter_that_is_confirmed_as_lost_may_answer() {
     let mut cluster = Cluster::created().await;
@@ -247,7 +251,7 @@ async fn no_voter_that_is_confirmed_as_lost_may_answer() {
     cluster.shutdown().await;
 }
 
-/// A wire on which replica 1 answers something that nobody understands, and nobody else answers.
+/// A mock transport on which replica 1 sends unintelligible responses and all other replicas are unreachable.
 struct Garbled(fn() -> Result<Bytes, WireError>);
 
 impl Wire for Garbled {
@@ -266,7 +270,8 @@ impl Wire for Garbled {
     }
 }
 
-/// Whoever answers at all may sign, also one whose program is newer than this one.
+/// Checks that even an unintelligible response shows that a replica is alive. That replica may run a newer release and still be
+/// signing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_answer_that_is_not_understood_is_one() {
     let (cluster, _) = stopped().await;
@@ -284,7 +289,8 @@ async fn an_answer_that_is_not_understood_is_one() {
     cluster.shutdown().await;
 }
 
-/// The schedule: a replica that was away while all the others were replaced knows only those.
+/// Checks that a replica cannot become the survivor if it was down while the other members were replaced, because it knows only
+/// the former members.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_replica_that_missed_a_change_of_the_members_does_not_go_on() {
     let mut cluster = Cluster::created().await;

@@ -1,4 +1,5 @@
-//! Checks the sender of a frame before the frame is served: its cluster, its certificate, its process and its log.
+//! Validates the sender of each request from another replica before the request is served: its cluster id, its certificate, its
+//! boot nonce and its log's hash chain.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use crate::transport::frame::{Frame, Refused, Request, Response};
 use crate::transport::peers::Process;
 use crate::transport::{plausible, right};
 
-/// How long an earlier process has to answer before a new one takes its place: three round trips, which may be 160 ms each.
+/// The timeout for connecting back to a member's address to see which process answers there. It allows for three round trips of
+/// up to 160 ms each.
 const DIAL_BACK: Duration = Duration::from_secs(1);
 
 impl Server {
@@ -35,11 +37,12 @@ impl Server {
         right::require(member.kind, &frame.body)?;
         let is_hello = matches!(frame.body, Request::Hello);
         if frame.from == shared.me.raft_id {
-            // A starting process asks its own address whether somebody else is there.
+            // // A starting process sends a hello to its own address, to find out whether another process with its Raft id runs
+            // there.
             return if is_hello { Ok(Response::Hello) } else { Err(Refused::Sender) };
         }
         if matches!(frame.body, Request::Identify) {
-            // A halted replica is not to be taken for one that is there.
+            // // A halted replica refuses the identity check, so that it is not mistaken for a working member.
             return shared.halt.reason().map_or(Ok(Response::Hello), |reason| Err(self.halted(reason)));
         }
         if let Process::Other { boot } = shared.hear(frame.sender()) {
@@ -49,7 +52,7 @@ impl Server {
         if let Some(position) = &frame.last {
             shared.compare(frame.sender(), position)?;
         }
-        // A halted replica is not to be taken for one that is there.
+        // // A halted replica refuses every request, so that it is not mistaken for a working member.
         if let Some(reason) = shared.halt.reason() {
             return Err(self.halted(reason));
         }
@@ -80,7 +83,7 @@ impl Server {
         self.dispatch(raft, frame.sender(), frame.body).await
     }
 
-    /// Who is no member: unknown, or gone.
+    /// Returns the refusal for a sender that is not a member. The refusal distinguishes a former member from an unknown sender.
     fn refuse_stranger(&self, from: RaftId, sender: &Fingerprint) -> Refused {
         let retired = self.inner.state.read().roster().retirement(from).copied();
         let Some(retired) = retired.filter(|retired| retired.fingerprint == *sender) else {
@@ -91,9 +94,13 @@ impl Server {
         Refused::Retired { id: from, index: retired.index, later }
     }
 
-    /// A frame of Raft counts only from the process that answers at the member's address (safety rule R8): not votes alone, for the
-    /// entries of a paused leader whose address a copy has taken would still find a quorum. And until the own log has come as far as
-    /// the others' had when this process started, only a log that has is voted for (R6).
+    /// Decides whether a Raft message from this sender may be passed to Raft.
+    ///
+    /// The sender must be the process that answers at the member's address (safety rule R8). This applies to appends as well as
+    /// votes. Otherwise a paused leader whose address was taken over by a copy could still commit entries.
+    ///
+    /// After a restart, this replica also votes only for a candidate whose log is at least as recent as the logs that the other
+    /// replicas had at that time. This holds until its own log has caught up (safety rule R6).
     async fn admit_sender(&self, frame: &Frame<Request>) -> Result<(), Refused> {
         let shared = &self.inner.shared;
         if !frame.counts_for_raft() {
@@ -120,12 +127,12 @@ impl Server {
         if confirmed {
             return Ok(());
         }
-        // The member may have been moved while this replica was away: the others know.
+        // // The member may have moved to a new address while this replica was down. The other replicas would know that address.
         shared.note_stranger();
         Err(Refused::Unconfirmed { raft_id: frame.from })
     }
 
-    /// Another process was heard under this id a moment ago. If it still answers at the member's address, the new one is refused.
+    /// Refuses a new process if the `earlier` process with the same Raft id still answers at the member's address.
     async fn refuse_duplicate(&self, raft_id: RaftId, earlier: u64, address: String) -> Result<(), Refused> {
         match self.inner.client.identify(raft_id, DIAL_BACK).await {
             Ok(answered) if answered.boot == earlier => {
@@ -137,7 +144,8 @@ impl Server {
     }
 }
 
-/// Whether a request is Raft's own: it votes, acknowledges or changes the log.
+/// Checks whether a request belongs to the Raft protocol, which means that it can cause a vote, an acknowledgement or a change to
+/// the log.
 fn is_of_raft(request: &Request) -> bool {
     match request {
         Request::Append(_)

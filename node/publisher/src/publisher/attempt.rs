@@ -15,17 +15,18 @@ use crate::material::Material;
 use crate::report::PublishHindrance;
 use crate::sidecar;
 
-/// A slot's bundle that was mined without being taken is sent again at most this often.
+/// Maximum number of times that a slot's bundle is sent again after it was mined without the rollup accepting its checkpoint.
 const MAX_REVERTED: u32 = 2;
-/// Most gas of a transaction (EIP-7825).
+/// The maximum gas limit of an L1 transaction (EIP-7825).
 const MAX_GAS: u64 = 16_777_216;
-/// Room for the check of the blobs' hashes, which a simulation leaves out. It is generous: gas that is not used costs nothing.
+/// The extra gas per blob for the rollup's check of the blob hashes, which the simulation skips. It is generous because unused
+/// gas costs nothing.
 const GAS_PER_BLOB: u64 = 60_000;
-/// Gas of a transaction that does nothing.
+/// The gas limit of a cancellation, which is an empty transaction that only uses up a nonce.
 const CANCELLATION_GAS: u64 = 21_000;
 
 impl Publisher {
-    /// Simulates, records the next attempt in the log, sends it.
+    /// Simulates the bundle, prices the next attempt, records it in the signing log, and sends it.
     pub(super) async fn record(
         &mut self,
         job: &mut Job,
@@ -53,7 +54,8 @@ impl Publisher {
             };
             let wanted = request(next_fees_for(gas_limit, &market, &earlier, caps)?);
             let Err(poor) = require_funds(&wanted, blobs, balance) else { return Ok(wanted) };
-            // What was added in case the price rises gives way to what the account holds, if no other one could pay it.
+            // // The account cannot pay the full offer. If the attester has another account, fail so that it is tried. Otherwise
+            // cut the margin for rising prices down to what the balance covers.
             if self.keystore.publishers_of(&job.material.duty.attester).len() > 1 {
                 return Err(poor.into());
             }
@@ -63,18 +65,18 @@ impl Publisher {
             Ok::<_, StepError>(least)
         };
         let bundle = priced(AttemptContent::Bundle { duty: job.material.duty }, gas_limit, &self.config.caps).await;
-        // A cancellation takes one L1 block, and the bundle after it another.
+        // // Cancelling to save fees needs time for two L1 blocks: one for the cancellation, and one for the bundle.
         let after_next = head.timestamp.saturating_add(self.schedule.ethereum_slot_duration.saturating_mul(2));
         let is_dear = match &bundle {
             Ok(bundle) => market.is_far_below(&bundle.fees) && after_next < self.schedule.slot_end(job.slot),
             Err(error) => error.is_too_dear(),
         };
         let request = if is_dear && !open.is_empty() && open.iter().all(|attempt| attempt.request.slot < job.slot) {
-            // Earlier slots have doubled the fees of this nonce until no bundle can or should pay them. It is spent on nothing: the next one
-            // is cheap.
+            // // Attempts of earlier slots have doubled this nonce's fees until outbidding them with a bundle is unaffordable or
+            // wasteful. Use up the nonce with a cancellation, so that the bundle pays market fees at the next nonce.
             match priced(AttemptContent::Cancellation, CANCELLATION_GAS, &self.config.caps.of_cancellation()).await {
                 Ok(cancellation) => {
-                    tracing::warn!(%cancellation.publisher, nonce, "lost slots have made this nonce too dear for a bundle: it is cancelled");
+                    tracing::warn!(%cancellation.publisher, nonce, "missed slots have made this nonce too expensive for a bundle: it is cancelled");
                     cancellation
                 }
                 Err(_) => bundle?,
@@ -83,7 +85,7 @@ impl Publisher {
             bundle?
         };
         let grant = self.log.record_attempt(request, self.deadline()).await?;
-        // The next one is simulated again: L1 may move under this one.
+        // // Forget the gas estimate, so that the next attempt is simulated again. L1's state may have changed by then.
         job.gas_limit = None;
         let recorded = grant.attempt();
         tracing::info!(slot = %job.slot, nonce, attempt = recorded.number, fees = ?recorded.request.fees, "attempt recorded");
@@ -99,7 +101,8 @@ impl Publisher {
             AttemptContent::Cancellation if grant.attempt().holds_blobs => Some(sidecar::of_zeros(self.proofs().await)),
             AttemptContent::Cancellation => None,
         };
-        // A pause may lie between the record and this line: a transaction of a past slot is never started.
+        // // The process may have been paused since the attempt was recorded. Never start sending a transaction for a slot that
+        // has ended.
         if ollin_clock::now().as_secs() >= self.schedule.slot_end(job.slot) {
             return Err(StepError::SlotOver);
         }
@@ -107,7 +110,8 @@ impl Publisher {
         let since = waits_since(head.timestamp, ollin_clock::now().as_secs(), self.schedule.ethereum_slot_duration);
         match self.l1.send_raw(&transaction.raw(blobs).map_err(SignError::from)?).await {
             Ok(_) | Err(SendError::AlreadyKnown) => job.sent(nonce, number, since),
-            // The pool may hold a newer attempt, or L1 counts further than one endpoint says: the next look tells.
+            // // L1's mempool may hold a newer attempt, or the nonce may be spent although one endpoint reported it as free. The
+            // next poll finds out which.
             Err(error @ (SendError::Underpriced(_) | SendError::NonceTooLow(_))) => {
                 job.sent(nonce, number, since);
                 job.hindered(PublishHindrance::NotMined, error.to_string());
@@ -119,7 +123,8 @@ impl Publisher {
         Ok(())
     }
 
-    /// A bundle needs its material.
+    /// Signs a recorded attempt, and caches its transaction hash. `material` is required for a bundle, but not for a
+    /// cancellation.
     pub(super) fn sign(&mut self, material: Option<&Material>, grant: AttemptGrant) -> Result<SignedTransaction, StepError> {
         let attempt = *grant.attempt();
         let signed = match (attempt.request.content, material) {
@@ -156,7 +161,8 @@ impl Publisher {
         Ok(limit)
     }
 
-    /// Sends a recorded attempt (again): the same bytes.
+    /// Sends an attempt that the log already holds. The transaction is byte for byte the same as any earlier send of that
+    /// attempt.
     pub(super) async fn resume(&mut self, job: &mut Job, head: &L1Head, newest: &RecordedAttempt) -> Result<(), StepError> {
         let RecordedAttempt { request, number, .. } = newest;
         let grant = self.log.reissue_attempt(request.publisher, request.nonce, *number).await?;
@@ -165,7 +171,8 @@ impl Publisher {
     }
 }
 
-/// What no pool would take is not recorded: once it is, the next attempt must pay twice as much.
+/// Checks that `balance` covers the attempt's maximum cost. An attempt that no mempool would accept must not be recorded, because
+/// the next attempt would then have to double its fees.
 fn require_funds(request: &AttemptRequest, blobs: usize, balance: U256) -> Result<(), SendError> {
     let of_gas = U256::from(request.gas_limit) * U256::from(request.fees.max_fee_per_gas);
     let of_blob = U256::from(DATA_GAS_PER_BLOB) * U256::from(request.fees.max_fee_per_blob_gas);

@@ -10,7 +10,7 @@ use crate::first_nonce;
 use crate::report::PublishHindrance;
 use crate::sidecar::SidecarError;
 
-/// Why a step did not succeed; the next look tries again from the log.
+/// An error from one publishing step. The next poll tries again from the state in the log.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum StepError {
     #[error(transparent)]
@@ -46,17 +46,18 @@ pub(super) enum StepError {
     #[error("nonce {nonce} is spent on L1 and no receipt of ours is found yet")]
     Unresolved { nonce: u64 },
     #[error(
-        "L1 waits for nonce {nonce} of {publisher}, which the log holds for spent; if this lasts, send any transaction with it"
+        "L1 waits for nonce {nonce} of {publisher}, which the log records as spent; if this lasts, send any transaction with it"
     )]
     Gap { publisher: Address, nonce: u64 },
     #[error(transparent)]
     FirstNonce(#[from] first_nonce::NotAgreed),
-    #[error("the bundle was mined {times} times without being taken")]
+    #[error("the bundle was mined {times} times, but the rollup did not accept its checkpoint")]
     Reverted { times: u32 },
 }
 
 impl From<SimulationError> for StepError {
-    /// The simulated block is L1's next one, which may be of the slot that follows by now: then what came before is the reason to know.
+    /// Converts a simulation error. A revert for a wrong slot number becomes `SlotOver`, because the simulated next L1 block may
+    /// already belong to the following slot. The real cause of the miss is then an earlier error.
     fn from(error: SimulationError) -> Self {
         let is_over = matches!(&error, SimulationError::Refused { revert } if revert.name == "HeaderLib__InvalidSlotNumber");
         if is_over { Self::SlotOver } else { Self::Simulation(error) }
@@ -64,7 +65,8 @@ impl From<SimulationError> for StepError {
 }
 
 impl StepError {
-    /// Whether a recorded attempt can never be signed again: its slot was closed, its attester frozen or released, its payload dropped.
+    /// Checks whether the error means that a recorded attempt can never be signed again. For example, its slot was closed, its
+    /// attester was frozen or released, or its payload was dropped.
     pub(super) fn is_for_good(&self) -> bool {
         matches!(
             self,
@@ -75,12 +77,13 @@ impl StepError {
         )
     }
 
-    /// Whether another account could do better: this one cannot pay, or L1 and the log do not agree on its nonces.
+    /// Checks whether another publisher account might succeed. That is the case if this account cannot pay, or if L1 and the log
+    /// disagree on its nonces.
     pub(super) fn is_the_accounts(&self) -> bool {
         self.is_too_dear() || matches!(self, Self::FirstNonce(_) | Self::Gap { .. })
     }
 
-    /// Whether the publisher's account cannot pay for a bundle, or its operator does not want it to.
+    /// Checks whether the bundle costs more than the publisher's balance or the operator's fee caps allow.
     pub(super) fn is_too_dear(&self) -> bool {
         matches!(self, Self::Fees(_) | Self::Send(SendError::InsufficientFunds(_)))
     }
