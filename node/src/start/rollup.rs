@@ -82,9 +82,7 @@ impl Search {
         let mut applied = log.applied();
         while bound(log).is_none() && applied.changed().await.is_ok() {}
         match bound(log).filter(|bound| *bound != read) {
-            Some(bound) => {
-                tracing::warn!(?bound, ?read, "the cluster is bound to another rollup: restarting to read that rollup")
-            }
+            Some(bound) => tracing::warn!(?bound, ?read, "the cluster is bound to another rollup: restarting to read it"),
             None => std::future::pending().await,
         }
     }
