@@ -1,7 +1,7 @@
-//! `chaos museum`: plants every known fault in turn, and shows which test or oracle catches it.
+//! The `chaos museum` command, which plants each known fault in turn and shows which test or oracle catches it.
 //!
-//! A catcher counts only if it is green without the fault, red with it, and red for the reason that the catalogue names: a test that
-//! fails for anything proves nothing.
+//! A *catcher* is a test or simulation that is expected to detect a fault. It counts only if it passes without the fault, fails
+//! with it, and prints the failure text listed in the catalogue. A failure for any other reason proves nothing.
 
 mod artifacts;
 mod catalogue;
@@ -29,40 +29,43 @@ use exhibit::{Catcher, Exhibit, Planting, Suite};
 use patch::PatchedWorkspace;
 use trial::{Outcome, Trial, run};
 
-/// Which faults to plant, and with which tests.
+/// The options of `chaos museum`, which select the faults to plant and the tests to run against them.
 #[derive(Args)]
 pub(crate) struct Museum {
-    /// Only catchers that take a moment: tests of single functions.
+    /// Runs only the fast unit tests, skipping tests that start a cluster and simulations.
     #[arg(long)]
     quick: bool,
-    /// Only this fault; may be repeated.
+    /// Plants only this fault. May be repeated.
     #[arg(long, value_parser = fault)]
     only: Vec<&'static str>,
-    /// Only one of ten parts, 0 to 9.
+    /// Plants only a tenth of the faults. The value, 0 to 9, selects which tenth.
     #[arg(long)]
     sample: Option<Sample>,
-    /// What `cargo test --no-run --message-format=json` printed; by default it is run now, for the whole workspace.
+    /// A file with the output of `cargo test --no-run --message-format=json`. By default, that command is run now for the whole
+    /// workspace.
     #[arg(long)]
     artifacts: Option<PathBuf>,
-    /// Lists the rules with their histories, and the faults with their catchers, as tables in Markdown, and runs nothing.
+    /// Prints Markdown tables of the safety rules with their histories, and of the faults with the tests that catch them. Runs
+    /// nothing.
     #[arg(long)]
     list: bool,
-    /// One JSON document instead of lines.
+    /// Prints one JSON document instead of text lines.
     #[arg(long, conflicts_with = "list")]
     json: bool,
-    /// Shows what the red catchers said.
+    /// Prints the output of the tests that caught a fault, too.
     #[arg(long)]
     show: bool,
 }
 
-/// What became of one exhibit: an outcome for each of its catchers.
+/// The result of planting one fault, with the outcome and duration of each test that should catch it.
 struct Tried {
     exhibit: &'static Exhibit,
     outcomes: Vec<(&'static Catcher, Outcome, Duration)>,
 }
 
 impl Museum {
-    /// Prints one line for each fault and catcher. Exit code 0: every fault was caught by all that claim to; 1: some was not.
+    /// Plants the selected faults and prints one line for each fault and test. The exit code is 0 if every fault was caught by
+    /// all of its listed tests, and 1 otherwise.
     pub(crate) fn run(&self) -> anyhow::Result<ExitCode> {
         let exhibits = CATALOGUE.iter().filter(|exhibit| self.only.is_empty() || self.only.contains(&exhibit.fault.name()));
         let mut exhibits: Vec<_> = exhibits.filter(|exhibit| self.catchers(exhibit).next().is_some()).collect();
@@ -99,10 +102,10 @@ impl Museum {
     }
 
     async fn try_all(&self, artifacts: &Artifacts, exhibits: &[&'static Exhibit]) -> anyhow::Result<Vec<Tried>> {
-        // Clusters are run one at a time: they keep time.
+        // Tests that start a cluster are sensitive to timing, so they run one at a time.
         let processors = thread::available_parallelism().context("the number of processors")?.get();
         let workers = if self.quick { processors } else { 1 };
-        // First without any fault: each catcher once.
+        // First run each test once without any fault, to check that it passes.
         let all: BTreeMap<String, &Catcher> =
             exhibits.iter().flat_map(|exhibit| self.catchers(exhibit)).map(|catcher| (catcher.name(), catcher)).collect();
         let green = stream::iter(all).map(|(name, catcher)| async move { (name, run(catcher, None, artifacts).await) });
@@ -167,7 +170,8 @@ impl Tried {
     }
 }
 
-/// The lock is held until the catcher has run: the next patch is built over this one.
+/// Runs `catcher` with the exhibit's fault planted. For a patch, the workspace stays locked until the test ends, because the next
+/// patched build overwrites the test binary.
 async fn run_planted(
     catcher: &Catcher,
     exhibit: &Exhibit,

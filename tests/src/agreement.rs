@@ -1,4 +1,4 @@
-//! The same question to an official node and to every replica: the answers are equal, key for key.
+//! Sends the same JSON-RPC requests to an official node and to the replicas, and checks that the responses are equal.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -16,29 +16,30 @@ use crate::rpc::Rpc;
 use crate::wait::until;
 use crate::world::World;
 
-/// The fee juice contract, its map of balances, and the separator of a map's slots.
+/// The constants that locate a fee juice balance in public storage. They are the contract's address, the storage slot of its
+/// balance map, and the hash separator for map entries.
 const BALANCES: (Fr, Fr, u32) = (Fr::from_u64(5), Fr::from_u64(1), 4_015_149_901);
 
-/// A method and its parameters.
+/// A JSON-RPC request, as a method name and its parameters.
 pub type Question = (String, Value);
 
-/// What a chain held.
+/// Counts of what the compared chain contained.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Compared {
-    /// Blocks with transactions.
+    /// The number of blocks with at least one transaction.
     pub filled: usize,
-    /// Blocks that are not the first of their checkpoints.
+    /// The number of blocks that are not the first in their checkpoint.
     pub later: usize,
-    /// Transactions.
+    /// The number of transactions.
     pub transactions: usize,
-    /// Classes and instances.
+    /// The number of published contract classes and instances.
     pub contracts: usize,
 }
 
-/// The answer that all give.
+/// Sends one request to the official node and to every replica, and returns their common result.
 ///
 /// # Errors
-/// When one gives another, with the first place in which it differs.
+/// When a call fails or a replica's result differs. The error shows the first difference.
 pub async fn answer(world: &World, official: &Official, method: &str, params: Value) -> Result<Value> {
     let expected = as_read(method, official.rpc().call(method, params.clone()).await?)?;
     for replica in world.replicas() {
@@ -54,8 +55,8 @@ pub async fn answer(world: &World, official: &Official, method: &str, params: Va
     Ok(expected)
 }
 
-/// Asks each question of the official node and of the replicas in turn, and records whether all results and refusals are equal. A
-/// method's first difference is told.
+/// Sends each request to the official node and to one replica, rotating through the replicas. Records in `outcome` whether all
+/// results and errors are equal, and reports only the first difference for each method.
 ///
 /// # Errors
 /// When a node does not answer.
@@ -63,8 +64,8 @@ pub async fn all(world: &World, official: &Official, what: &str, questions: &[Qu
     compare(world, official, Batch { what, questions, read: std::convert::identity }, outcome).await
 }
 
-/// The same for a wallet's requests. They reach back to checkpoints that the reorgs of earlier scenarios have moved, so where those lie
-/// on L1 is not compared.
+/// Compares the responses to requests that were recorded from a wallet, like `all`, but ignores their `l1` fields. The requests
+/// cover old checkpoints, which reorgs in earlier scenarios may have moved to other L1 blocks.
 ///
 /// # Errors
 /// When a node does not answer.
@@ -79,7 +80,7 @@ pub async fn recorded(world: &World, official: &Official, questions: &[Question]
 struct Batch<'a> {
     what: &'a str,
     questions: &'a [Question],
-    /// What is compared of an answer.
+    /// A function that reduces a response to the part that is compared.
     read: fn(Value) -> Value,
 }
 
@@ -98,7 +99,7 @@ async fn compare(
         let both = || async {
             tokio::try_join!(said(&nodes.0, question), said(&nodes.1, question)).map(|(ours, theirs)| (read(ours), read(theirs)))
         };
-        // The chain moves on between two answers about its tip.
+        // Retry until the responses match, because the chain's tip may advance between the two calls.
         let equal = until(method, world.clock().slots(4), || async { both().await.ok().filter(|(ours, theirs)| ours == theirs) });
         match equal.await {
             Ok((answer, _)) => refused += usize::from(answer.get("refused").is_some()),
@@ -121,10 +122,11 @@ async fn compare(
     Ok(())
 }
 
-/// Compares every block up to `height` with its five roots, effects, receipts and contracts, and a balance after it.
+/// Checks that the replicas and the official node agree on every block up to `height`. This covers its five tree roots,
+/// transaction effects, receipts and contracts, and a test account's balance after it.
 ///
 /// # Errors
-/// The first difference.
+/// At the first difference.
 pub async fn chain(world: &World, official: &Official, height: u64, outcome: &mut Outcome) -> Result<Compared> {
     official.reached(height, world.clock().slots(10)).await?;
     for replica in world.replicas() {
@@ -166,17 +168,18 @@ pub async fn chain(world: &World, official: &Official, height: u64, outcome: &mu
     Ok(compared)
 }
 
-/// The height of the first replica.
+/// Returns the latest block number in the first replica's world state.
 ///
 /// # Errors
-/// When it does not answer.
+/// When the replica does not respond.
 pub async fn height(world: &World) -> Result<u64> {
     let first = world.replicas().first().context("no replicas")?;
     let state: Value = first.public().patient().call("node_getWorldStateSyncStatus", json!([])).await?;
     state["latestBlockNumber"].as_u64().context("a state without a height")
 }
 
-/// A result, or a refusal. Schemas and simulators refuse in words of their own, so that only their codes are compared.
+/// Sends a request and returns its result or its error in a comparable form. Validation and simulation errors are reduced to
+/// their code, because each implementation words them differently.
 async fn said(node: &Rpc, (method, params): &Question) -> Result<Value> {
     let mut answer = node.answer(method, params).await?;
     let Some(error) = answer.get("error") else { return as_read(method, answer["result"].take()) };
@@ -184,9 +187,11 @@ async fn said(node: &Rpc, (method, params): &Question) -> Result<Value> {
     Ok(json!({ "refused": error["code"], "words": (!has_own_words).then(|| &error["message"]) }))
 }
 
-/// A result without what the official client's schemas pass over, and without what tells of one node's own start.
+/// Normalises a result for comparison. Removes the fields that the official client's schemas ignore, and those that depend on
+/// when the node was started.
 fn as_read(method: &str, result: Value) -> Result<Value> {
-    // An official node writes a header that it has hashed with the promise of that hash. JavaScript has one kind of number.
+    // An official node serialises an empty `_cachedHash` promise in headers that it has hashed. It also writes `0.0` as `0`,
+    // because JavaScript has only one number type.
     let text = result.to_string().replace(r#""_cachedHash":{},"#, "").replace(r#""rate":0.0,"#, r#""rate":0,"#);
     let mut result: Value = serde_json::from_str(&text)?;
     let (places, keys): (&[&str], &[&str]) = match method {
@@ -203,7 +208,7 @@ fn as_read(method: &str, result: Value) -> Result<Value> {
     Ok(result)
 }
 
-/// What asks for the classes and instances that an effect publishes.
+/// Returns the RPC method and argument that look up each contract class and instance published by a transaction effect.
 fn published(effect: &Value) -> Vec<(&'static str, Value)> {
     let logs = |kind: &str| effect[kind].as_array().into_iter().flatten();
     let instance =

@@ -1,10 +1,10 @@
-//! Directories that are copied, emptied, and put back as they were.
+//! Copies, empties and restores directories.
 
 use std::path::Path;
 
 use anyhow::{Context, Result};
 
-/// Copies a directory's content into another one, which is made if need be.
+/// Copies the contents of `from` into `to` recursively, creating `to` if needed.
 ///
 /// # Errors
 /// When something cannot be read or written.
@@ -22,7 +22,7 @@ pub fn copy(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Removes what is in a directory, and not the directory.
+/// Removes everything inside a directory, but keeps the directory itself.
 ///
 /// # Errors
 /// When something cannot be removed.
@@ -34,10 +34,11 @@ pub fn empty(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Makes a directory what it was when `backup` was copied from it. It stays the same directory: no marker tells it from before.
+/// Replaces the contents of `directory` with those of `backup`. The directory itself is kept, so a replica's check for a copied
+/// data directory does not notice the restore.
 ///
 /// # Errors
-/// As [`copy`] and [`empty`].
+/// When [`copy`] or [`empty`] fails.
 pub fn restore(backup: &Path, directory: &Path) -> Result<()> {
     empty(directory)?;
     copy(backup, directory)

@@ -14,10 +14,10 @@ use crate::child::{Child, Recipe};
 use crate::port;
 use crate::wait::until;
 
-/// How long the driver and the browser may take to start.
+/// The time allowed for chromedriver and the browser to start.
 const UP: Duration = Duration::from_secs(60);
 
-/// One window with one page. It ends with the harness.
+/// A headless browser window with one page. The browser exits when the test harness does.
 #[derive(Debug)]
 pub struct Browser {
     driver: Child,
@@ -26,10 +26,10 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Starts chromedriver and Chromium, profile and log under `directory`.
+    /// Starts chromedriver and Chromium, with the browser profile and the log in `directory`.
     ///
     /// # Errors
-    /// When one of them is not installed (Debian: `chromium`, `chromium-driver`) or does not come up.
+    /// When either program is not installed (Debian: `chromium`, `chromium-driver`) or fails to start.
     pub async fn start(directory: &Path) -> Result<Self> {
         let port = port::free(1)?.remove(0);
         let recipe = Recipe {
@@ -59,15 +59,15 @@ impl Browser {
         Ok(())
     }
 
-    /// Runs the body of a JavaScript function in the page and decodes what it returns.
+    /// Runs `script` in the page as the body of a JavaScript function, and deserialises its return value.
     ///
     /// # Errors
-    /// When it throws, or returns another shape.
+    /// When the script throws, or its value does not deserialise as `T`.
     pub async fn run<T: DeserializeOwned>(&self, script: &str) -> Result<T> {
         self.post("execute/sync", &json!({ "script": script, "args": [] })).await.with_context(|| script.to_owned())
     }
 
-    /// What the page wrote to the console, what it was refused included, since the last call.
+    /// Returns the page's console messages since the last call, including the browser's reports of what it blocked.
     ///
     /// # Errors
     /// When the browser is gone.
@@ -76,7 +76,7 @@ impl Browser {
         Ok(lines.iter().map(|line| line["message"].as_str().unwrap_or_default().to_owned()).collect())
     }
 
-    /// The window as PNG.
+    /// Returns a screenshot of the window as a PNG image.
     ///
     /// # Errors
     /// When the browser is gone.
@@ -85,7 +85,7 @@ impl Browser {
         BASE64_STANDARD.decode(text).context("the screenshot")
     }
 
-    /// Ends browser and driver.
+    /// Stops the browser and chromedriver.
     ///
     /// # Errors
     /// When the driver cannot be ended.
@@ -100,7 +100,7 @@ impl Browser {
     }
 }
 
-/// The `value` of a WebDriver answer; an error in it is quoted.
+/// Sends a WebDriver request and returns the `value` field of the response. A WebDriver error becomes an `Err` with its message.
 async fn answer<T: DeserializeOwned>(request: reqwest::RequestBuilder) -> Result<T> {
     let mut body: Value = request.send().await.context("chromedriver")?.json().await.context("chromedriver")?;
     let value = body.get_mut("value").map(Value::take).unwrap_or_default();
@@ -110,7 +110,8 @@ async fn answer<T: DeserializeOwned>(request: reqwest::RequestBuilder) -> Result
     serde_json::from_value(value).context("chromedriver's answer")
 }
 
-/// Chromium has no sandbox for root. Told by pipe, it ends when the driver does.
+/// Returns the WebDriver capabilities for a headless Chromium. The sandbox is off because it does not work for root. Chromium is
+/// controlled through a pipe, so it exits when chromedriver does.
 fn capabilities(chromium: &Path, profile: &Path) -> Value {
     let arguments = [
         "--headless=new",

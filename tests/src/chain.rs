@@ -1,4 +1,4 @@
-//! What L1 says: which slots have a checkpoint, in which block, by whose transaction.
+//! Reads from L1 which slots have a checkpoint, and which L1 block and transaction published each one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +20,8 @@ use crate::clock::SlotClock;
 use crate::rpc::{Rpc, quantity};
 
 sol! {
+    /// The rollup contract's event for a newly published checkpoint.
+    ///
     /// Source: npm @aztec/l1-artifacts 4.1.2, `IRollup`.
     event CheckpointProposed(
         uint256 indexed checkpointNumber,
@@ -29,55 +31,58 @@ sol! {
         bytes32 attestationsHash
     );
 
+    /// The rollup contract's event for a prune of unproven checkpoints.
+    ///
     /// Source: npm @aztec/l1-artifacts 4.1.2, `IRollup`.
     event PrunedPending(uint256 provenCheckpointNumber, uint256 pendingCheckpointNumber);
 }
 
-/// The account from which scenarios send proposals that no node can follow. [`Chain::landed`] leaves them out.
+/// The L1 account from which scenarios publish invalid checkpoints that no node can sync. [`Chain::landed`] leaves them out.
 pub const HOSTILE_PUBLISHER: Address = Address::repeat_byte(0xba);
 
-/// L1 threw away what nobody had proven in time.
+/// A prune on L1, in which the rollup contract dropped the checkpoints that were not proven in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Prune {
-    /// The L1 block.
+    /// The number of the L1 block in which the prune happened.
     pub l1_block: u64,
-    /// The tip that remained.
+    /// The number of the last proven checkpoint, which is the tip after the prune.
     pub proven: u64,
-    /// The tip before.
+    /// The number of the newest checkpoint before the prune.
     pub pending: u64,
 }
 
-/// A checkpoint on L1.
+/// A checkpoint that has been published on L1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Landed {
-    /// What the oracles read of it.
+    /// The details of the checkpoint that the oracles check.
     pub fact: ChainFact,
-    /// Members of the committee that have signed it: recovered from its bundle, and not only named there.
+    /// The number of committee members that signed the checkpoint. A listed signer counts only if its address is recovered from a
+    /// signature in the bundle.
     pub signatures: usize,
-    /// Who sent and paid for the transaction.
+    /// The account that sent and paid for the L1 transaction.
     pub publisher: Address,
-    /// Second of the L1 block.
+    /// The timestamp of the L1 block, in seconds since the Unix epoch.
     pub timestamp: u64,
 }
 
 impl Landed {
-    /// Its slot.
+    /// Returns the checkpoint's slot.
     pub const fn slot(&self) -> u64 {
         self.fact.slot.get()
     }
 
-    /// Its height.
+    /// Returns the checkpoint's number.
     pub const fn checkpoint(&self) -> u64 {
         self.fact.checkpoint.get()
     }
 
-    /// Its L1 block.
+    /// Returns the number of the L1 block that contains the checkpoint.
     pub const fn l1_block(&self) -> u64 {
         self.fact.l1_block.get()
     }
 }
 
-/// A reader of one rollup.
+/// A client that reads one rollup's checkpoints and prunes from L1.
 #[derive(Clone, Debug)]
 pub struct Chain {
     rpc: Rpc,
@@ -87,7 +92,7 @@ pub struct Chain {
 }
 
 impl Chain {
-    /// A reader of the rollup that `l1` describes.
+    /// Creates a client for the rollup that `l1` describes.
     ///
     /// # Errors
     /// When no HTTP client can be made.
@@ -95,18 +100,18 @@ impl Chain {
         Ok(Self { rpc: Rpc::new(l1.rpc_url.as_str())?, chain_id: l1.chain_id, rollup: l1.rollup, clock })
     }
 
-    /// Every checkpoint that L1 now has a log of, by slot.
+    /// Returns all checkpoints in L1's current event logs, keyed by slot.
     ///
     /// # Errors
-    /// When L1 does not answer, or two logs claim one slot.
+    /// When L1 does not respond, or two checkpoints have the same slot.
     pub async fn landed(&self) -> Result<BTreeMap<u64, Landed>> {
         self.landed_since(0).await
     }
 
-    /// Likewise for L1 blocks from `first` on.
+    /// Returns the checkpoints published in L1 block `first` or later, keyed by slot.
     ///
     /// # Errors
-    /// When L1 does not answer, or two logs claim one slot.
+    /// When L1 does not respond, or two checkpoints have the same slot.
     pub async fn landed_since(&self, first: u64) -> Result<BTreeMap<u64, Landed>> {
         let logs = self.logs(first, CheckpointProposed::SIGNATURE_HASH).await?;
         let mut landed = BTreeMap::new();
@@ -118,7 +123,7 @@ impl Chain {
         Ok(landed)
     }
 
-    /// Second of the newest L1 block.
+    /// Returns the timestamp of the newest L1 block, in seconds.
     ///
     /// # Errors
     /// When L1 does not answer.
@@ -126,7 +131,7 @@ impl Chain {
         self.timestamp("latest".into()).await
     }
 
-    /// Height of the newest L1 block.
+    /// Returns the number of the newest L1 block.
     ///
     /// # Errors
     /// When L1 does not answer.
@@ -135,7 +140,7 @@ impl Chain {
         parse_quantity(&number)
     }
 
-    /// Base fee of the newest L1 block, in wei.
+    /// Returns the base fee of the newest L1 block, in wei.
     ///
     /// # Errors
     /// When L1 does not answer.
@@ -144,7 +149,7 @@ impl Chain {
         parse_quantity(block.get("baseFeePerGas").context("an L1 block without a base fee")?)
     }
 
-    /// The transaction `hash` as L1 shows it, pending or mined, or `None`.
+    /// Returns the pending or mined L1 transaction with this hash, or `None` if L1 does not know it.
     ///
     /// # Errors
     /// When L1 does not answer.
@@ -153,7 +158,8 @@ impl Chain {
         Ok(Some(transaction).filter(|transaction| !transaction.is_null()))
     }
 
-    /// Takes the newest checkpoint off L1's pending chain, as an invalidation does, by writing the contract's tips.
+    /// Removes the newest checkpoint from the rollup's pending chain, as an invalidation would. It does so by overwriting the
+    /// tips in the contract's storage.
     ///
     /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/rollup.ts` (`stfStorageSlot`): `pending << 128 | proven`.
     ///
@@ -171,7 +177,7 @@ impl Chain {
         Ok(())
     }
 
-    /// Every prune, oldest first.
+    /// Returns all prunes of the rollup, oldest first.
     ///
     /// # Errors
     /// When L1 does not answer.
@@ -200,7 +206,7 @@ impl Chain {
         }
         let input: Bytes = serde_json::from_value(transaction.get("input").cloned().unwrap_or_default()).context("calldata")?;
         let call = propose_call(&input, self.rollup, event.payloadDigest)?;
-        // The slot of the block, not of the header: the contract demands that they are equal, and so do we.
+        // Derive the slot from the L1 block's timestamp, then check that the header has the same slot, as the contract requires.
         let slot = Slot::new(self.clock.slot_at(timestamp).context("a checkpoint before genesis")?);
         ensure!(call.args.header.slot == slot, "a header of slot {} in a block of slot {slot}", call.args.header.slot);
         let bundle_digest = keccak256(attestations_and_signers_message(&call.attestations, &call.signers));
@@ -235,7 +241,7 @@ fn signers(call: &ProposeCall, payload_digest: B256) -> BTreeSet<Address> {
     recovered.filter(|signer| call.signers.contains(signer)).collect()
 }
 
-/// The `propose` with this payload digest in a transaction to Multicall3.
+/// Finds the `propose` call with this payload digest in the calldata of a Multicall3 transaction.
 fn propose_call(input: &[u8], rollup: Address, payload_digest: B256) -> Result<ProposeCall> {
     let calls = decode_aggregate3(input).context("a checkpoint that did not come through Multicall3")?;
     let proposals = calls.iter().filter(|call| call.target == rollup).filter_map(|call| ProposeCall::decode(&call.calldata).ok());
@@ -252,10 +258,10 @@ fn read_prune(log: &Log) -> Result<Prune> {
     })
 }
 
-/// Reads a quantity as L1 nodes write it.
+/// Parses an Ethereum JSON-RPC quantity, which is a hexadecimal string with a `0x` prefix.
 ///
 /// # Errors
-/// When it is none, or above `u64::MAX`.
+/// When the value is not such a string, or exceeds `u64::MAX`.
 pub fn parse_quantity(value: &Value) -> Result<u64> {
     let text = value.as_str().context("a quantity is a string")?;
     let digits = text.strip_prefix("0x").with_context(|| format!("'{text}' is no quantity"))?;

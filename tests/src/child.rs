@@ -1,4 +1,4 @@
-//! A child process with a log file, that dies with the harness.
+//! Runs child processes that write to a log file and are killed when the test harness exits.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -13,22 +13,22 @@ use nix::unistd::Pid;
 
 use crate::wait::until;
 
-/// What to run, and under which name its output is kept.
+/// A description of a child process to start.
 #[derive(Clone, Debug)]
 pub struct Recipe {
-    /// Name in messages.
+    /// The name of the process in error messages.
     pub name: String,
-    /// The executable.
+    /// The path of the executable.
     pub program: PathBuf,
-    /// Its arguments.
+    /// The command-line arguments.
     pub arguments: Vec<OsString>,
-    /// Its whole environment beside `PATH` and `HOME`.
+    /// The environment variables. Apart from these, the child inherits only `PATH`, `HOME`, `TMPDIR` and `OLLIN_CACHE`.
     pub environment: BTreeMap<String, String>,
-    /// File that standard output and error are appended to.
+    /// The file that standard output and standard error are appended to.
     pub log: PathBuf,
 }
 
-/// A running child.
+/// A child process, which is killed when this handle is dropped.
 #[derive(Debug)]
 pub struct Child {
     recipe: Recipe,
@@ -37,7 +37,8 @@ pub struct Child {
 }
 
 impl Child {
-    /// Starts `recipe`. `setpriv` asks the kernel to kill the child when the harness' thread ends, however that happens.
+    /// Starts the process that `recipe` describes. It runs under `setpriv`, so that the kernel kills it when the calling thread
+    /// exits for any reason.
     ///
     /// # Errors
     /// When the program or `setpriv` (util-linux) cannot be started.
@@ -55,12 +56,12 @@ impl Child {
         Ok(Self { recipe, process, ended: None })
     }
 
-    /// Its process id (`setpriv` becomes the program, so this is the program's own).
+    /// Returns the process id. This is the program's own id, because `setpriv` replaces itself with the program.
     pub fn pid(&self) -> u32 {
         self.process.id()
     }
 
-    /// The file with its output.
+    /// Returns the path of the file that receives the process's output.
     pub fn log(&self) -> &Path {
         &self.recipe.log
     }
@@ -74,7 +75,7 @@ impl Child {
         kill(Pid::from_raw(pid), signal).with_context(|| format!("{signal} to {}", self.recipe.name))
     }
 
-    /// How it ended, if it has.
+    /// Returns the exit status, or `None` if the process is still running.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         if self.ended.is_none() {
             self.ended = self.process.try_wait().ok().flatten();
@@ -82,10 +83,10 @@ impl Child {
         self.ended
     }
 
-    /// Kills it at once and waits until the kernel has taken it away.
+    /// Kills the process with SIGKILL and blocks until it has exited.
     ///
     /// # Errors
-    /// When it cannot be signalled.
+    /// When the signal cannot be sent.
     pub fn kill(&mut self) -> Result<()> {
         if self.ended().is_some() {
             return Ok(());
@@ -95,25 +96,26 @@ impl Child {
         Ok(())
     }
 
-    /// Blocks until it has ended: for a `Drop`, after a signal that it obeys at once.
+    /// Blocks until the process has exited. This is meant for `Drop` implementations, after a signal that stops the process at
+    /// once.
     pub fn wait(&mut self) {
         self.ended = self.process.wait().ok();
     }
 
-    /// Waits until it ends by itself.
+    /// Waits for the process to exit by itself, and returns its status.
     ///
     /// # Errors
-    /// When it is still alive after `patience`.
+    /// When the process is still running after `patience`.
     pub async fn end(&mut self, patience: Duration) -> Result<ExitStatus> {
         let name = format!("end of {}", self.recipe.name);
         let ended = until(name, patience, || std::future::ready(self.ended())).await?;
         Ok(ended)
     }
 
-    /// Asks it to end, and kills it if it has not within `patience`.
+    /// Sends SIGTERM to the process, and kills it if it has not exited within `patience`.
     ///
     /// # Errors
-    /// When it cannot be signalled.
+    /// When a signal cannot be sent.
     pub async fn terminate(&mut self, patience: Duration) -> Result<ExitStatus> {
         if let Some(status) = self.ended() {
             return Ok(status);
@@ -125,7 +127,7 @@ impl Child {
         self.ended.context("a killed process has a status")
     }
 
-    /// The last `lines` lines of its output.
+    /// Returns the last `lines` lines of the process's output.
     pub fn tail(&self, lines: usize) -> String {
         tail(&self.recipe.log, lines)
     }
@@ -133,24 +135,24 @@ impl Child {
 
 impl Drop for Child {
     fn drop(&mut self) {
-        // A stopped process ends on SIGKILL too.
+        // SIGKILL also ends a process that is paused by SIGSTOP.
         if self.kill().is_err() {
             tracing::warn!(name = self.recipe.name, pid = self.pid(), "child could not be ended");
         }
     }
 }
 
-/// The last `lines` lines of the file at `path`; empty if it cannot be read.
+/// Returns the last `lines` lines of the file at `path`, or an empty string if it cannot be read.
 pub fn tail(path: &Path, lines: usize) -> String {
     let text = std::fs::read_to_string(path).unwrap_or_default();
     let all: Vec<&str> = text.lines().collect();
     all[all.len().saturating_sub(lines)..].join("\n")
 }
 
-/// Runs `recipe` to its end and returns its status with what it wrote.
+/// Runs the process that `recipe` describes to completion, and returns its exit status and the contents of its log.
 ///
 /// # Errors
-/// When it does not end within `patience`.
+/// When the process does not exit within `patience`.
 pub async fn run(recipe: Recipe, patience: Duration) -> Result<(ExitStatus, String)> {
     let log = recipe.log.clone();
     let mut child = Child::start(recipe)?;
@@ -158,7 +160,8 @@ pub async fn run(recipe: Recipe, patience: Duration) -> Result<(ExitStatus, Stri
     Ok((status, std::fs::read_to_string(log)?))
 }
 
-/// The variables that every child inherits; nothing else, so that a developer's shell cannot change a result.
+/// Returns the only environment variables that children inherit. All others are dropped, so that a developer's shell cannot
+/// change a test's result.
 fn kept_environment() -> impl Iterator<Item = (&'static str, OsString)> {
     ["PATH", "HOME", "TMPDIR", "OLLIN_CACHE"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)))
 }

@@ -1,4 +1,4 @@
-//! Whether a slot landed, was not ours to keep, or was lost.
+//! Classifies each slot of a test run as published on L1, excusably missed during a failover, or lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,27 +7,29 @@ use ollin_chaos::{Emitted, History};
 use crate::chain::Landed;
 use crate::clock::SlotClock;
 
-/// A time without an acting leader.
+/// A period in which the cluster had no active leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
-    /// When the leader was killed or stopped, in milliseconds since the Unix epoch.
+    /// The time at which the leader was killed or paused, in milliseconds since the Unix epoch.
     pub from_ms: u64,
-    /// When another replica was seen to be active.
+    /// The time at which another replica was first seen as the active leader, in milliseconds since the Unix epoch.
     pub until_ms: u64,
 }
 
-/// What is known of one slot from outside: the chain, the outlet records, the named point.
+/// The facts about one slot that the harness can observe from L1, outlet records and failpoints.
 #[derive(Clone, Copy, Debug)]
 pub struct SlotFacts {
-    /// The slot.
+    /// The slot number.
     pub slot: u64,
-    /// L1 block with its checkpoint.
+    /// The number of the L1 block that contains the slot's checkpoint, if it was published.
     pub l1_block: Option<u64>,
-    /// Whether something was claimed for it: a point after a claim was reached, or a guarded record is in an outlet record.
+    /// True if a duty of the slot is known to have been claimed. The evidence is either an entry in an outlet record or a replica
+    /// reaching a failpoint that follows a claim.
     pub claimed: bool,
 }
 
-/// Judges every slot from `first` to `last` by what left the replicas, what is on L1, and when nobody led.
+/// Classifies every slot from `first` to `last` inclusive, using the outlet records, the checkpoints on L1 and the periods
+/// without a leader.
 pub fn verdicts(
     (first, last): (u64, u64),
     history: &History,
@@ -43,7 +45,7 @@ pub fn verdicts(
     (first..=last).map(judge).collect()
 }
 
-/// The slot that something left for.
+/// Returns the slot of a signature or L1 transaction from an outlet record.
 pub fn slot_of(emitted: &Emitted) -> u64 {
     match emitted {
         Emitted::Signature(signature) => signature.key.duty.slot.get(),
@@ -51,19 +53,20 @@ pub fn slot_of(emitted: &Emitted) -> u64 {
     }
 }
 
-/// What became of a slot.
+/// The harness's verdict on whether the cluster published a slot's checkpoint when it should have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlotVerdict {
-    /// Its checkpoint is on L1, in that block.
+    /// The slot's checkpoint was published in the L1 block with this number.
     Landed(u64),
-    /// Nothing was claimed for it, and no leader was active before the initialise deadline.
+    /// The slot was missed, but excusably. Nothing was claimed for it, and no leader was active at the deadline for starting its
+    /// checkpoint.
     NotOursToKeep,
-    /// It should be on L1 and is not.
+    /// The slot's checkpoint should be on L1 but is not.
     Lost,
 }
 
 impl SlotVerdict {
-    /// Judges one slot. `gaps` are all times without a leader in the run.
+    /// Classifies one slot. `gaps` lists all periods of the run without an active leader.
     pub fn of(facts: SlotFacts, gaps: &[Gap], clock: &SlotClock) -> Self {
         if let Some(l1_block) = facts.l1_block {
             return Self::Landed(l1_block);
@@ -71,7 +74,8 @@ impl SlotVerdict {
         let Some(deadline_ms) = clock.initialize_deadline_ms(facts.slot) else {
             return Self::NotOursToKeep;
         };
-        // A leader that fell after the deadline had its chance to claim: that slot was ours.
+        // A gap excuses the slot only if it spans the deadline. A leader that was killed after the deadline had time to claim the
+        // slot.
         let leaderless = gaps.iter().any(|gap| gap.from_ms < deadline_ms && gap.until_ms > deadline_ms);
         if !facts.claimed && leaderless { Self::NotOursToKeep } else { Self::Lost }
     }

@@ -1,64 +1,68 @@
-//! The slot schedule of a deployment on the wall clock, in milliseconds.
+//! Converts between slots and wall-clock time for a test deployment.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ollin_dev_l1::Description;
 
-/// Milliseconds since the Unix epoch: the unit of the outlet records.
+/// Returns the current time in milliseconds since the Unix epoch, the unit that outlet records use.
 pub fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// When slots begin and end.
+/// The start and end times of a deployment's slots.
 ///
-/// Written out here rather than taken from `ollin-protocol`: what judges the sequencer's timing must not share its arithmetic.
+/// The harness implements this itself instead of using `ollin-protocol`. Tests of the sequencer's timing must not share the
+/// sequencer's arithmetic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlotClock {
-    /// `Rollup.getGenesisTime()`: second at which slot 0 begins.
+    /// The Unix time in seconds at which slot 0 begins, from `Rollup.getGenesisTime()`.
     pub genesis_time: u64,
-    /// Seconds in a slot.
+    /// The length of a slot, in seconds.
     pub slot_duration: u64,
-    /// Seconds between L1 blocks.
+    /// The time between L1 blocks, in seconds.
     pub ethereum_slot_duration: u64,
 }
 
 impl SlotClock {
-    /// The schedule of a development L1.
+    /// Returns the slot schedule of a development L1.
     pub const fn of(facts: &Description) -> Self {
         let Description { genesis_time, slot_duration, ethereum_slot_duration, .. } = *facts;
         Self { genesis_time, slot_duration, ethereum_slot_duration }
     }
 
-    /// Slot that contains the second `timestamp`, or `None` before genesis.
+    /// Returns the slot that contains `timestamp` (Unix seconds), or `None` before genesis.
     pub fn slot_at(&self, timestamp: u64) -> Option<u64> {
         timestamp.checked_sub(self.genesis_time)?.checked_div(self.slot_duration)
     }
 
-    /// Slot of the wall clock.
+    /// Returns the current slot according to the wall clock.
     pub fn slot_now(&self) -> u64 {
         self.slot_at(now_ms() / 1000).unwrap_or(0)
     }
 
-    /// Second at which `slot` begins.
+    /// Returns the Unix time in seconds at which `slot` begins.
     pub fn slot_start(&self, slot: u64) -> u64 {
         self.genesis_time.saturating_add(slot.saturating_mul(self.slot_duration))
     }
 
-    /// Second at which `slot` is over.
+    /// Returns the Unix time in seconds at which `slot` is over.
     pub fn slot_end(&self, slot: u64) -> u64 {
         self.slot_start(slot.saturating_add(1))
     }
 
-    /// Millisecond at which work for `slot` may begin: one L1 slot before it.
+    /// Returns the Unix time in milliseconds at which building for `slot` may begin, which is one L1 slot before its start.
     pub fn build_start_ms(&self, slot: u64) -> u64 {
         self.slot_start(slot).saturating_sub(self.ethereum_slot_duration).saturating_mul(1000)
     }
 
-    /// Millisecond after which the official timetable starts no checkpoint for `slot`, or `None` where a slot is too short.
+    /// Returns the Unix time in milliseconds after which the official timetable no longer starts a checkpoint for `slot`. Returns
+    /// `None` if slots are too short for the timetable.
     ///
-    /// `D - (i + 2m + a + 2p + P)` after the build start, with `i = a = 0.5`, `m = 1`, `p = 0` where L1 slots are shorter than
-    /// 8 s and `i = a = 1`, `m = p = 2` elsewhere; `P` is one L1 slot.
+    /// The deadline is `D - (i + 2m + a + 2p + P)` seconds after the build start, where `D` is the slot duration and `P` is one
+    /// L1 slot. The other terms are the timetable's fixed allowances. They are `i = a = 0.5`, `m = 1`, `p = 0` if L1 slots are
+    /// shorter than 8 s, and `i = a = 1`, `m = p = 2` otherwise.
+    ///
     /// Source: npm @aztec/sequencer-client 4.1.2, `src/sequencer/timetable.ts`.
     pub fn initialize_deadline_ms(&self, slot: u64) -> Option<u64> {
         let fixed_ms = if self.ethereum_slot_duration < 8 { 500 + 2_000 + 500 } else { 1_000 + 4_000 + 1_000 + 4_000 };
@@ -67,7 +71,7 @@ impl SlotClock {
         self.build_start_ms(slot).checked_add(allowance_ms)
     }
 
-    /// The length of `slots` slots.
+    /// Returns the duration of `slots` slots.
     pub fn slots(&self, slots: u32) -> Duration {
         Duration::from_secs(self.slot_duration) * slots
     }
@@ -89,7 +93,8 @@ mod tests {
 
     #[test]
     fn the_initialize_deadline_is_that_of_the_official_timetable() {
-        // Official node: slot 6 s, L1 slot 1 s: 2 s; slot 12 s, L1 slot 1 s: 8 s after the build start.
+        // With 1 s L1 slots, the official node's deadline is 2 s after the build start for 6 s slots, and 8 s after it for 12 s
+        // slots.
         let six = SlotClock { slot_duration: 6, ..CLOCK };
         assert_eq!(six.initialize_deadline_ms(3), Some(six.build_start_ms(3) + 2_000));
         assert_eq!(CLOCK.initialize_deadline_ms(3), Some(CLOCK.build_start_ms(3) + 8_000));

@@ -1,4 +1,5 @@
-//! Publishing and upgrading contracts on a running chain without a wallet. Where no proof is checked, any sender can be claimed.
+//! Builds transactions that publish and upgrade contracts on a running test chain, without a wallet. This works because the test
+//! chain checks no proofs, so a call can name any sender.
 
 use anyhow::{Context, Result};
 use ollin_execution::deployment_nullifier;
@@ -12,25 +13,26 @@ use crate::workload::made::{Call, call, padded};
 use crate::world::World;
 
 const ONE: Fr = Fr::from_u64(1);
-/// The first fields of the logs that publish a class and an instance.
+/// The tag in the first field of a log that publishes a contract class. `INSTANCE_TAG` is the tag for a contract instance.
 const CLASS_TAG: &str = "0x20f5895a4e837356c2d551743df6bf642756dcd93cd31cbd37c556c90bf7f244";
 const INSTANCE_TAG: &str = "0x1a7e1badb79abdd38c684b3c8306ffe7ecb33c69e3380d9855730aaaa83a21a8";
 const INSTANCE_REGISTRY: Fr = Fr::from_u64(2);
 const FEE_JUICE: Fr = Fr::from_u64(5);
-/// Separator of a siloed nullifier. Source: npm @aztec/constants 4.1.2.
+/// The hash separator used to silo a nullifier, which ties it to its contract. Source: npm @aztec/constants 4.1.2.
 const SILOED_NULLIFIER: u32 = 57_496_191;
 
-/// A published contract with a class of its own.
+/// A published contract instance, together with the class that was published for it.
 #[derive(Clone, Copy, Debug)]
 pub struct Contract {
     /// The address of the instance.
     pub address: Fr,
-    /// The id of its original class.
+    /// The id of the class that the instance was deployed with.
     pub class_id: Fr,
 }
 
 impl Contract {
-    /// Returns the calls by which the contract asks for `delay` seconds, and announces its upgrade to the class of `other`.
+    /// Returns the calls with which the contract sets its upgrade delay to `delay` seconds and schedules an upgrade to the class
+    /// of `other`.
     pub fn upgrade(self, delay: u64, other: Self) -> Vec<Call> {
         let ask = |function, argument| Call { sender: self.address, ..call(INSTANCE_REGISTRY, &[selector(function), argument]) };
         vec![ask("set_update_delay(u64)", Fr::from_u64(delay)), ask("update((Field))", other.class_id)]
@@ -56,7 +58,7 @@ pub fn publication(world: &World, code: &[u8]) -> Result<(Tx, Contract)> {
         word[1..=chunk.len()].copy_from_slice(chunk);
         class.push(Fr::from_be_bytes(&word)?);
     }
-    // Every key is the curve's generator, (1, y).
+    // Use the curve's generator, (1, y), for all of the instance's public keys.
     let mut fields = [ONE; 16];
     (fields[0], fields[4]) = (INSTANCE_TAG.parse()?, id);
     for y in [7, 9, 11, 13] {

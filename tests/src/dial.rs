@@ -1,4 +1,4 @@
-//! The dial of one replica's clock, by Debian's libfaketime.
+//! Shifts the clock of a single replica, using Debian's libfaketime.
 
 use std::path::PathBuf;
 
@@ -6,21 +6,22 @@ use anyhow::{Context, Result};
 
 use crate::replica::Replica;
 
-/// Whether the monotonic clock follows.
+/// The effect that a shift of the wall clock has on the replica's monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Monotonic {
-    /// It goes on as it does.
+    /// The monotonic clock keeps running normally.
     Alone,
-    /// It jumps likewise, as no machine's does: timers come early, late, or not until it is undone.
+    /// The monotonic clock jumps with the wall clock, which never happens on a real machine. Timers then fire early, late, or not
+    /// until the shift is undone.
     Faked,
 }
 
-/// Sets the clock of a replica while it runs.
+/// A control that shifts the clock of a running replica.
 #[derive(Debug)]
 pub struct Dial(PathBuf);
 
 impl Dial {
-    /// Gives a replica one from its next start on; until it is turned, its clock is right.
+    /// Configures `replica` to load libfaketime from its next start on. Its clock stays correct until `turn` is called.
     ///
     /// # Errors
     /// When libfaketime is not installed.
@@ -36,17 +37,18 @@ impl Dial {
         Ok(dial)
     }
 
-    /// Takes it away again from the replica's next start on.
+    /// Configures `replica` to run without libfaketime from its next start on.
     pub fn take(replica: &mut Replica) {
         for name in ["LD_PRELOAD", "FAKETIME_TIMESTAMP_FILE", "FAKETIME_CACHE_DURATION", "FAKETIME_DONT_FAKE_MONOTONIC"] {
             replica.unset(name);
         }
     }
 
-    /// The clock is so many seconds ahead of the machine's within a second; behind, if negative.
+    /// Sets the replica's clock `seconds` ahead of the machine's clock, or behind it if negative. The change takes effect within
+    /// a second.
     ///
     /// # Errors
-    /// When the file that it reads cannot be written.
+    /// When libfaketime's offset file cannot be written.
     pub fn turn(&self, seconds: i64) -> Result<()> {
         let new = self.0.with_extension("new");
         std::fs::write(&new, format!("{seconds:+}\n"))?;
@@ -54,7 +56,7 @@ impl Dial {
     }
 }
 
-/// The library of Debian's and Ubuntu's package.
+/// Returns the path of the libfaketime library that the Debian or Ubuntu package installs.
 fn library() -> Result<PathBuf> {
     for place in std::fs::read_dir("/usr/lib").context("/usr/lib")?.flatten() {
         let path = place.path().join("faketime/libfaketimeMT.so.1");

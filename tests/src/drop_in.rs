@@ -1,8 +1,9 @@
-//! Replicas that only sign, and the clients of their two ports.
+//! Test support for drop-in mode, in which replicas only sign for official nodes through their database port and signer port.
 //!
-//! A [`Site`] is a development L1; any number of [`Cluster`]s stand on it. [`Client`] is the project's own stand-in for the signer of an
-//! official node of either family. It shares no statement and no typed data with the ports that it examines. [`Classes`] runs
-//! the real signer of 4.1.2; a [`Setup`] gives it, or a whole node, the settings that the manual's [`page`] prints.
+//! A [`Site`] is a development L1 that can host any number of [`Cluster`]s. [`Client`] imitates the signer of an official node of
+//! either family. It shares no SQL statements or EIP-712 typed data with the code under test. [`Classes`] runs the real signer of
+//! Aztec 4.1.2. A [`Setup`] configures that signer, or a whole official node, with the settings printed in the manual (see
+//! [`page`]).
 
 mod access;
 mod classes;

@@ -1,4 +1,5 @@
-//! What explorers, bridges and operators ask of a node, made from the chain itself, and what nobody should ask.
+//! Checks the JSON-RPC methods that explorers, bridges and operators use, by comparing the replicas' responses with an official
+//! node's. The requests are generated from the chain's contents, and include invalid requests.
 
 use anyhow::{Context, Result};
 use ollin_protocol::field::Fr;
@@ -14,13 +15,13 @@ use crate::wait::until;
 use crate::workload::made::{Call, call};
 use crate::world::World;
 
-/// In no tree, and the name of nothing.
+/// A value that is in no state tree and is not the hash or address of anything.
 const UNKNOWN: Fr = Fr::from_u64(987_654_321);
 
 #[derive(Default)]
 struct Questions(Vec<Question>);
 
-/// Compares all that can be asked about the blocks after `start` that hold transactions.
+/// Compares the replicas' and the official node's responses to all queries about each non-empty block after `start`.
 ///
 /// # Errors
 /// When a node does not answer.
@@ -31,7 +32,8 @@ pub async fn blocks(world: &World, official: &Official, start: u64, outcome: &mu
         Some(slot / world.facts().epoch_duration)
     };
     let first_epoch = epoch_of(&node.call("node_getBlock", json!([start])).await?);
-    // For the state after block 0 an official node takes the latest one.
+    // Start at block 2 or later. Some queries refer to the previous block, and an official node treats block 0 as the latest
+    // block.
     for number in start.max(1) + 1..=tip {
         let block: Value = node.call("node_getBlock", json!([number])).await?;
         let effects = items(&block["body"]["txEffects"]);
@@ -39,7 +41,8 @@ pub async fn blocks(world: &World, official: &Official, start: u64, outcome: &mu
         let receipt: Value = node.call("node_getTxReceipt", json!([first["txHash"]])).await?;
         questions.block(number, &block, &receipt["blockHash"], tip);
         questions.ask("getL2ToL1Messages", json!([epoch_of(&block)]));
-        // A reorg of an earlier scenario may have moved a checkpoint to another L1 block since a replica read it.
+        // Skip the first epoch, because a reorg in an earlier scenario may have moved a checkpoint to another L1 block after a
+        // replica read it.
         if epoch_of(&block) > first_epoch {
             questions.ask("getCheckpointsDataForEpoch", json!([epoch_of(&block)]));
         }
@@ -51,7 +54,8 @@ pub async fn blocks(world: &World, official: &Official, start: u64, outcome: &mu
     agreement::all(world, official, "questions about blocks", &questions.0, outcome).await
 }
 
-/// Compares what needs no transaction in the chain: the protocol's contracts, fees, simulations, and bad questions.
+/// Compares the replicas' and the official node's responses to requests that need no transaction on the chain. These cover
+/// protocol contracts, fees, simulations and invalid requests.
 ///
 /// # Errors
 /// When a node does not answer.
@@ -77,10 +81,11 @@ pub async fn node(world: &World, official: &Official, outcome: &mut Outcome) -> 
     own_limits(world, &world.replicas()[0].public().patient(), outcome).await
 }
 
-/// Compares what is known of a message from L1 once a checkpoint has taken it, and a validator's stats once the official node has any.
+/// Compares the replicas' and the official node's responses about an L1-to-L2 message and about a validator's statistics. First
+/// waits until a checkpoint includes the message and the official node has recorded a proposal.
 ///
 /// # Errors
-/// When either does not come.
+/// When either wait times out.
 pub async fn l1(world: &World, official: &Official, message: Fr, outcome: &mut Outcome) -> Result<()> {
     let (node, replica, patience) = (official.rpc(), world.replicas()[0].public().patient(), world.clock().slots(12));
     let witness = || async { replica.call("node_getL1ToL2MessageMembershipWitness", json!(["latest", message])).await.ok()? };
@@ -187,7 +192,7 @@ impl Questions {
     }
 }
 
-/// One for each way in which a simulation ends.
+/// Returns one transaction for each way in which a simulation can succeed or fail.
 fn simulated(world: &World) -> [Tx; 7] {
     let good = [traffic::authorization()];
     let paid_by = |payer| {
@@ -207,7 +212,8 @@ fn simulated(world: &World) -> [Tx; 7] {
     ]
 }
 
-/// Official nodes have neither limit.
+/// Checks that a replica enforces its limits on simulation gas and on log page numbers. These are not compared with an official
+/// node, which has neither limit.
 async fn own_limits(world: &World, replica: &Rpc, outcome: &mut Outcome) -> Result<()> {
     let greedy = traffic::made(world, |tx| tx.data.constants.gas_settings.gas_limits.l2_gas = 13_080_001);
     for (method, params, words) in [

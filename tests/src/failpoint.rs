@@ -1,4 +1,4 @@
-//! Arming, seeing and releasing the named points of a test build.
+//! Arms, observes and releases the failpoints of a replica's test build.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -8,55 +8,55 @@ use serde::Deserialize;
 
 use crate::wait::until;
 
-/// A named point of a slot: where a replica can be stopped.
+/// A failpoint, which is a place in a replica's code where a test can make it pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Point {
-    /// A block is built, and no other replica has heard of it.
+    /// A block has been built, but not yet sent to any other replica.
     BlockBuilt,
-    /// Another replica has executed a block, or a checkpoint without a block of its own, which is not claimed yet.
+    /// Another replica has executed the draft of a block, or of a checkpoint that adds no block. The draft is not yet claimed.
     BlockRehearsed,
-    /// Before the slot's first claim.
+    /// The leader is about to make the slot's first claim.
     BeforeFirstClaim,
-    /// The block's claim is committed, its grant unused.
+    /// A block's claim is committed, but the block is not yet signed.
     ClaimCommitted,
-    /// The block is signed.
+    /// A block has been signed.
     BlockSigned,
     /// The checkpoint's claim is committed.
     CheckpointClaimed,
     /// The bundle's claim is committed.
     BundleClaimed,
-    /// The attempt is in the log, nothing was sent.
+    /// An attempt to publish on L1 is recorded in the log, but not yet sent.
     AttemptRecorded,
-    /// The attempt was sent and is not mined.
+    /// The attempt's transaction has been sent to L1, but is not yet mined.
     AttemptSent,
-    /// A sync of the log has begun; apart from any slot.
+    /// A sync of the Raft log to disk has begun. This failpoint belongs to no slot.
     LogSync,
-    /// The leader has taken an order about the members, and changed nothing.
+    /// The leader has accepted a request to change the membership, but has changed nothing yet.
     OrderTaken,
-    /// A new replica's Raft id is given, and it is no member yet.
+    /// A Raft id has been reserved for a new replica, which is not yet a member.
     IdReserved,
-    /// The joint configuration of a change of voters is committed, its end is not proposed.
+    /// The joint configuration for a change of voters is committed, but the final configuration is not yet proposed.
     JointApplied,
-    /// A change of the members is committed, and not answered.
+    /// A membership change is committed, but the response has not been sent.
     MembersChanged,
-    /// A whole snapshot is received, and nothing of it is stored.
+    /// A complete snapshot has been received, but none of it is stored yet.
     SnapshotReceived,
     /// A wallet's transaction is in every replica's pool, and is about to be gossiped.
     BeforeAnnouncing,
-    /// A message of ours is on the board, and is about to be gossiped.
+    /// One of the cluster's own messages is on the gossip board, and is about to be sent to peers.
     BeforeGossip,
-    /// A block of ours is gossiped.
+    /// One of the cluster's own blocks has been gossiped to peers.
     BlockSent,
-    /// Our checkpoint is proposed and attested by our own attesters.
+    /// The cluster has proposed its checkpoint and attested to it, and is collecting attestations from peers.
     Collecting,
-    /// An attestation is claimed and not signed.
+    /// An attestation is claimed but not yet signed.
     AttestationClaimed,
-    /// An attestation is signed and not gossiped.
+    /// An attestation is signed but not yet gossiped.
     AttestationSigned,
 }
 
 impl Point {
-    /// The points that only matter among peers.
+    /// The failpoints that matter only when the cluster has p2p peers.
     pub const OF_GOSSIP: [Self; 6] = [
         Self::BeforeAnnouncing,
         Self::BeforeGossip,
@@ -66,13 +66,13 @@ impl Point {
         Self::AttestationSigned,
     ];
 
-    /// Those of a change of the members, in its order.
+    /// The failpoints of a membership change, in the order in which they are reached.
     pub const OF_MEMBERS: [Self; 4] = [Self::OrderTaken, Self::IdReserved, Self::JointApplied, Self::MembersChanged];
 
-    /// Those of each block, in its order.
+    /// The failpoints that each block passes, in order.
     pub const OF_BLOCK: [Self; 4] = [Self::BlockBuilt, Self::BlockRehearsed, Self::ClaimCommitted, Self::BlockSigned];
 
-    /// Those of a slot, in its order.
+    /// The main failpoints of a slot, from its first claim to the L1 transaction, in order.
     pub const ALL: [Self; 7] = [
         Self::BeforeFirstClaim,
         Self::ClaimCommitted,
@@ -83,7 +83,7 @@ impl Point {
         Self::AttemptSent,
     ];
 
-    /// Its name in the failpoint directory.
+    /// Returns the name used for the failpoint's files in the failpoint directory.
     pub const fn name(self) -> &'static str {
         match self {
             Self::BlockBuilt => "block-built",
@@ -110,7 +110,7 @@ impl Point {
         }
     }
 
-    /// Whether something is claimed for the slot once this point is reached.
+    /// Checks whether this is one of the slot's main failpoints that come after a committed claim.
     pub const fn claimed(self) -> bool {
         matches!(
             self,
@@ -130,35 +130,35 @@ impl std::fmt::Display for Point {
     }
 }
 
-/// What a replica wrote when it reached a point.
+/// The record that a replica writes when it reaches an armed failpoint.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Hit {
-    /// The slot it was working for.
+    /// The slot that the replica was working on.
     pub slot: u64,
-    /// When, in milliseconds since the Unix epoch.
+    /// The time at which the failpoint was reached, in milliseconds since the Unix epoch.
     pub time_ms: u64,
 }
 
-/// The failpoint directory of one replica.
+/// The directory whose files control one replica's failpoints.
 #[derive(Clone, Debug)]
 pub struct Failpoints(PathBuf);
 
 impl Failpoints {
-    /// The directory at `path`, made if need be.
+    /// Opens the failpoint directory at `path`, creating it if needed.
     ///
     /// # Errors
-    /// When it cannot be made.
+    /// When the directory cannot be created.
     pub fn at(path: PathBuf) -> Result<Self> {
         std::fs::create_dir_all(&path).with_context(|| format!("making {}", path.display()))?;
         Ok(Self(path))
     }
 
-    /// The directory.
+    /// Returns the path of the failpoint directory.
     pub fn path(&self) -> &Path {
         &self.0
     }
 
-    /// Arms `point`.
+    /// Arms `point`, so that the replica pauses when it next reaches that failpoint.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -171,13 +171,14 @@ impl Failpoints {
     /// # Errors
     /// When the file cannot be written.
     pub fn arm_in(&self, point: Point, index: usize) -> Result<()> {
-        // By a rename: a file that is still empty would arm the point for every block.
+        // Write a temporary file and rename it. If the replica saw the file while still empty, it would arm the failpoint for
+        // every block.
         let draft = self.file(point, "draft");
         std::fs::write(&draft, index.to_string())?;
         std::fs::rename(draft, self.file(point, "arm")).with_context(|| format!("arming {point}"))
     }
 
-    /// Takes `point` back, unless it was reached.
+    /// Disarms `point`. Does nothing if the replica has already reached it.
     ///
     /// # Errors
     /// When the file cannot be removed.
@@ -188,7 +189,8 @@ impl Failpoints {
         }
     }
 
-    /// Makes a point apart from any slot take so long each time, until [`Failpoints::clear`].
+    /// Delays the replica by `each_ms` milliseconds every time it passes `point`, until [`Failpoints::clear`] is called. This
+    /// works only for failpoints that belong to no slot.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -196,25 +198,25 @@ impl Failpoints {
         std::fs::write(self.file(point, "slow"), each_ms.to_string()).with_context(|| format!("slowing {point}"))
     }
 
-    /// What was written at `point`, if it was reached.
+    /// Returns the record that the replica wrote at `point`, or `None` if it has not reached that failpoint.
     pub fn hit(&self, point: Point) -> Option<Hit> {
         serde_json::from_slice(&std::fs::read(self.file(point, "hit")).ok()?).ok()
     }
 
-    /// Whether any point was reached since [`Failpoints::clear`].
+    /// Checks whether the replica has reached any armed failpoint since [`Failpoints::clear`] was last called.
     pub fn hit_any(&self) -> bool {
         points().any(|point| self.hit(point).is_some())
     }
 
-    /// Waits until `point` is reached.
+    /// Waits until the replica reaches `point`, and returns its record.
     ///
     /// # Errors
-    /// When it is not within `patience`.
+    /// When the failpoint is not reached within `patience`.
     pub async fn reached(&self, point: Point, patience: Duration) -> Result<Hit> {
         Ok(until(format!("failpoint {point}"), patience, || std::future::ready(self.hit(point))).await?)
     }
 
-    /// Lets a replica that stands at `point` go on (a stopped one: when it wakes).
+    /// Lets a replica that is waiting at `point` continue. A process paused by SIGSTOP continues once it is resumed.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -222,7 +224,7 @@ impl Failpoints {
         std::fs::write(self.file(point, "go"), b"").with_context(|| format!("releasing {point}"))
     }
 
-    /// Forgets every point: nothing armed, nothing reached, nothing released.
+    /// Resets all failpoints, so that none is armed, reached, released or delayed.
     ///
     /// # Errors
     /// When a file cannot be removed.
@@ -262,7 +264,7 @@ mod tests {
         let points = Failpoints::at(directory.path().join("points")).unwrap();
         points.arm(Point::BlockSigned).unwrap();
         assert!(points.hit(Point::BlockSigned).is_none(), "armed is not reached");
-        // As `ollin_consensus::failpoint` does it.
+        // Write the hit file in the same way as `ollin_consensus::failpoint`.
         let line = b"{\"point\":\"block-signed\",\"slot\":9,\"time_ms\":5}\n";
         std::fs::write(points.path().join("block-signed.arm"), line).unwrap();
         std::fs::rename(points.path().join("block-signed.arm"), points.path().join("block-signed.hit")).unwrap();

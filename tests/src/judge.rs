@@ -1,4 +1,4 @@
-//! The oracles' verdict on everything that ever left the replicas of a world.
+//! Runs the safety oracles over all outlet records of a test cluster and its checkpoints on L1.
 
 use anyhow::Result;
 use ollin_chaos::invariant::gossip_in_window;
@@ -9,12 +9,13 @@ use ollin_protocol::schedule::Schedule;
 use crate::report::Outcome;
 use crate::world::World;
 
-/// Adds the verdict to `outcome`: one failed statement for every violation, or one that there is none over evidence that exists.
+/// Runs the oracles and records a failed check in `outcome` for each violation. A summary check passes only if there is no
+/// violation and the oracles saw at least one signature and one checkpoint.
 ///
 /// # Errors
-/// When a record or L1 cannot be read.
+/// When an outlet record or L1 cannot be read.
 pub async fn judge(world: &World, outcome: &mut Outcome) -> Result<()> {
-    // What lies at or below the cluster's first floor is somebody else's.
+    // Skip checkpoints at or below the cluster's initial floor, because this cluster did not sign them.
     let first = world.created()["floor"].as_u64().map_or(0, |floor| floor + 1);
     let landed = world.chain().landed().await?.split_off(&first).into_values();
     let facts: Vec<ChainFact> =
@@ -25,7 +26,7 @@ pub async fn judge(world: &World, outcome: &mut Outcome) -> Result<()> {
     for violation in &judgement.violations {
         outcome.check(violation.to_string(), false);
     }
-    // A verdict over nothing is worth nothing.
+    // The absence of violations proves nothing unless the oracles saw at least one signature and one checkpoint.
     let evidence = judgement.counts.signatures > 0 && judgement.counts.checkpoints > 0;
     outcome.check(format!("oracles: no violation in {}", judgement.counts), judgement.violations.is_empty() && evidence);
     Ok(())

@@ -1,4 +1,5 @@
-//! An L1 endpoint between a replica and the development L1 that is down, lags, lies, or loses what it is sent.
+//! A JSON-RPC proxy between a replica and the development L1 that simulates a faulty L1 endpoint. It can be down, lag behind,
+//! return false data or drop transactions.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -18,42 +19,42 @@ use tokio::task::JoinSet;
 use crate::chain::parse_quantity;
 use crate::rpc::quantity;
 
-/// What the endpoint does to its callers.
+/// The fault that the L1 proxy currently simulates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
-    /// Passes everything on.
+    /// The proxy forwards all requests and responses unchanged.
     #[default]
     Honest,
-    /// Answers nothing but an HTTP error.
+    /// The proxy fails every request with an HTTP error.
     Down,
-    /// Shows L1 as it was so many blocks ago.
+    /// The proxy shows L1 as it was this many blocks ago.
     Lag(u64),
-    /// Knows of no logs.
+    /// The proxy returns an empty list for every log query.
     NoLogs,
-    /// Knows of no transaction and no receipt.
+    /// The proxy reports every transaction and receipt as unknown.
     NoTransactions,
-    /// Counts one transaction more of every account.
+    /// The proxy reports every account's nonce as one too high.
     NonceAhead,
-    /// Counts one transaction fewer.
+    /// The proxy reports every account's nonce as one too low.
     NonceBehind,
-    /// Calls the newest block final.
+    /// The proxy reports the newest block as finalized.
     AllFinal,
-    /// Gives blocks a time two minutes ahead.
+    /// The proxy reports block timestamps two minutes too late.
     Future,
-    /// Takes transactions and forgets them.
+    /// The proxy acknowledges submitted transactions but does not forward them.
     DropSends,
-    /// Refuses transactions as replacements below the price.
+    /// The proxy rejects every submitted transaction as an underpriced replacement.
     Underpriced,
-    /// Says of every transaction that it knows it, and forgets it.
+    /// The proxy rejects every submitted transaction as "already known", without forwarding it.
     AlreadyKnown,
 }
 
 impl Mode {
-    /// Those that say what is not so.
+    /// The modes in which the proxy returns false data about the chain.
     pub const LIES: [Self; 6] =
         [Self::NoLogs, Self::NoTransactions, Self::NonceAhead, Self::NonceBehind, Self::AllFinal, Self::Future];
 
-    /// The answer that is given without asking L1: a result or an error.
+    /// Returns the fake result or error for a request that this mode does not forward to L1.
     fn instead(self, request: &Value) -> Option<Value> {
         let method = request.get("method").and_then(Value::as_str).unwrap_or_default();
         let raw = || request.pointer("/params/0").and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -68,7 +69,7 @@ impl Mode {
         }
     }
 
-    /// Changes the question; `head` is L1's newest block.
+    /// Rewrites the block tags in a request, for the `Lag` and `AllFinal` modes. `head` is the number of L1's newest block.
     fn bend(self, request: &mut Value, head: u64) {
         let (tags, shown) = if let Self::Lag(blocks) = self {
             (["latest", "pending"], quantity(head.saturating_sub(blocks)))
@@ -89,7 +90,7 @@ impl Mode {
         }
     }
 
-    /// Changes the answer.
+    /// Falsifies L1's response according to this mode.
     fn colour(self, method: &str, head: u64, answer: &mut Value) {
         let Some(result) = answer.get_mut("result") else { return };
         let add = |value: &mut Value, by: u64| {
@@ -121,7 +122,7 @@ impl Mode {
     }
 }
 
-/// Runs until it is dropped.
+/// A proxy that simulates a faulty L1 endpoint. It runs until it is dropped.
 #[derive(Debug)]
 pub struct L1Proxy {
     address: SocketAddr,
@@ -137,10 +138,10 @@ struct Shared {
 }
 
 impl L1Proxy {
-    /// An honest endpoint in front of `target`, on all addresses of the harness.
+    /// Starts a proxy to the L1 endpoint `target`, listening on all of the harness's addresses. It begins without any fault.
     ///
     /// # Errors
-    /// When no port can be taken.
+    /// When no port can be bound.
     pub async fn start(target: &str) -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)).await.context("a port for an L1 endpoint")?;
         let address = listener.local_addr()?;
@@ -157,12 +158,12 @@ impl L1Proxy {
         Ok(Self { address, mode, _task: task })
     }
 
-    /// Its port.
+    /// Returns the port on which the proxy listens.
     pub const fn port(&self) -> u16 {
         self.address.port()
     }
 
-    /// Behaves so from now on.
+    /// Switches the proxy to `mode` for all later requests.
     pub fn set(&self, mode: Mode) {
         self.mode.send_replace(mode);
     }
@@ -215,7 +216,7 @@ impl Shared {
     }
 }
 
-/// The hash under which L1 would know a raw transaction.
+/// Returns the transaction hash of a hex-encoded raw transaction.
 fn hash_of(raw: &str) -> Value {
     let bytes = alloy::hex::decode(raw).unwrap_or_default();
     json!(alloy::primitives::keccak256(bytes))

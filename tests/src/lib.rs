@@ -1,11 +1,20 @@
-//! Whole-cluster scenarios: real `ollin` processes, the real Aztec contracts, an official follower.
+//! The harness for end-to-end tests of a whole cluster, which use real `ollin` processes, the real Aztec contracts and official
+//! nodes.
 //!
-//! The main type is [`world::World`]: a development L1, three replicas with their own directories, and what is known of both.
-//! A scenario (see [`scenario`]) drives a world through a fault and returns an [`report::Outcome`]; after each one the oracles of
-//! `ollin-chaos` judge every outlet record and the chain. Nothing here reads the signing log, and nothing waits for time to pass:
-//! every wait is for a condition, with a deadline ([`wait::until`]).
+//! A scenario runs in these steps:
 //!
-//! The `ollin` processes are those of the same build, beside this binary, and must have the cargo feature `failpoints`. Children die with the harness.
+//! 1. The harness starts a [`world::World`], which is a development L1 and three [`replica::Replica`] processes with their own
+//!    directories.
+//! 2. The scenario (see [`scenario`]) injects a fault. For example, it pauses the leader at a [`failpoint`] and kills it.
+//! 3. The scenario observes the replicas' status ports and L1 (see [`chain`]), and records its checks in a [`report::Outcome`].
+//! 4. The [`judge`] module passes every outlet record and the checkpoints on L1 to the oracles of `ollin-chaos`.
+//! 5. The [`report`] module prints the results.
+//!
+//! The harness never reads the signing log, and never just waits for time to pass. Every wait is for a condition and has a
+//! deadline (see [`wait::until`]).
+//!
+//! The `ollin` binary must be in the same directory as the harness's binary, built with the cargo feature `failpoints`. Child
+//! processes are killed when the harness exits.
 
 pub mod agreement;
 pub mod backup;

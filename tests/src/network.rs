@@ -1,8 +1,11 @@
-//! Hosts of their own: each replica in a network namespace, joined by a bridge in the harness' namespace.
+//! Simulates separate hosts and network partitions. Each replica runs in its own network namespace, connected by a bridge in the
+//! harness's namespace.
 //!
-//! A lost link loses packets, silently, as a network does; nothing is reset. It is made by a neighbour entry that nobody has, which needs
-//! no packet filter. The harness must run in a network namespace of its own ([`is_own`]): nothing outside it is seen or changed, and all
-//! of it ends with the processes in it.
+//! A broken link drops packets silently, as a real network does, and resets no connection. The link is broken by a neighbour
+//! (ARP) entry with an unused MAC address, so no packet filter is needed.
+//!
+//! The harness must itself run in a private network namespace (see [`is_own`]). It then neither sees nor changes the machine's
+//! network, and everything it sets up disappears when its processes exit.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -17,44 +20,47 @@ use crate::child::{Child, Recipe};
 use crate::wait::until;
 
 const BRIDGE: &str = "ollin0";
-/// An address that no interface has: what is sent there is lost.
+/// A MAC address that no interface has, so packets sent to it are lost.
 const NOBODY: &str = "02:00:00:00:00:01";
-/// How long a namespace may take to exist.
+/// The time allowed for a new network namespace to appear.
 const MADE: Duration = Duration::from_secs(10);
 
-/// Log entries between snapshots of a replica that has a host of its own: the fewest that are allowed.
+/// The number of log entries between snapshots for replicas in their own network namespace. It is the smallest value that a
+/// replica accepts.
 pub const SNAPSHOT_EVERY: u64 = 100;
 
-/// The address of the harness.
+/// The harness's IP address on the bridge.
 const HARNESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
-/// The address of everything that stands for L1: another one, so that a replica that has lost L1 can still be asked.
+/// The IP address of the development L1 and its proxies. It differs from the harness's address, so that the harness can still
+/// query a replica that is cut off from L1.
 pub const L1: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 253);
 
 /// One replica's network namespace.
 #[derive(Debug)]
 struct Host {
-    /// Keeps the namespace, and dies with the harness.
+    /// A sleeping process that keeps the namespace alive until the harness exits.
     holder: Child,
 }
 
-/// All hosts of a world.
+/// The simulated network of a test cluster, with one network namespace for each replica.
 #[derive(Debug)]
 pub struct Network {
     hosts: BTreeMap<u64, Host>,
     logs: PathBuf,
-    /// In memory, as an anchor has to be: one directory for each replica.
+    /// The directory that holds one anchor directory for each replica. It is on an in-memory file system, as anchors require.
     anchors: PathBuf,
 }
 
 impl Network {
-    /// Makes the bridge. Logs of the processes that hold namespaces lie in `logs`, the replicas' anchors under `anchors`.
+    /// Creates the bridge. The processes that keep the namespaces alive will log to `logs`, and the replicas' anchors will be
+    /// stored under `anchors`.
     ///
     /// # Errors
-    /// When the harness is not alone in its network namespace, or may not change it.
+    /// When the harness is not in a private network namespace, or lacks permission to configure it.
     pub fn start(logs: &Path, anchors: &Path) -> Result<Self> {
         ensure!(is_own()?, "the harness has to be in a network namespace of its own: `unshare --net`");
         ip(&["link", "set", "lo", "up"])?;
-        // Of a world before this one, whose namespaces the system takes away when it likes.
+        // Delete any devices left by an earlier test cluster, because the kernel cleans up its namespaces asynchronously.
         for device in std::fs::read_to_string("/proc/net/dev")?.lines().filter_map(|line| line.split_once(':')) {
             if device.0.trim().starts_with("ollin") {
                 let _ = ip(&["link", "delete", device.0.trim()]);
@@ -68,16 +74,16 @@ impl Network {
         Ok(Self { hosts: BTreeMap::new(), logs: logs.to_owned(), anchors: anchors.to_owned() })
     }
 
-    /// The address of a replica's host.
+    /// Returns the IP address of a replica's simulated host.
     ///
     /// # Errors
-    /// When the id does not fit.
+    /// When `id` is not between 1 and 199.
     pub fn address(id: u64) -> Result<Ipv4Addr> {
         let last = u8::try_from(id).ok().filter(|id| (1..200).contains(id));
         Ok(Ipv4Addr::new(10, 77, 0, last.with_context(|| format!("replica {id} has no address"))?))
     }
 
-    /// Makes the host of a replica, unless it is there.
+    /// Creates the network namespace for replica `id` and connects it to the bridge, unless it already exists.
     ///
     /// # Errors
     /// When the namespace or its link cannot be made.
@@ -107,7 +113,7 @@ impl Network {
         Ok(())
     }
 
-    /// The command that runs the rest of its line on a replica's host.
+    /// Returns the `nsenter` command prefix that runs a program in the network namespace of replica `id`.
     ///
     /// # Errors
     /// When there is no such host.
@@ -115,7 +121,7 @@ impl Network {
         Ok(vec![which("nsenter")?.into(), self.of(id)?.entering(), "--".into()])
     }
 
-    /// Where the anchor of a replica is kept.
+    /// Returns the directory for a replica's anchor, creating it if needed.
     ///
     /// # Errors
     /// When the directory cannot be made.
@@ -125,7 +131,7 @@ impl Network {
         Ok(directory)
     }
 
-    /// Loses all that the host of `from` sends to that of `to`.
+    /// Drops all packets from replica `from` to replica `to`. The opposite direction is not affected.
     ///
     /// # Errors
     /// When there is no such host.
@@ -133,7 +139,7 @@ impl Network {
         self.lose_to(from, Self::address(to)?)
     }
 
-    /// Loses all that the host of `from` sends to L1.
+    /// Drops all packets from replica `from` to L1.
     ///
     /// # Errors
     /// When there is no such host.
@@ -141,7 +147,7 @@ impl Network {
         self.lose_to(from, L1)
     }
 
-    /// Loses both directions between two hosts.
+    /// Drops all packets between two replicas, in both directions.
     ///
     /// # Errors
     /// When there is no such host.
@@ -150,7 +156,7 @@ impl Network {
         self.lose(other, one)
     }
 
-    /// Takes a host off the bridge, so that it neither answers nor resets any connection.
+    /// Disconnects a replica's host from the bridge, so that connections to it get neither a response nor a reset.
     ///
     /// # Errors
     /// When there is no such host.
@@ -166,10 +172,10 @@ impl Network {
         ip(&["link", "set", &format!("ollin{id}"), "up"])
     }
 
-    /// Loses nothing any more.
+    /// Stops dropping packets on all links. Hosts that were unplugged stay unplugged.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// When an `ip` command fails.
     pub fn mend(&self) -> Result<()> {
         for host in self.hosts.values() {
             host.ip(&["neigh", "flush", "dev", "eth0", "nud", "permanent"])?;
@@ -201,7 +207,8 @@ fn namespace_of(pid: u32) -> PathBuf {
     format!("/proc/{pid}/ns/net").into()
 }
 
-/// Whether the harness is alone in its network namespace: no route leads anywhere but to what an earlier world made.
+/// Checks whether the harness runs in a private network namespace. That is assumed if the only routes are those that an earlier
+/// test cluster created.
 ///
 /// # Errors
 /// When the routes cannot be read.
@@ -210,10 +217,10 @@ pub fn is_own() -> Result<bool> {
     Ok(routes.lines().skip(1).all(|line| line.starts_with("ollin")))
 }
 
-/// The program `name` on `PATH`.
+/// Finds the program `name` on `PATH`, or in `/usr/sbin` or `/sbin`.
 ///
 /// # Errors
-/// When there is none.
+/// When the program is not found.
 pub fn which(name: &str) -> Result<PathBuf> {
     let paths = std::env::var_os("PATH").unwrap_or_default();
     let mut found = std::env::split_paths(&paths).chain(["/usr/sbin".into(), "/sbin".into()]).map(|path| path.join(name));

@@ -1,4 +1,4 @@
-//! An official 4.1.2 node. Unless it is given peers, it knows only L1 and the blob store.
+//! Runs an official Aztec 4.1.2 node. Unless it is given p2p peers, it gets its data only from L1 and the blob store.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,9 +13,9 @@ use crate::port;
 use crate::rpc::Rpc;
 use crate::wait::until;
 
-/// How long the official node may take from its start to its first answer (11-20 s on two idle cores).
+/// The time allowed for an official node to become ready. It takes 11-20 s on two idle cores.
 const READY: Duration = Duration::from_secs(180);
-/// The settings of a node whose peers are on the loopback address. Replicas take the same.
+/// The p2p settings for an official node or replica whose peers are all on the loopback address.
 pub(crate) const ON_LOOPBACK: [(&str, &str); 4] =
     [("P2P_ENABLED", "true"), ("P2P_PEER_CHECK_INTERVAL_MS", "1000"), ("P2P_IP", "127.0.0.1"), ("P2P_LISTEN_ADDR", "127.0.0.1")];
 
@@ -27,27 +27,27 @@ pub struct Official {
     admin: Rpc,
 }
 
-/// Whom a node gossips with.
+/// The way in which an official node joins the p2p network.
 #[derive(Clone, Copy, Debug)]
 pub enum Peers<'a> {
-    /// Nobody.
+    /// The node runs with p2p disabled.
     None,
-    /// Whoever comes.
+    /// The node has no bootstrap node, and waits for peers to connect to it.
     First,
-    /// Those that it finds through the node with this record.
+    /// The node discovers peers through the bootstrap node with this node record (ENR).
     Through(&'a str),
 }
 
 impl Official {
-    /// Starts one that only follows, with its files in a new directory.
+    /// Starts an official node that only syncs the chain, with its files in `directory`.
     ///
     /// # Errors
-    /// When it cannot be started or does not answer in time.
+    /// When the node cannot be started or is not ready in time.
     pub async fn follower(facts: &Description, directory: &Path) -> Result<Self> {
         Self::start(recipe(facts, directory)?).await
     }
 
-    /// Starts a follower that also keeps the validators' stats.
+    /// Starts an official node that syncs the chain and also collects statistics on validators.
     ///
     /// # Errors
     /// As [`Self::follower`].
@@ -57,7 +57,7 @@ impl Official {
         Self::start(recipe).await
     }
 
-    /// Starts one that builds for the first validator, several blocks a slot.
+    /// Starts an official sequencer that uses the first validator's key and builds several blocks in each slot.
     ///
     /// # Errors
     /// As [`Self::follower`].
@@ -76,7 +76,7 @@ impl Official {
         Self::start(recipe).await
     }
 
-    /// Starts a sequencer on a directory of keystores.
+    /// Starts an official sequencer that loads its keys from the directory `keystore`.
     ///
     /// # Errors
     /// As [`Self::follower`].
@@ -87,7 +87,8 @@ impl Official {
         Self::start(recipe).await
     }
 
-    /// Starts a validator that builds in every slot, and signs as the variables of `signing` say.
+    /// Starts an official validator that builds checkpoints even without transactions. The environment variables in `signing`
+    /// configure how it signs.
     ///
     /// # Errors
     /// As [`Self::follower`].
@@ -111,7 +112,8 @@ impl Official {
         Self::start(recipe).await
     }
 
-    /// Starts a node on the p2p network with further `settings`. It is a validator if they give it keys.
+    /// Starts an official node with p2p enabled and the additional `settings`. It runs as a validator if `settings` contains
+    /// validator keys.
     ///
     /// # Errors
     /// As [`Self::follower`].
@@ -134,26 +136,27 @@ impl Official {
         Ok(node)
     }
 
-    /// Height of its checkpointed tip.
+    /// Returns the block number of the node's checkpointed tip.
     ///
     /// # Errors
-    /// When it does not answer.
+    /// When the node does not respond.
     pub async fn height(&self) -> Result<u64> {
         let tips: Value = self.rpc.call("node_getL2Tips", json!([])).await?;
         tips.pointer("/checkpointed/block/number").and_then(Value::as_u64).context("tips without a checkpointed block")
     }
 
-    /// Waits until its checkpointed tip has reached `height`.
+    /// Waits until the node's checkpointed tip has reached block `height`.
     ///
     /// # Errors
-    /// When it has not within `patience`.
+    /// When the tip does not reach it within `patience`.
     pub async fn reached(&self, height: u64, patience: Duration) -> Result<()> {
         let look = || async { self.height().await.ok().filter(|own| *own >= height).map(|_| ()) };
         let waited = until(format!("the official node at height {height}"), patience, look).await;
         waited.map_err(|fault| anyhow::Error::new(fault).context(self.child.tail(15)))
     }
 
-    /// The offences that it has seen. Duplicate proposals and attestations are listed although their penalty is 0 by default.
+    /// Returns the slashable offences that the node has detected. These include duplicate proposals and attestations, although
+    /// their default penalty is 0.
     ///
     /// Source: npm @aztec/validator-client 4.1.2, `src/validator.ts`; @aztec/slasher, `src/slash_offenses_collector.ts`.
     ///
@@ -163,12 +166,12 @@ impl Official {
         self.admin.call("nodeAdmin_getSlashOffenses", json!(["all"])).await.with_context(|| self.child.tail(15))
     }
 
-    /// Client of its public port.
+    /// Returns a client for the node's public JSON-RPC port, with a long timeout.
     pub fn rpc(&self) -> Rpc {
         self.rpc.patient()
     }
 
-    /// Where its output goes.
+    /// Returns the path of the node's log file.
     pub fn log(&self) -> &Path {
         self.child.log()
     }
@@ -199,10 +202,10 @@ impl Official {
     }
 }
 
-/// The wrapper that runs the official node, from the environment that `tests/run` sets.
+/// Returns the path of the script that launches official software. It comes from `OLLIN_OFFICIAL_NODE`, which `tests/run` sets.
 ///
 /// # Errors
-/// When it is not set: a missing peer is a failure.
+/// When the variable is not set. A test that needs an official node then fails instead of being skipped.
 pub fn wrapper() -> Result<PathBuf> {
     let path =
         std::env::var_os("OLLIN_OFFICIAL_NODE").context("OLLIN_OFFICIAL_NODE is not set: see deploy/setup/official-node")?;
@@ -220,7 +223,8 @@ fn recipe(facts: &Description, directory: &Path) -> Result<Recipe> {
     })
 }
 
-/// Settings as found to work: see `docs` of the official node and `deploy/setup/official-node`.
+/// Returns the environment variables that run an official node on the development L1. They were found by trial. See the official
+/// node's documentation and the `official-node` set-up script.
 fn environment(facts: &Description, ports: &[u16], directory: &Path) -> BTreeMap<String, String> {
     let pairs = [
         ("ETHEREUM_HOSTS", facts.rpc_url.to_string()),

@@ -1,4 +1,4 @@
-//! A committee of our replicas and official validators on one p2p network.
+//! Sets up a committee in which Ollin replicas and official validators share one p2p network.
 //!
 //! Our replicas hold the first two of the four keys. A checkpoint needs three attestations, so each one on L1 proves that one side has
 //! executed and attested the other's blocks.
@@ -29,9 +29,10 @@ use crate::world::World;
 
 /// Number of the committee's keys that our replicas hold.
 pub const OUR_KEYS: usize = 2;
-/// Time in which a replica dials a listed peer again, with a margin for a busy machine.
+/// The time allowed for a replica to connect to its configured peers. It covers the redial interval, with a margin for a busy
+/// machine.
 pub const CONNECTED: Duration = Duration::from_secs(40);
-/// The timetable of both sides, which gives slots of 12 s three sub-slots.
+/// The timetable settings for both the replicas and the official validators. They divide a 12 s slot into three sub-slots.
 pub const SUB_SLOTS: [(&str, &str); 2] = [("SEQ_BLOCK_DURATION_MS", "2000"), ("SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "3")];
 
 alloy::sol! {
@@ -39,33 +40,34 @@ alloy::sol! {
     function getProposerAt(uint256 timestamp) external returns (address);
 }
 
-/// Whose a slot or a key is.
+/// The owner of a validator key, and so of the slots in which that key is the proposer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Side {
-    /// Our cluster's.
+    /// The key belongs to the Ollin cluster.
     Ollin,
-    /// An official validator's.
+    /// The key belongs to an official validator.
     Official,
 }
 
-/// The peer key and the port of an official node, known before it starts so that others can list it.
+/// The peer key and p2p port of an official node. They are chosen before the node starts, so that other nodes can list it as a
+/// peer.
 #[derive(Clone, Debug)]
 pub struct Identity {
     key: PeerKey,
     port: u16,
 }
 
-/// The official validators, and each replica's way to them.
+/// The official validators of a mixed committee, and the proxies through which each replica connects to them.
 #[derive(Debug)]
 pub struct Peering {
-    /// The validators, each with its identity.
+    /// The official validators, each with its p2p identity.
     pub validators: Vec<(Official, Identity)>,
-    /// For each replica, its proxies in front of the validators. They begin cut.
+    /// The TCP proxies of each replica, one for each official validator. They block connections until `connect` is called.
     links: BTreeMap<u64, Vec<Proxy>>,
 }
 
 impl Identity {
-    /// Draws a key and a free port.
+    /// Generates a peer key and picks a free port.
     ///
     /// # Errors
     /// When no port is free.
@@ -73,12 +75,12 @@ impl Identity {
         Ok(Self { key: PeerKey::generate(), port: port::free(1)?[0] })
     }
 
-    /// Returns the node's record.
+    /// Returns the node record (ENR) with which peers can reach the node.
     pub fn record(&self, facts: &Description) -> NodeRecord {
         self.record_at(facts, self.port)
     }
 
-    /// Returns the settings under which an official node has this identity.
+    /// Returns the environment variables that give an official node this peer key and port.
     pub fn settings(&self) -> BTreeMap<String, String> {
         [("PEER_ID_PRIVATE_KEY".to_owned(), self.key.expose().to_string()), ("P2P_PORT".to_owned(), self.port.to_string())].into()
     }
@@ -89,13 +91,15 @@ impl Identity {
 }
 
 impl Peering {
-    /// Starts the replicas of an unstarted world and creates their cluster, while official validators start with the other keys.
+    /// Starts the replicas of a `World` created by `World::unstarted`, and creates their cluster. Meanwhile starts official
+    /// validators with the committee's remaining keys.
     ///
-    /// `processes` is 1 or 2. `settings` are those of both sides, and the replicas also list the nodes of `later`. The two sides are not
-    /// connected before [`Self::connect`].
+    /// `processes` is the number of official validators, 1 or 2. `settings` apply to both replicas and validators. The replicas
+    /// also list the nodes in `later` as trusted peers. Replicas and validators stay disconnected until [`Self::connect`] is
+    /// called.
     ///
     /// # Errors
-    /// When a program does not come up.
+    /// When a process fails to start.
     pub async fn start(world: &mut World, processes: usize, settings: &[(&str, &str)], later: &[Identity]) -> Result<Self> {
         let (facts, directory) = (world.facts().clone(), world.directory().to_owned());
         let identities = (0..processes).map(|_| Identity::new()).collect::<Result<Vec<_>>>()?;
@@ -121,7 +125,7 @@ impl Peering {
             |(number, (identity, keys))| {
                 let keys: Vec<String> = keys.iter().map(|account| account.private_key.to_string()).collect();
                 let mut all = identity.settings();
-                // Without discovery a validator is reached through the proxies only.
+                // Disable discovery, so that replicas can reach a validator only through the proxies.
                 let own = [("VALIDATOR_PRIVATE_KEYS", keys.join(",")), ("P2P_DISCOVERY_DISABLED", "true".to_owned())];
                 all.extend(
                     own.into_iter()
@@ -144,21 +148,24 @@ impl Peering {
         &self.validators[0].0
     }
 
-    /// Lets every replica through to the validators, and waits until each has them as peers.
+    /// Opens the proxies between the replicas and the official validators, and waits until every replica has the validators as
+    /// peers.
     ///
-    /// It does not wait for the mesh. An official node keeps a replica out of it for many minutes after asking it for transactions in vain.
+    /// This does not wait for the gossipsub mesh. An official node keeps a replica out of its mesh for many minutes after the
+    /// replica has failed to serve transactions that the node requested.
     ///
     /// # Errors
-    /// When one has not in time.
+    /// When a replica does not connect in time.
     pub async fn connect(&self, world: &World) -> Result<()> {
         self.links.values().flatten().for_each(Proxy::mend);
         each_replica(world, "the validators as peers", |p2p| p2p.peers >= Some(self.validators.len())).await
     }
 
-    /// Like [`Self::connect`], and waits until each replica has the validators in the mesh of every topic.
+    /// Connects like [`Self::connect`], then waits until every replica has the official validators in its gossipsub mesh for
+    /// every topic.
     ///
     /// # Errors
-    /// When one has not in time.
+    /// When a replica does not get there in time.
     pub async fn join_mesh(&self, world: &World) -> Result<()> {
         self.connect(world).await?;
         let is_meshed = |p2p: &P2pSection| !p2p.mesh.is_empty() && p2p.mesh.values().all(|peers| *peers >= self.validators.len());
@@ -171,7 +178,7 @@ impl Peering {
     }
 }
 
-/// Waits until the p2p section of every replica's status fulfils a condition.
+/// Waits until the p2p section of every replica's status satisfies `is_met`.
 async fn each_replica(world: &World, what: &str, is_met: impl Fn(&P2pSection) -> bool) -> Result<()> {
     for replica in world.replicas() {
         let look = || async { is_met(&replica.status().await?.p2p).then_some(()) };
@@ -180,15 +187,16 @@ async fn each_replica(world: &World, what: &str, is_met: impl Fn(&P2pSection) ->
     Ok(())
 }
 
-/// Returns the version string of a development rollup.
+/// Returns the p2p protocol version of the development rollup, which its peers must share.
 pub fn version(facts: &Description) -> ProtocolVersion {
     ProtocolVersion::new(facts.chain_id, facts.rollup, facts.rollup_version)
 }
 
-/// Returns the side and the private key of a slot's proposer, which L1 knows up to an epoch ahead.
+/// Returns whether Ollin or an official validator proposes in `slot`, and that proposer's private key. L1 knows the proposer up
+/// to an epoch ahead.
 ///
 /// # Errors
-/// When L1 does not tell, or names a stranger.
+/// When the L1 call fails, or the proposer is not one of the test validators.
 pub async fn proposer(world: &World, slot: u64) -> Result<(Side, B256)> {
     let call = getProposerAtCall { timestamp: world.clock().slot_start(slot).try_into()? };
     let call = json!([{ "to": world.facts().rollup, "data": Bytes::from(call.abi_encode()) }, "latest"]);
@@ -199,10 +207,11 @@ pub async fn proposer(world: &World, slot: u64) -> Result<(Side, B256)> {
     Ok((if place < OUR_KEYS { Side::Ollin } else { Side::Official }, validators[place].private_key))
 }
 
-/// Returns when a slot's bundle was first signed, which follows its claim.
+/// Returns the time at which a slot's bundle was first signed, in milliseconds since the Unix epoch. The bundle was claimed
+/// before that time.
 ///
 /// # Errors
-/// When no replica has signed it.
+/// When no replica has signed the bundle.
 pub fn bundle_signed_ms(world: &World, slot: u64) -> Result<u64> {
     let mut times = Vec::new();
     for record in world.outlet_paths().into_iter().filter_map(|path| std::fs::read_to_string(path).ok()) {

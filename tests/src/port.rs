@@ -1,4 +1,4 @@
-//! Free TCP ports on the loopback address.
+//! Allocates free TCP ports on the loopback address.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener};
@@ -9,26 +9,30 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, bail};
 
-/// Ports lie below those that the kernel gives to connections (from 32768), one of which could take a port before its server listens.
-/// They lie above 10080, the highest port to which `fetch` in Node.js and in browsers refuses to connect.
+/// The lowest port that tests use. It is above 10080, the highest port that `fetch` in Node.js and in browsers refuses to connect
+/// to.
+///
+/// All test ports are below the kernel's ephemeral range, which starts at 32768. An outgoing connection could otherwise take a
+/// port before its server listens.
 const FIRST: u16 = 10_112;
 const BLOCKS: u16 = 128;
 const PORTS_IN_BLOCK: u16 = 128;
 
 static PORTS: Mutex<Ports> = Mutex::new(Ports::new());
 
-/// `count` distinct ports that nothing listens on now, and that no harness on this machine gives out again while this one runs: the
-/// port of a killed server is still its own.
+/// Returns `count` distinct ports that nothing is listening on. No harness on this machine hands them out again while this
+/// process runs, so a killed server can restart on its port.
 ///
 /// # Errors
-/// When the system has none to give.
+/// When no free port is left.
 pub fn free(count: usize) -> Result<Vec<u16>> {
     PORTS.lock().unwrap_or_else(PoisonError::into_inner).take(count)
 }
 
-/// The blocks of ports that one harness holds.
+/// The blocks of ports that this harness process has reserved.
 struct Ports {
-    /// An abstract socket for each: its name, like a port, is taken once in a network namespace, and is free however the process ends.
+    /// One abstract Unix socket for each reserved block, which acts as a lock. Like a port, its name is unique within a network
+    /// namespace and is released however the process exits.
     holds: Vec<UnixDatagram>,
     unused: Range<u16>,
 }

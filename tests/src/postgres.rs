@@ -1,4 +1,4 @@
-//! Debian's PostgreSQL, for one scenario.
+//! Runs a temporary PostgreSQL server for one scenario, using Debian's package.
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -17,17 +17,19 @@ use crate::network::which;
 use crate::port;
 use crate::wait::until;
 
-/// A server on the loopback address that believes every log-in. Its superuser is `postgres`; nodes are the role `aztec`.
+/// A PostgreSQL server on the loopback address that accepts every login without a password. The superuser is `postgres`, and
+/// official nodes use the role `aztec`.
 ///
-/// A method fails when PostgreSQL is not installed, refuses, or does not come up within [`PATIENCE`].
+/// Methods fail if PostgreSQL is not installed, rejects a command, or does not start within [`PATIENCE`].
 #[derive(Debug)]
 pub struct Postgres {
     server: Option<Child>,
     port: u16,
     authority: Option<PathBuf>,
-    /// Not below the scenario's directory, which the server's user may be unable to enter.
+    /// The temporary directory with the server's data and log. It is outside the scenario's directory, which the server's user
+    /// may not be allowed to enter.
     directory: TempDir,
-    /// The parent of `directory`, for a server that syncs every commit.
+    /// The parent of `directory` if the server syncs every commit to disk, or `None` if it never syncs.
     durable_in: Option<PathBuf>,
 }
 
@@ -50,12 +52,13 @@ impl Postgres {
         Ok(postgres)
     }
 
-    /// Starts an independent server from a backup taken now. It also stands for a lagging standby that has been promoted.
+    /// Starts an independent server from a fresh backup of this server. Tests also use it to simulate a lagging standby that has
+    /// been promoted.
     pub async fn copy(&self) -> Result<Self> {
         self.start_from_backup(&[]).await
     }
 
-    /// Starts a standby, and returns it once every commit of this server waits for it.
+    /// Starts a standby server, and returns it once this server replicates to it synchronously.
     pub async fn add_synchronous_standby(&self) -> Result<Self> {
         let standby = self.start_from_backup(&["--write-recovery-conf"]).await?;
         self.tell("ALTER SYSTEM SET synchronous_standby_names = '*'").await?;
@@ -73,13 +76,13 @@ impl Postgres {
         Ok(copy)
     }
 
-    /// Makes an empty database that the nodes' role owns.
+    /// Creates an empty database owned by the role `aztec`, and returns its connection settings.
     pub async fn create_database(&self, name: &str) -> Result<Access> {
         self.tell(&format!("CREATE DATABASE {name} OWNER aztec")).await?;
         Ok(self.access(name))
     }
 
-    /// What a node is told of a database.
+    /// Returns the settings with which an official node connects to `database`.
     pub fn access(&self, database: &str) -> Access {
         Access {
             client_name: "",
@@ -93,7 +96,8 @@ impl Postgres {
         }
     }
 
-    /// Takes only TLS from now on, with the ports' certificate from a replica's cluster directory.
+    /// Restarts the server so that it accepts only TLS. It uses the certificate for a replica's database port, from that
+    /// replica's cluster directory `certificates`.
     pub async fn demand_tls(&mut self, certificates: &Path) -> Result<()> {
         let data = self.directory.path().join("data");
         for (from, to) in [("ports-cert.pem", "server.crt"), ("ports-key.pem", "server.key")] {
@@ -107,7 +111,7 @@ impl Postgres {
         self.serve().await
     }
 
-    /// Starts the server after [`Self::stop`].
+    /// Starts the server, for example after [`Self::stop`], and waits until it accepts queries.
     pub async fn serve(&mut self) -> Result<()> {
         let port = self.port.to_string();
         let fsync = if self.durable_in.is_some() { "--fsync=on" } else { "--fsync=off" };
@@ -119,12 +123,14 @@ impl Postgres {
         Ok(())
     }
 
-    /// Ends the server as a crash does. SIGKILL would leave its shared memory and its other processes.
+    /// Stops the server abruptly with SIGQUIT, which simulates a crash. SIGKILL would leave its shared memory and child processes
+    /// behind.
     pub fn stop(&mut self) {
         self.end_by(Signal::SIGQUIT);
     }
 
-    /// Ends the server, also a frozen one, by a signal that PostgreSQL obeys at once.
+    /// Stops the server with `signal` and waits for it to exit, resuming it if it is paused. The signal must be one that makes
+    /// PostgreSQL exit at once.
     pub fn end_by(&mut self, signal: Signal) {
         if let Some(mut server) = self.server.take()
             && server.signal(signal).and_then(|()| server.signal(Signal::SIGCONT)).is_ok()
@@ -133,12 +139,12 @@ impl Postgres {
         }
     }
 
-    /// Signals the process that accepts connections; fails when there is none.
+    /// Sends `signal` to the server's main process, which accepts connections. Fails if the server is not running.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         self.server.as_ref().context("PostgreSQL does not run")?.signal(signal)
     }
 
-    /// Ends this server, and gives its address to `other`.
+    /// Stops this server and restarts `other` on the same port in its place.
     pub async fn replace_by(&mut self, mut other: Self) -> Result<()> {
         other.stop();
         other.port = self.port;
@@ -165,7 +171,7 @@ impl Postgres {
     }
 
     fn recipe(&self, name: &str, own: &[&str]) -> Result<Recipe> {
-        // A change of the user clears the signal that ends a child with the harness: it is asked for again.
+        // Set the parent-death signal again, because switching users clears it. Without it, the server would outlive the harness.
         let mut arguments: Vec<OsString> = vec!["--pdeathsig=QUIT".into()];
         if let Some(User { uid, gid, .. }) = user()? {
             arguments.extend([format!("--reuid={uid}").into(), format!("--regid={gid}").into(), "--clear-groups".into()]);
@@ -183,17 +189,17 @@ impl Drop for Postgres {
     }
 }
 
-/// One of PostgreSQL's programs.
+/// Returns the path of the PostgreSQL program `name`.
 ///
 /// # Errors
-/// When it is not installed.
+/// When the program is not installed.
 pub fn program(name: &str) -> Result<PathBuf> {
     let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let found = versions.map(|version| version.path().join("bin").join(name)).filter(|path| path.is_file()).max();
     found.with_context(|| format!("there is no {name} below /usr/lib/postgresql: apt-get install postgresql"))
 }
 
-/// Who runs the server in the place of root, whom PostgreSQL refuses.
+/// Returns the user `postgres` if the harness runs as root, because PostgreSQL refuses to run as root. Returns `None` otherwise.
 fn user() -> Result<Option<User>> {
     let find = || User::from_name("postgres")?.context("there is no user postgres: apt-get install postgresql");
     geteuid().is_root().then(find).transpose()

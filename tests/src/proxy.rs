@@ -1,4 +1,5 @@
-//! A TCP proxy that can be cut or slow, so that one replica alone loses what lies behind it, or is far away.
+//! A TCP proxy that can block or delay connections. Tests use it to cut a single replica off from a service, or to simulate a
+//! distant replica.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -11,35 +12,35 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// Forwards connections from a free port of the loopback address to one target, until it is dropped.
+/// A TCP proxy that forwards connections from a loopback port to one target, until it is dropped.
 #[derive(Debug)]
 pub struct Proxy {
     address: SocketAddr,
     state: watch::Sender<State>,
-    /// Dropped with the proxy, which ends it.
+    /// The forwarding task, which is aborted when the proxy is dropped.
     _task: JoinSet<()>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct State {
     cut: bool,
-    /// Each piece of data waits so long, in either direction.
+    /// The delay added to each chunk of data, in both directions.
     delay: Duration,
 }
 
 impl Proxy {
-    /// A proxy in front of `target`, `host:port`.
+    /// Starts a proxy on a free port that forwards to `target`, given as `host:port`.
     ///
     /// # Errors
-    /// When no port can be taken.
+    /// When no port can be bound.
     pub async fn start(target: String) -> Result<Self> {
         Self::start_at(0, target).await
     }
 
-    /// The same at a port of the caller's choice.
+    /// Starts a proxy on `port` that forwards to `target`.
     ///
     /// # Errors
-    /// When it is taken.
+    /// When the port is in use.
     pub async fn start_at(port: u16, target: String) -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.context("a port for a proxy")?;
         let address = listener.local_addr()?;
@@ -49,22 +50,22 @@ impl Proxy {
         Ok(Self { address, state, _task: task })
     }
 
-    /// Where it listens.
+    /// Returns the address on which the proxy listens.
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Ends every connection, and every new one at once.
+    /// Closes all open connections, and closes new connections immediately until `mend` is called.
     pub fn cut(&self) {
         self.state.send_modify(|state| state.cut = true);
     }
 
-    /// Lets connections through again.
+    /// Lets connections through again after `cut`.
     pub fn mend(&self) {
         self.state.send_modify(|state| state.cut = false);
     }
 
-    /// Lets every piece of data wait so long, in either direction.
+    /// Delays each chunk of data by `delay`, in both directions.
     pub fn delay(&self, delay: Duration) {
         self.state.send_modify(|state| state.delay = delay);
     }
@@ -93,14 +94,15 @@ async fn carry(near: TcpStream, target: String, mut state: watch::Receiver<State
     let delays = state.clone();
     let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
     tokio::select! {
-        // However it ends, both sides are closed by the drop.
+        // Whichever branch finishes first, dropping the streams closes both sides.
         () = pipe(near_in, far_out, delays.clone()) => {}
         () = pipe(far_in, near_out, delays) => {}
         _ = state.wait_for(|state| state.cut) => {}
     }
 }
 
-/// Pieces keep their order and their distances; each is sent a delay after it came.
+/// Copies data in one direction, sending each chunk the configured delay after it arrived. This preserves the order and spacing
+/// of the chunks.
 async fn pipe(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, state: watch::Receiver<State>) {
     let (send, mut due) = mpsc::channel::<(Instant, Vec<u8>)>(1024);
     let reading = async {

@@ -1,4 +1,4 @@
-//! One `ollin` process with its directories and ports, over all its runs.
+//! Manages one replica's `ollin` process, directories and ports across restarts.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -12,22 +12,22 @@ use crate::child::{Child, Recipe};
 use crate::failpoint::Failpoints;
 use crate::rpc::Rpc;
 
-/// Where one replica listens.
+/// The address and ports on which one replica listens.
 #[derive(Clone, Copy, Debug)]
 pub struct Ports {
-    /// Its host, as the harness and the other replicas reach it.
+    /// The IP address at which the harness and the other replicas reach this replica.
     pub host: Ipv4Addr,
-    /// Node JSON-RPC and status.
+    /// The public port, which serves the node's JSON-RPC API and basic status.
     pub public: u16,
-    /// Admin JSON-RPC and full status.
+    /// The admin port, which serves the admin JSON-RPC API and the full status.
     pub admin: u16,
-    /// Reserved for libp2p.
+    /// The port reserved for libp2p.
     pub p2p: u16,
-    /// Between the replicas.
+    /// The port for traffic between replicas.
     pub cluster: u16,
 }
 
-/// One replica.
+/// One replica of a test cluster, with its configuration and its process if it is running.
 #[derive(Debug)]
 pub struct Replica {
     id: u64,
@@ -36,7 +36,8 @@ pub struct Replica {
     environment: BTreeMap<String, String>,
     program: PathBuf,
     arguments: Vec<OsString>,
-    /// Runs the rest of its line on the replica's host; empty where that is the harness' own.
+    /// The command prefix that runs the replica in its own network namespace. It is empty if the replica shares the harness's
+    /// namespace.
     prefix: Vec<OsString>,
     failpoints: Failpoints,
     public: Rpc,
@@ -45,10 +46,11 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// A replica that keeps everything under `directory` and is not yet started. `environment` is what all replicas share.
+    /// Prepares a replica with all of its files under `directory`, without starting it. `environment` holds the variables that
+    /// all replicas share.
     ///
     /// # Errors
-    /// When its directories cannot be made.
+    /// When the replica's directories cannot be created.
     pub fn new(program: &Path, id: u64, directory: &Path, ports: Ports, environment: &BTreeMap<String, String>) -> Result<Self> {
         let directory = directory.join(format!("replica-{id}"));
         std::fs::create_dir_all(directory.join("data")).with_context(|| format!("making {}", directory.display()))?;
@@ -79,77 +81,78 @@ impl Replica {
         })
     }
 
-    /// Gives its admin client the key.
+    /// Sets the API key that the harness sends to the replica's admin port.
     pub fn with_admin_key(self, key: &str) -> Self {
         Self { admin: self.admin.with_key(key), ..self }
     }
 
-    /// Starts it by this command from now on.
+    /// Sets a command prefix, such as `nsenter`, that is used for every later start of the replica.
     pub fn with_prefix(self, prefix: Vec<OsString>) -> Self {
         Self { prefix, ..self }
     }
 
-    /// Its id in the cluster.
+    /// Returns the replica's id in the cluster.
     pub const fn id(&self) -> u64 {
         self.id
     }
 
-    /// Where it listens.
+    /// Returns the address and ports on which the replica listens.
     pub const fn ports(&self) -> Ports {
         self.ports
     }
 
-    /// Its directory.
+    /// Returns the directory with the replica's data, logs and failpoints.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Client of its public port.
+    /// Returns a client for the replica's public port.
     pub const fn public(&self) -> &Rpc {
         &self.public
     }
 
-    /// Client of its admin port, with the key.
+    /// Returns a client for the replica's admin port, which sends the admin key.
     pub const fn admin(&self) -> &Rpc {
         &self.admin
     }
 
-    /// Its failpoints.
+    /// Returns the controls for the replica's failpoints.
     pub const fn failpoints(&self) -> &Failpoints {
         &self.failpoints
     }
 
-    /// The running process.
+    /// Returns the replica's process, or `None` if it was never started or was killed with `kill`.
     pub const fn child(&self) -> Option<&Child> {
         self.child.as_ref()
     }
 
-    /// Runs another program from the next start on.
+    /// Sets the executable that the replica runs from its next start on.
     pub fn set_program(&mut self, program: PathBuf) {
         self.program = program;
     }
 
-    /// Gives the program these arguments from the next start on.
+    /// Sets the command-line arguments for the replica's next start.
     pub fn set_arguments(&mut self, arguments: &[&str]) {
         self.arguments = arguments.iter().map(Into::into).collect();
     }
 
-    /// Changes one variable from the next start on.
+    /// Sets an environment variable, which takes effect at the replica's next start.
     pub fn set(&mut self, name: &str, value: impl Into<String>) {
         self.environment.insert(name.to_owned(), value.into());
     }
 
-    /// What one variable is set to.
+    /// Returns the value configured for one of the replica's environment variables.
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.environment.get(name).map(String::as_str)
     }
 
-    /// Takes one variable away from the next start on.
+    /// Removes an environment variable, which takes effect at the replica's next start.
     pub fn unset(&mut self, name: &str) {
         self.environment.remove(name);
     }
 
-    /// The recipe of `ollin start` for it, with its output in `log`.
+    /// Returns the description of the replica's `ollin start` process. Its output goes to the file `log` in the replica's
+    /// directory.
     pub fn recipe(&self, log: &str) -> Recipe {
         let program = OsString::from(&self.program);
         let mut words = self.prefix.iter().cloned().chain([program]).chain(self.arguments.clone());
@@ -162,7 +165,7 @@ impl Replica {
         }
     }
 
-    /// Starts it, with no failpoint armed.
+    /// Clears the replica's failpoints and starts its process.
     ///
     /// # Errors
     /// When the program cannot be started.
@@ -172,40 +175,40 @@ impl Replica {
         Ok(())
     }
 
-    /// Kills it at once.
+    /// Kills the replica's process with SIGKILL, if it is running.
     ///
     /// # Errors
-    /// When it cannot be signalled.
+    /// When the signal cannot be sent.
     pub fn kill(&mut self) -> Result<()> {
         self.child.take().map_or(Ok(()), |mut child| child.kill())
     }
 
-    /// Whether its process lives.
+    /// Checks whether the replica's process is running.
     pub fn alive(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| child.ended().is_none())
     }
 
-    /// The exit code of its last process, if that has ended by itself.
+    /// Returns the exit code of the replica's latest process, or `None` if that process is still running or was killed.
     pub fn exit_code(&mut self) -> Option<i32> {
         self.child.as_mut().and_then(Child::ended).and_then(|status| status.code())
     }
 
-    /// What it says of the cluster on the admin port, or `None` while it does not answer.
+    /// Returns the cluster status from the replica's admin port, or `None` if the replica does not respond.
     pub async fn status(&self) -> Option<ClusterStatus> {
         self.admin.get("/cluster/status").await.ok()
     }
 
-    /// Where its outlet record is.
+    /// Returns the path of the replica's outlet record.
     pub fn outlet_path(&self) -> PathBuf {
         self.environment.get("OLLIN_OUTLET_RECORD").map_or_else(|| self.directory.join("outlets.jsonl"), PathBuf::from)
     }
 
-    /// The end of its output.
+    /// Returns the last `lines` lines of the replica's log.
     pub fn log_tail(&self, lines: usize) -> String {
         crate::child::tail(&self.log_path(), lines)
     }
 
-    /// Where its output goes, from its first start on.
+    /// Returns the path of the log file that all runs of the replica append to.
     pub fn log_path(&self) -> PathBuf {
         self.directory.join("log")
     }

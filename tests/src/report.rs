@@ -1,8 +1,8 @@
-//! What a scenario found, and how it is printed.
+//! Collects and prints the results of scenarios.
 
 use std::fmt::Write;
 
-/// A plain table, columns padded to their widest cell.
+/// A plain-text table whose columns are padded to their widest cell.
 #[derive(Clone, Debug, Default)]
 pub struct Table {
     heads: Vec<String>,
@@ -10,12 +10,12 @@ pub struct Table {
 }
 
 impl Table {
-    /// An empty table with these column heads.
+    /// Creates an empty table with these column headings.
     pub fn new(heads: &[&str]) -> Self {
         Self { heads: heads.iter().map(|head| (*head).to_owned()).collect(), rows: Vec::new() }
     }
 
-    /// Adds a row; missing cells are empty.
+    /// Adds a row. Missing cells are printed as empty.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         self.rows.push(cells.into_iter().collect());
     }
@@ -40,63 +40,64 @@ impl std::fmt::Display for Table {
     }
 }
 
-/// One statement that held or did not.
+/// The result of one assertion in a scenario.
 #[derive(Clone, Debug)]
 pub struct Check {
-    /// The statement.
+    /// A description of what was checked.
     pub what: String,
-    /// Whether it held.
+    /// True if the check passed.
     pub passed: bool,
 }
 
-/// Everything a scenario found.
+/// The results of one scenario, consisting of its checks, measurements and a table of observations.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The scenario.
+    /// The name of the scenario.
     pub name: String,
-    /// Its statements.
+    /// The checks that decide whether the scenario passed.
     pub checks: Vec<Check>,
-    /// Statements that hold only on a machine with time to spare.
+    /// Optional checks, which can be expected to pass only on an idle machine.
     goals: Vec<Check>,
-    /// Figures for the closing table.
+    /// The measurements for the final summary table, as pairs of label and value.
     pub figures: Vec<(String, String)>,
-    /// What it saw, row by row.
+    /// The scenario's detailed observations.
     pub table: Table,
 }
 
 impl Outcome {
-    /// An empty outcome whose table has these column heads.
+    /// Creates an empty result for the scenario `name`, whose table has the column headings `heads`.
     pub fn new(name: &str, heads: &[&str]) -> Self {
         Self { name: name.to_owned(), checks: Vec::new(), goals: Vec::new(), figures: Vec::new(), table: Table::new(heads) }
     }
 
-    /// Records whether `what` held.
+    /// Records a check with the description `what`, and whether it passed.
     pub fn check(&mut self, what: impl Into<String>, passed: bool) {
         self.checks.push(Check { what: what.into(), passed });
     }
 
-    /// Records whether something held that a busy machine can spoil. It is shown, and fails nothing before [`Self::require_goals`].
+    /// Records an optional check that may fail merely because the machine is busy. It is printed, but cannot fail the scenario
+    /// unless [`Self::require_goals`] is called.
     pub fn goal(&mut self, what: impl Into<String>, passed: bool) {
         self.goals.push(Check { what: what.into(), passed });
     }
 
-    /// Makes the goals count like all other statements.
+    /// Turns the optional checks recorded with `goal` into required checks.
     pub fn require_goals(&mut self) {
         self.checks.append(&mut self.goals);
     }
 
-    /// Records a figure for the closing table.
+    /// Records a measurement for the final summary table.
     pub fn figure(&mut self, what: impl Into<String>, value: impl Into<String>) {
         self.figures.push((what.into(), value.into()));
     }
 
-    /// How many statements held, and how many did not.
+    /// Returns the numbers of passed and failed checks.
     pub fn counts(&self) -> (usize, usize) {
         let passed = self.checks.iter().filter(|check| check.passed).count();
         (passed, self.checks.len() - passed)
     }
 
-    /// Whether all statements held and there was at least one.
+    /// Returns true if there was at least one check and all checks passed.
     pub fn passed(&self) -> bool {
         !self.checks.is_empty() && self.counts().1 == 0
     }
@@ -120,7 +121,8 @@ impl std::fmt::Display for Outcome {
     }
 }
 
-/// Prints all figures, all failures, and the totals alone on the last line. Returns whether everything held.
+/// Prints the final summary of all measurements and failed checks, with the totals alone on the last line. Returns true if at
+/// least one scenario ran and all passed.
 pub fn close(outcomes: &[Outcome]) -> bool {
     let mut table = Table::new(&["scenario", "result", "figure", "value"]);
     for outcome in outcomes {
@@ -144,7 +146,7 @@ pub fn close(outcomes: &[Outcome]) -> bool {
     !outcomes.is_empty() && outcomes.iter().all(Outcome::passed)
 }
 
-/// The middle one of `numbers`, the lower of two in the middle.
+/// Returns the median of `numbers`. For an even count, this is the lower of the two middle values.
 pub fn median(numbers: &[u64]) -> Option<u64> {
     let mut sorted = numbers.to_vec();
     sorted.sort_unstable();

@@ -1,4 +1,4 @@
-//! A JSON-RPC client and plain GET requests, for development L1, replicas and the official follower alike.
+//! An HTTP client for JSON-RPC calls and plain GET requests, used for the development L1, replicas and official nodes.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-/// One HTTP endpoint.
+/// A client for JSON-RPC calls and GET requests to one HTTP endpoint.
 #[derive(Clone, Debug)]
 pub struct Rpc {
     url: String,
@@ -16,7 +16,7 @@ pub struct Rpc {
 }
 
 impl Rpc {
-    /// A client for `url` (without a path) whose every request ends within two seconds.
+    /// Creates a client for `url`, which must have no path. Each request times out after two seconds.
     ///
     /// # Errors
     /// When no TLS provider was installed.
@@ -25,30 +25,31 @@ impl Rpc {
         Ok(Self { url: url.into().trim_end_matches('/').to_owned(), key: None, client, patience: Duration::from_secs(2) })
     }
 
-    /// The same with an admin key in `x-api-key`.
+    /// Makes the client send this admin key in the `x-api-key` header.
     pub fn with_key(self, key: &str) -> Self {
         Self { key: Some(key.to_owned()), ..self }
     }
 
-    /// The same client, with its key, for another endpoint.
+    /// Returns a client for another URL, with the same key and timeout.
     pub fn at(&self, url: impl Into<String>) -> Self {
         Self { url: url.into().trim_end_matches('/').to_owned(), ..self.clone() }
     }
 
-    /// The same for requests that do work, where no answer is a failure and not a finding.
+    /// Returns a client with a five-minute timeout. Use it for slow requests that must succeed, as opposed to probes of whether a
+    /// server is up.
     pub fn patient(&self) -> Self {
         Self { patience: Duration::from_secs(300), ..self.clone() }
     }
 
-    /// Where it points.
+    /// Returns the endpoint's URL.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// Calls `method` and decodes its result.
+    /// Calls the JSON-RPC `method` and deserialises its result.
     ///
     /// # Errors
-    /// Transport faults, an error answer (quoted), a result of another shape.
+    /// When the request fails, the server returns an error, or the result does not deserialise as `T`.
     pub async fn call<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T> {
         let mut answer = self.answer(method, &params).await?;
         if let Some(error) = answer.get("error").filter(|error| !error.is_null()) {
@@ -58,28 +59,28 @@ impl Rpc {
         serde_json::from_value(result).with_context(|| format!("result of {method} at {}", self.url))
     }
 
-    /// The whole answer to a call, with its result or its error.
+    /// Calls the JSON-RPC `method` and returns the whole response, whether it holds a result or an error.
     ///
     /// # Errors
-    /// Transport faults.
+    /// When the HTTP request fails.
     pub async fn answer(&self, method: &str, params: &Value) -> Result<Value> {
         let request = self.client.post(&self.url).json(&json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}));
         Ok(self.keyed(request).send().await.with_context(|| format!("{method} at {}", self.url))?.json().await?)
     }
 
-    /// GETs `path` and decodes its JSON.
+    /// Sends a GET request for `path` and deserialises the JSON body.
     ///
     /// # Errors
-    /// Transport faults, a status other than 2xx, other JSON.
+    /// When the request fails, the status is not 2xx, or the body does not deserialise as `T`.
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         let text = self.text(path).await?;
         serde_json::from_str(&text).with_context(|| format!("GET {path} at {}", self.url))
     }
 
-    /// GETs `path` as text.
+    /// Sends a GET request for `path` and returns the body as text.
     ///
     /// # Errors
-    /// Transport faults, a status other than 2xx.
+    /// When the request fails or the status is not 2xx.
     pub async fn text(&self, path: &str) -> Result<String> {
         let answer = self.keyed(self.client.get(format!("{}{path}", self.url))).send().await?;
         Ok(answer.error_for_status()?.text().await?)
@@ -94,7 +95,7 @@ impl Rpc {
     }
 }
 
-/// A quantity as L1 nodes write it.
+/// Formats a number as an Ethereum JSON-RPC quantity, which is a hexadecimal string with a `0x` prefix.
 pub fn quantity(number: u64) -> Value {
     Value::String(format!("{number:#x}"))
 }

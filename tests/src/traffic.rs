@@ -1,4 +1,4 @@
-//! Transactions that were sent, and where they are on L1.
+//! Builds and sends test transactions, and checks that they are published on L1.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +15,14 @@ use crate::wait::until;
 use crate::workload::made::{Call, call, transaction};
 use crate::world::World;
 
-/// A new transaction of the test account, changed by `change`.
+/// Builds a new transaction from the test account, applies `change` to it and recomputes its hash.
 pub fn made(world: &World, change: impl FnOnce(&mut Tx)) -> Tx {
     let mut tx = test_transaction(world.facts().rollup_version, rand::random());
     change(&mut tx);
     Tx { hash: tx.data.tx_hash(), ..tx }
 }
 
-/// A new one with public calls.
+/// Builds a new transaction with these public calls in its setup and application phases.
 pub fn made_public(world: &World, setup: &[Call], application: &[Call]) -> Tx {
     let mut tx = transaction(rand::random(), setup, application, None);
     tx.data.constants.rollup_version = Fr::from_u64(world.facts().rollup_version);
@@ -35,12 +35,13 @@ pub fn with_priority_fee(mut tx: Tx, fee_per_l2_gas: u128) -> Tx {
     Tx { hash: tx.data.tx_hash(), ..tx }
 }
 
-/// `set_authorized` of the protocol's registry: it writes a slot, and may run in setup.
+/// Returns a call to `set_authorized` on the protocol's authorization registry. It writes a storage slot, and is allowed in a
+/// transaction's setup phase.
 pub fn authorization() -> Call {
     call(Fr::from_u64(1), &[0xb839_de91, 7, 1].map(Fr::from_u64))
 }
 
-/// What a transaction does whatever becomes of its public calls.
+/// Returns the transaction's non-revertible side effects, which apply even if its public calls revert.
 pub fn side_effects(tx: &mut Tx) -> &mut SideEffects {
     match &mut tx.data.end {
         KernelEnd::Rollup(end) => end,
@@ -48,18 +49,18 @@ pub fn side_effects(tx: &mut Tx) -> &mut SideEffects {
     }
 }
 
-/// Sends one to a node.
+/// Sends a transaction to a node and returns its hash.
 ///
 /// # Errors
-/// Its refusal.
+/// When the node rejects the transaction.
 pub async fn send(node: &Rpc, tx: &Tx) -> Result<TxHash> {
     node.patient().call("node_sendTx", json!([tx])).await.map(|()| tx.hash)
 }
 
-/// Sends `count` new ones to the running replicas in turn.
+/// Sends `count` new transactions, rotating through the running replicas, and returns their hashes.
 ///
 /// # Errors
-/// The first refusal.
+/// When a replica rejects a transaction.
 pub async fn send_around(world: &World, count: usize) -> Result<Vec<TxHash>> {
     let mut sent = Vec::new();
     for replica in world.replicas().iter().filter(|replica| replica.child().is_some()).cycle().take(count) {
@@ -68,10 +69,11 @@ pub async fn send_around(world: &World, count: usize) -> Result<Vec<TxHash>> {
     Ok(sent)
 }
 
-/// Waits until every running replica's receipt has one of these statuses, and gives the last one's.
+/// Waits until every running replica reports one of `statuses` in the transaction's receipt, and returns the last replica's
+/// receipt.
 ///
 /// # Errors
-/// When one has not within some slots.
+/// When a replica does not report such a status within six slots.
 pub async fn everywhere(world: &World, hash: TxHash, statuses: &[&str]) -> Result<Value> {
     let mut receipt = Value::Null;
     for replica in world.replicas().iter().filter(|replica| replica.child().is_some()) {
@@ -85,10 +87,10 @@ pub async fn everywhere(world: &World, hash: TxHash, statuses: &[&str]) -> Resul
     Ok(receipt)
 }
 
-/// Waits until every running replica has a transaction on L1, and returns the slot of its block.
+/// Waits until every running replica reports the transaction as published on L1, and returns the slot of its block.
 ///
 /// # Errors
-/// When one has not within some slots.
+/// When a replica does not report this within six slots.
 pub async fn slot_of(world: &World, hash: TxHash) -> Result<u64> {
     let receipt = everywhere(world, hash, &["checkpointed", "proven", "finalized"]).await?;
     let running = world.replicas().iter().find(|replica| replica.child().is_some()).context("no replica runs")?;
@@ -96,7 +98,8 @@ pub async fn slot_of(world: &World, hash: TxHash) -> Result<u64> {
     serde_json::from_value::<Fr>(header["globalVariables"]["slotNumber"].take())?.to_u64().context("a header without a slot")
 }
 
-/// The transactions of each slot, read from L1's blobs and from no replica.
+/// Returns the hashes of the transactions in each slot from `first_slot` on. They are decoded from L1's blobs, independently of
+/// the replicas.
 ///
 /// # Errors
 /// When L1 does not answer.
@@ -112,10 +115,10 @@ pub async fn on_l1(world: &World, first_slot: u64) -> Result<BTreeMap<u64, Vec<T
     Ok(slots)
 }
 
-/// Waits for the receipts of all that was accepted, and records that each is on L1 once.
+/// Waits until all `accepted` transactions are checkpointed, and records a check that each appears on L1 exactly once.
 ///
 /// # Errors
-/// When a receipt does not come.
+/// When a transaction is not checkpointed in time.
 pub async fn exactly_once(world: &World, accepted: &[TxHash], outcome: &mut Outcome) -> Result<()> {
     for hash in accepted {
         everywhere(world, *hash, &["checkpointed", "proven", "finalized"]).await?;

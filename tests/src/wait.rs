@@ -1,12 +1,12 @@
-//! Waiting for a condition, with a deadline.
+//! Polls a condition until it holds or a timeout expires.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-/// How often a condition is looked at again.
+/// The default interval between two checks of a condition.
 const POLL: Duration = Duration::from_millis(20);
 
-/// What did not come true in time.
+/// An error for a condition that did not become true before its timeout.
 #[derive(Debug)]
 pub struct NotInTime {
     what: String,
@@ -21,10 +21,10 @@ impl std::fmt::Display for NotInTime {
 
 impl std::error::Error for NotInTime {}
 
-/// Polls `look` until it yields a value.
+/// Polls `look` until it returns a value.
 ///
 /// # Errors
-/// [`NotInTime`], naming `what`, once `patience` has passed.
+/// [`NotInTime`] once the timeout `patience` has passed. Its message describes the condition as `what`.
 pub async fn until<T, F, Fut>(what: impl Into<String>, patience: Duration, look: F) -> Result<T, NotInTime>
 where
     F: FnMut() -> Fut,
@@ -33,10 +33,10 @@ where
     until_every(POLL, what, patience, look).await
 }
 
-/// Like [`until`], with `pause` between two looks. It is for looks that cost the program under test much time.
+/// Polls like [`until`], but sleeps for `pause` between checks. Use it when each check is expensive for the program under test.
 ///
 /// # Errors
-/// As [`until`].
+/// The same error as [`until`].
 pub async fn until_every<T, F, Fut>(
     pause: Duration,
     what: impl Into<String>,

@@ -1,4 +1,5 @@
-//! Official wallet software with the three test accounts: `wallet.mjs`, which takes orders by JSON-RPC.
+//! Runs the official wallet software with the three test accounts. The script `wallet.mjs` hosts it in a separate process, which
+//! is controlled over JSON-RPC.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use crate::port;
 use crate::rpc::Rpc;
 use crate::wait::until;
 
-/// A running wallet.
+/// A running process of the official wallet software.
 #[derive(Debug)]
 pub struct Wallet {
     child: Child,
@@ -22,10 +23,10 @@ pub struct Wallet {
 }
 
 impl Wallet {
-    /// Starts one that asks the first of `nodes` that is up, and takes its transactions to all in turn.
+    /// Starts a wallet that queries the first of `nodes` that is up, and submits its transactions to each node in turn.
     ///
     /// # Errors
-    /// When it does not come up.
+    /// When the wallet fails to start.
     pub async fn start(nodes: &[&Rpc], directory: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         let (script, port) = (directory.join("wallet.mjs"), port::free(1)?[0]);
@@ -46,18 +47,18 @@ impl Wallet {
         Ok(wallet)
     }
 
-    /// Has one of the script's orders carried out; gives every transaction that was accepted so far.
+    /// Calls the method `order` of the `wallet.mjs` script, and returns the hashes of all transactions accepted so far.
     ///
     /// # Errors
-    /// What the wallet threw.
+    /// When the wallet throws an exception.
     pub async fn order(&self, order: &str) -> Result<Vec<TxHash>> {
         self.rpc.call(order, json!([])).await.with_context(|| self.child.tail(8))
     }
 
-    /// All that it has asked of its nodes, each question once.
+    /// Returns all distinct JSON-RPC requests that the wallet has sent to its nodes.
     ///
     /// # Errors
-    /// When it does not answer.
+    /// When the wallet does not respond.
     pub async fn recorded(&self) -> Result<Vec<Question>> {
         self.rpc.call("recorded", json!([])).await
     }

@@ -1,4 +1,5 @@
-//! The same transactions through our execution and through the official simulator (`workload.mjs`), without a node.
+//! Runs the same transactions through Ollin's execution engine and the official simulator (`workload.mjs`), and compares the
+//! results. No node is involved.
 
 #[path = "../../node/execution/tests/made/mod.rs"]
 pub mod made;
@@ -29,41 +30,43 @@ use self::made::{CONDITIONS, deployments};
 pub use self::program::GENERATOR_Y;
 use crate::official::wrapper;
 
-/// The first leaves of the tree of messages from L1.
+/// The L1-to-L2 messages that the test state starts with, as the first leaves of the message tree.
 const MESSAGES: [Fr; 2] = [Fr::from_u64(1), Fr::from_u64(2)];
 
-/// Contracts, and transactions that run one after the other once all are deployed. No validator sees them.
+/// A set of contracts, and transactions that run in order after all contracts are deployed. The transactions are executed without
+/// being validated first.
 #[derive(Debug, Default)]
 pub struct Workload {
-    /// The contracts.
+    /// The contracts to deploy first.
     pub contracts: Published,
-    /// The transactions.
+    /// The transactions to execute, in order.
     pub transactions: Vec<Tx>,
 }
 
-/// What became of one transaction.
+/// The result of executing one transaction, in Ollin or in the official simulator.
 #[derive(Debug)]
 pub struct Run {
-    /// What both sides must agree on; `None` if it has failed.
+    /// The effect and gas on which Ollin and the official simulator must agree, or `None` if the transaction failed.
     pub result: Option<Included>,
-    /// Why it has failed.
+    /// The error message, if the transaction failed.
     pub failure: Option<String>,
-    /// How its calls have ended. The official side does not say.
+    /// The way in which each public call ended. This is empty for the official simulator, which does not report it.
     pub ends: Vec<End>,
-    /// Processor time. The official one has the tree work in it, which cannot be had apart; ours does not.
+    /// The CPU time used, in microseconds. The official figure includes state tree updates, which cannot be measured separately.
+    /// Ollin's figure does not.
     pub processor_us: u64,
 }
 
-/// A transaction as a block has it.
+/// The effect and gas of a transaction that can be included in a block.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Included {
-    /// Its effect.
+    /// The transaction's effect on the state.
     pub effect: TxEffect,
-    /// Billed, and used.
+    /// The gas billed, followed by the total gas used.
     pub gas: [Gas; 2],
 }
 
-/// A [`Run`] as the script writes it.
+/// A [`Run`] in the JSON form that `workload.mjs` writes.
 #[derive(Deserialize)]
 struct Written {
     result: Option<(String, [Gas; 2])>,
@@ -72,16 +75,18 @@ struct Written {
 }
 
 impl Workload {
-    /// So many transactions of random programs, after some at every limit.
+    /// Generates `count` transactions that call random programs. They are preceded by fixed transactions that reach and exceed
+    /// each per-transaction limit.
     pub fn random(seed: u64, count: u64) -> Self {
         let (contracts, transactions) = random::draw(seed, count);
         Self { contracts, transactions }
     }
 
-    /// Runs them here, in a new directory. Each is committed, so that the next one reads from the database.
+    /// Executes the transactions with Ollin's engine, using a new database in `directory`. Each transaction is committed, so that
+    /// the next reads its state from the database.
     ///
     /// # Errors
-    /// When the database fails, or a transaction is not fit to be run.
+    /// When the database fails, or a transaction cannot be executed at all.
     pub fn ours(&self, directory: &Path) -> Result<Vec<Run>> {
         std::fs::create_dir_all(directory)?;
         let mut options = Options::default();
@@ -103,7 +108,7 @@ impl Workload {
         Ok(runs.split_off(deployments.len()))
     }
 
-    /// Runs them as an official node does when it builds or repeats a block.
+    /// Executes the transactions with the official simulator, as an official node does when it builds or re-executes a block.
     ///
     /// # Errors
     /// When the official software is missing or fails.
@@ -124,7 +129,8 @@ impl Workload {
         written.into_iter().skip(deployments.len()).map(Written::read).collect()
     }
 
-    /// What the script needs before the first transaction.
+    /// Returns the initial state that `workload.mjs` needs, as JSON. It has the block's parameters, the payer's balance, the L1
+    /// messages and the contracts.
     fn chain(&self) -> Result<String> {
         let slot = fee_juice_balance_slot(self.transactions.first().context("no transaction")?.data.fee_payer);
         let balance =
@@ -155,10 +161,10 @@ impl Written {
     }
 }
 
-/// Compares effects and gas.
+/// Checks that Ollin and the official simulator produced the same effects and gas for each transaction.
 ///
 /// # Errors
-/// The first difference: later ones may follow from it.
+/// At the first difference only, because later differences may follow from it.
 pub fn compare(ours: &[Run], official: &[Run]) -> Result<()> {
     for (index, (ours, official)) in ours.iter().zip(official).enumerate() {
         ensure!(ours.result == official.result, "transaction {index} differs:\nhere {ours:?}\nofficially {official:?}");

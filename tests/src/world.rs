@@ -1,4 +1,4 @@
-//! A development L1 and a cluster of real `ollin` processes on it.
+//! Runs a test cluster of real `ollin` processes on a development L1.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Permissions;
@@ -24,34 +24,34 @@ use crate::port;
 use crate::replica::{Ports, Replica};
 use crate::wait::until;
 
-/// The admin key of every replica. Only its hash is given to them.
+/// The admin key of every test replica. The replicas are configured with its hash only.
 pub(crate) const ADMIN_KEY: &str = "scenario-admin-key";
-/// How long a replica may take from its start to its first answer.
+/// The time allowed for a replica to start responding after it is started.
 const REPLICA_UP: Duration = Duration::from_secs(180);
 
-/// Time between a leader's heartbeats.
+/// The interval between a leader's heartbeats, in milliseconds.
 const HEARTBEAT_MS: &str = "100";
-/// Silence after which a follower campaigns.
+/// The time without a heartbeat after which a follower starts an election, in milliseconds.
 const ELECTION_TIMEOUT_MS: &str = "300";
 
-/// What a replica is for.
+/// The kind of a replica that is added to a test cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// Holds the keys.
+    /// The replica is a full replica, which holds the keys.
     Full,
-    /// Votes and holds none.
+    /// The replica is a witness, which votes in Raft but holds no keys.
     Witness,
 }
 
-/// A development L1, a cluster on it, and what watches both.
+/// A test cluster together with its development L1, and the state needed to check both.
 #[derive(Debug)]
 pub struct World {
-    /// Replicas first: they are dropped, hence killed, before L1.
+    /// The current replicas. This field comes first so that they are dropped, and so killed, before L1 stops.
     replicas: Vec<Replica>,
-    /// Replicas that left the cluster, and those of clusters that were followed by another one on the same L1: killed, and their
-    /// records still count.
+    /// The replicas that left the cluster or belonged to another cluster on the same L1. They have been killed, but the oracles
+    /// still check their outlet records.
     former: Vec<Replica>,
-    /// `None` where all are on the loopback address.
+    /// The simulated network, or `None` if all replicas are on the loopback address.
     network: Option<Network>,
     l1: DevL1,
     clock: SlotClock,
@@ -59,13 +59,13 @@ pub struct World {
     directory: PathBuf,
     ready_ms: u64,
     wakes: Vec<Wake>,
-    /// The accounts from which other validators publish their checkpoints.
+    /// The L1 accounts from which validators outside this cluster publish their checkpoints.
     pub(crate) other_publishers: Vec<alloy::primitives::Address>,
     created: serde_json::Value,
 }
 
 impl World {
-    /// Starts a development L1 and a cluster of three replicas on it, all files under `directory`.
+    /// Starts a development L1 and a cluster of three replicas on it, with all files under `directory`.
     ///
     /// # Errors
     /// When a program is missing or does not come up in time.
@@ -75,7 +75,8 @@ impl World {
         Ok(world)
     }
 
-    /// The same before [`World::create_cluster`]: the replicas follow L1 and sign nothing.
+    /// Starts a development L1 and three replicas, but does not create the cluster. The replicas sync from L1 and sign nothing
+    /// until [`World::create_cluster`] is called.
     ///
     /// # Errors
     /// As [`World::start`].
@@ -83,11 +84,11 @@ impl World {
         Self::start_on(None, Options { prover, funded: Funded::TestAccounts, ..Options::new(profile) }, directory).await
     }
 
-    /// The same with each replica on a host of its own, and one outlet record for all: its order is then that of the writes,
-    /// whatever the replicas take for the time.
+    /// Starts a development L1 and a cluster with each replica in its own network namespace. The replicas share one outlet
+    /// record, so its lines are in the order of writing even if their clocks disagree.
     ///
     /// # Errors
-    /// As [`World::start`]; when there is no network namespace to be had.
+    /// When [`World::start`] would fail, or network namespaces are not available.
     pub async fn start_apart(profile: Profile, directory: &Path, anchors: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         let network = Network::start(directory, anchors)?;
@@ -97,7 +98,8 @@ impl World {
         Ok(world)
     }
 
-    /// The same with another program in the replicas, on a chain without funded accounts, which every release follows.
+    /// Starts a development L1 and a cluster whose replicas run `program` instead of this build's `ollin`. The chain has no
+    /// funded accounts, so that every release can sync it.
     ///
     /// # Errors
     /// As [`World::start`].
@@ -111,7 +113,8 @@ impl World {
         Ok(world)
     }
 
-    /// Starts a development L1 with funded accounts and lays out three replicas, which the caller configures and starts.
+    /// Starts a development L1 with funded accounts and prepares the files of three replicas. The caller configures and starts
+    /// them.
     ///
     /// # Errors
     /// As [`World::start`].
@@ -152,66 +155,66 @@ impl World {
         })
     }
 
-    /// The development L1: what may be done to it.
+    /// Returns the handle that controls the development L1.
     pub const fn l1(&self) -> &DevL1 {
         &self.l1
     }
 
-    /// Its addresses, keys and times.
+    /// Returns the development L1's contract addresses, account keys and timing parameters.
     pub fn facts(&self) -> &Description {
         self.l1.info()
     }
 
-    /// The slot schedule.
+    /// Returns the rollup's slot schedule.
     pub const fn clock(&self) -> &SlotClock {
         &self.clock
     }
 
-    /// The reader of L1.
+    /// Returns the client that reads the rollup's checkpoints from L1.
     pub const fn chain(&self) -> &Chain {
         &self.chain
     }
 
-    /// Where everything of this world is kept.
+    /// Returns the directory with all files of this test cluster.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// When the development L1 was ready, in milliseconds since the Unix epoch.
+    /// Returns the time at which the development L1 became ready, in milliseconds since the Unix epoch.
     pub const fn ready_ms(&self) -> u64 {
         self.ready_ms
     }
 
-    /// The hosts of the replicas.
+    /// Returns the simulated network between the replicas.
     ///
     /// # Errors
-    /// When they have none of their own.
+    /// When the replicas do not run in their own network namespaces.
     pub fn network(&self) -> Result<&Network> {
         self.network.as_ref().context("the replicas of this world are on one host")
     }
 
-    /// All replicas.
+    /// Returns the cluster's current replicas.
     pub fn replicas(&self) -> &[Replica] {
         &self.replicas
     }
 
-    /// The replica `id`.
+    /// Returns the replica with this id.
     ///
     /// # Errors
-    /// When there is none.
+    /// When there is no such replica.
     pub fn replica(&self, id: u64) -> Result<&Replica> {
         self.replicas.iter().find(|replica| replica.id() == id).with_context(|| format!("there is no replica {id}"))
     }
 
-    /// The replica `id`, to change it.
+    /// Returns the replica with this id, mutably.
     ///
     /// # Errors
-    /// When there is none.
+    /// When there is no such replica.
     pub fn replica_mut(&mut self, id: u64) -> Result<&mut Replica> {
         self.replicas.iter_mut().find(|replica| replica.id() == id).with_context(|| format!("there is no replica {id}"))
     }
 
-    /// Makes the certificate and the directories of a further replica, which is neither started nor a member.
+    /// Creates the certificate and directories for an additional replica, without starting it or making it a member.
     ///
     /// # Errors
     /// When `ollin cluster certificates --extend` fails.
@@ -234,7 +237,7 @@ impl World {
         ensure!(status.success(), "ollin cluster certificates --extend: {status}\n{output}");
         let mut environment = shared_environment(self.facts(), &self.directory.join("keystore.json"), self.network.as_ref());
         if part == Part::Witness {
-            // It needs neither keys nor L1.
+            // A witness needs neither keys nor access to L1.
             for name in ["KEY_STORE_DIRECTORY", "ETHEREUM_HOSTS", "BLOB_FILE_STORE_URLS", "REGISTRY_CONTRACT_ADDRESS"] {
                 environment.remove(name);
             }
@@ -245,10 +248,11 @@ impl World {
         Ok(())
     }
 
-    /// Ends a replica that is no member any more, and forgets it but for its outlet record.
+    /// Kills a replica that is no longer a member and removes it from the test cluster. The oracles still check its outlet
+    /// record.
     ///
     /// # Errors
-    /// When there is none, or it cannot be killed.
+    /// When there is no such replica, or it cannot be killed.
     pub fn dismiss(&mut self, id: u64) -> Result<()> {
         let at =
             self.replicas.iter().position(|replica| replica.id() == id).with_context(|| format!("there is no replica {id}"))?;
@@ -258,25 +262,26 @@ impl World {
         Ok(())
     }
 
-    /// Where the cluster file is that lists every replica that ever had a certificate.
+    /// Returns the path of the shared `cluster.json`, which lists every replica that was ever issued a certificate.
     pub fn cluster_file(&self) -> PathBuf {
         self.directory.join("cluster").join("cluster.json")
     }
 
-    /// Gives a replica the cluster file that lists all that were ever laid out.
+    /// Overwrites a replica's `cluster.json` with the shared file, which lists every replica that was ever issued a certificate.
     ///
     /// # Errors
-    /// When it cannot be copied.
+    /// When the file cannot be copied.
     pub fn refresh_cluster_file(&self, id: u64) -> Result<()> {
         let own = self.directory.join("cluster").join(format!("replica-{id}")).join("cluster.json");
         std::fs::copy(self.cluster_file(), &own).with_context(|| format!("cannot copy to {}", own.display()))?;
         Ok(())
     }
 
-    /// Runs `ollin cluster WORDS... --json` at the admin port of the replica `via`; returns the exit code and the JSON that it wrote.
+    /// Runs `ollin cluster WORDS... --json` against the admin port of replica `via`, and returns the exit code and the JSON
+    /// output.
     ///
     /// # Errors
-    /// When it does not end within `patience`, or writes no JSON.
+    /// When the command does not finish within `patience`, or prints no JSON.
     pub async fn cluster_command(&self, via: u64, words: &[&str], patience: Duration) -> Result<(i32, serde_json::Value)> {
         let mut arguments: Vec<String> = std::iter::once("cluster").chain(words.iter().copied()).map(Into::into).collect();
         let key_file = self.directory.join("admin-key").display().to_string();
@@ -284,13 +289,13 @@ impl World {
         arguments.extend(["--json".into(), "--admin-url".into(), url, "--api-key-file".into(), key_file]);
         let log = self.directory.join(format!("{}-{}.log", words.join("-").replace('/', "_"), now_ms()));
         let (status, output) = run(command(&format!("cluster {}", words.join(" ")), &arguments, log)?, patience).await?;
-        // Messages may stand before it; it may be one line or many.
+        // The JSON may be preceded by log messages, and may span several lines.
         let values = |text| serde_json::Deserializer::from_str(text).into_iter::<serde_json::Value>();
         let json = output.find('{').and_then(|start| values(&output[start..]).find_map(Result::ok));
         Ok((status.code().unwrap_or(-1), json.with_context(|| format!("no JSON in {output:?}"))?))
     }
 
-    /// The replica that says that it acts, but not `except`.
+    /// Returns the id of a replica that reports itself as the active leader, ignoring the replica `except`.
     pub async fn active_except(&self, except: Option<u64>) -> Option<u64> {
         for replica in self.replicas.iter().filter(|replica| Some(replica.id()) != except && replica.child().is_some()) {
             if replica.status().await.is_some_and(|status| status.replica.duty_state == DutyState::Active) {
@@ -300,19 +305,21 @@ impl World {
         None
     }
 
-    /// Waits until a replica other than `except` acts; returns it and when it was seen.
+    /// Waits until a replica other than `except` is the active leader. Returns its id and the time at which this was seen, in
+    /// milliseconds since the Unix epoch.
     ///
     /// # Errors
-    /// When none does within `patience`.
+    /// When there is no such leader within `patience`.
     pub async fn acting(&self, except: Option<u64>, patience: Duration) -> Result<(u64, u64)> {
         let id = until("an active leader", patience, || self.active_except(except)).await.map_err(|fault| self.explain(fault))?;
         Ok((id, now_ms()))
     }
 
-    /// Waits until every replica runs, one acts and the others have caught up with it. Returns the leader.
+    /// Waits until all replicas are running, there is an active leader, and the followers have caught up with it. Returns the
+    /// leader's id.
     ///
     /// # Errors
-    /// When a process has ended, or they are not within `patience`.
+    /// When a replica has exited, or a wait exceeds `patience`.
     pub async fn settled(&mut self, patience: Duration) -> Result<u64> {
         for index in 0..self.replicas.len() {
             self.supervise(self.replicas[index].id())?;
@@ -324,10 +331,10 @@ impl World {
         Ok(leader)
     }
 
-    /// Waits until the replica `id` knows a leader and has applied what that leader has committed.
+    /// Waits until replica `id` knows an active leader and has applied everything that the leader has committed.
     ///
     /// # Errors
-    /// When it has not within `patience`.
+    /// When the replica does not catch up within `patience`.
     pub async fn caught_up(&self, id: u64, patience: Duration) -> Result<()> {
         let look = || async {
             let own = self.replica(id).ok()?.status().await?;
@@ -338,10 +345,10 @@ impl World {
         until(format!("replica {id} caught up"), patience, look).await.map_err(|fault| self.explain(fault))
     }
 
-    /// Waits until the replica `id` takes no part, or has ended at its start, for a reason that holds `words`; returns what it said.
+    /// Waits until replica `id` has halted or exited with a message that contains `words`, and returns that message.
     ///
     /// # Errors
-    /// When it does not within `patience`.
+    /// When this does not happen within `patience`.
     pub async fn refuses(&mut self, id: u64, words: &str, patience: Duration) -> Result<String> {
         let replica = self.replica_mut(id)?;
         let admin = replica.admin().clone();
@@ -361,7 +368,7 @@ impl World {
         said.map_err(|fault| self.explain(fault))
     }
 
-    /// Lays the store of a stopped replica aside, as the documentation says.
+    /// Moves a stopped replica's store aside with `ollin cluster discard`, as the manual describes.
     ///
     /// # Errors
     /// When `ollin cluster discard` refuses.
@@ -375,20 +382,20 @@ impl World {
         Ok(())
     }
 
-    /// Kills the replica `id` at once; returns when, in milliseconds since the Unix epoch.
+    /// Kills replica `id` with SIGKILL, and returns the time of the kill in milliseconds since the Unix epoch.
     ///
     /// # Errors
-    /// When it cannot be signalled.
+    /// When the signal cannot be sent.
     pub fn kill(&mut self, id: u64) -> Result<u64> {
         let killed_ms = now_ms();
         self.replica_mut(id)?.kill()?;
         Ok(killed_ms)
     }
 
-    /// Starts the replica `id` again and waits until it has caught up.
+    /// Starts replica `id` again and waits until it has caught up with the leader.
     ///
     /// # Errors
-    /// When it does not come up.
+    /// When the replica does not start or catch up in time.
     pub async fn restart(&mut self, id: u64) -> Result<()> {
         self.replica_mut(id)?.start()?;
         let deadline = Instant::now() + REPLICA_UP;
@@ -400,10 +407,10 @@ impl World {
         }
     }
 
-    /// Starts a replica again that has found the machine too slow for its timers, as an operator's supervisor would.
+    /// Restarts replica `id` if it exited because the machine was too slow for its timers, as an operator's supervisor would.
     ///
     /// # Errors
-    /// When it has ended for another reason.
+    /// When the replica exited for any other reason.
     pub fn supervise(&mut self, id: u64) -> Result<()> {
         let replica = self.replica_mut(id)?;
         if replica.alive() {
@@ -414,10 +421,11 @@ impl World {
         replica.start()
     }
 
-    /// Puts the world right after a scenario that broke off: L1 mines, nobody is stopped, dead or held at a point.
+    /// Returns the test cluster to a working state after a scenario has failed midway. L1 resumes mining, paused replicas are
+    /// resumed, and replicas that are dead or have hit a failpoint are restarted.
     ///
     /// # Errors
-    /// When it cannot be put right.
+    /// When any of these steps fails.
     pub async fn recover(&mut self) -> Result<()> {
         self.l1.resume_mining().await?;
         for replica in &mut self.replicas {
@@ -434,18 +442,18 @@ impl World {
         Ok(())
     }
 
-    /// Sends `signal` to the replica `id`.
+    /// Sends `signal` to replica `id`.
     ///
     /// # Errors
-    /// When it does not run.
+    /// When the replica is not running.
     pub fn signal(&self, id: u64, signal: Signal) -> Result<()> {
         self.replica(id)?.child().with_context(|| format!("replica {id} does not run"))?.signal(signal)
     }
 
-    /// Waits until L1 can no longer take a checkpoint for `slot`.
+    /// Waits until L1's time has passed the end of `slot`, so that L1 can no longer accept a checkpoint for it.
     ///
     /// # Errors
-    /// When L1 stands still.
+    /// When L1 stops producing blocks.
     pub async fn slot_over(&self, slot: u64) -> Result<()> {
         let end = self.clock.slot_end(slot);
         let patience = Duration::from_secs(end.saturating_sub(now_ms() / 1000)) + Duration::from_secs(10);
@@ -453,18 +461,18 @@ impl World {
         Ok(until(format!("end of slot {slot} on L1"), patience, look).await?)
     }
 
-    /// Waits until `slot` has landed or is over; returns its checkpoint.
+    /// Waits until `slot` has a checkpoint on L1 or has ended. Returns the checkpoint, or `None` if the slot was missed.
     ///
     /// # Errors
-    /// When L1 stands still.
+    /// When L1 stops producing blocks.
     pub async fn landed_or_over(&self, slot: u64) -> Result<Option<Landed>> {
         let end = self.clock.slot_end(slot);
         let patience = Duration::from_secs(end.saturating_sub(now_ms() / 1000)) + Duration::from_secs(10);
         let searched_head = AtomicU64::new(0);
         let look = || async {
-            // The search reads every checkpoint, so it is made once for each L1 block.
+            // Search only once for each new L1 block, because the search reads every checkpoint.
             let now = self.chain.head_timestamp().await.ok().filter(|now| *now != searched_head.load(Ordering::Relaxed))?;
-            // Read after the head: a checkpoint in the slot's last block is then seen.
+            // Read the checkpoints after the L1 head, so that a checkpoint in the slot's last L1 block is not missed.
             let landed = self.chain.landed().await.ok()?.remove(&slot);
             searched_head.store(now, Ordering::Relaxed);
             (landed.is_some() || now >= end).then_some(landed)
@@ -472,20 +480,21 @@ impl World {
         Ok(until(format!("slot {slot} landed or over"), patience, look).await?)
     }
 
-    /// Waits for the first checkpoint on L1: before it, slots may lie at or below the new cluster's floor.
+    /// Waits for the first checkpoint on L1 and returns it. A new cluster may skip earlier slots, because they are at or below
+    /// its floor.
     ///
     /// # Errors
-    /// When there is none within six slots.
+    /// When no checkpoint is published within about six slots.
     pub async fn first_landed(&self) -> Result<Landed> {
         let look = || async { self.chain.landed().await.ok()?.into_values().next() };
         let patience = self.clock.slots(6) + Duration::from_secs(20);
         until("the first checkpoint on L1", patience, look).await.map_err(|fault| self.explain(fault))
     }
 
-    /// The outlet records of all replicas over all their runs.
+    /// Reads the outlet records of all current and former replicas into one history.
     ///
     /// # Errors
-    /// When one cannot be read or holds a line that is no record.
+    /// When a file cannot be read or contains a malformed line.
     pub fn outlets(&self) -> Result<History> {
         let mut history = History::default();
         for path in self.outlet_paths() {
@@ -498,12 +507,13 @@ impl World {
         Ok(history)
     }
 
-    /// Where the outlet records of all replicas are, also of those that left.
+    /// Returns the paths of the outlet records of all current and former replicas.
     pub fn outlet_paths(&self) -> BTreeSet<PathBuf> {
         self.former.iter().chain(&self.replicas).map(Replica::outlet_path).collect()
     }
 
-    /// Lays out three more replicas on the same L1 with the same keys, under a directory of their own: another cluster.
+    /// Prepares three more replicas in the subdirectory `name`, without starting them. They are for a second cluster with the
+    /// same keys on the same L1.
     ///
     /// # Errors
     /// When their directories, certificates or keystore cannot be written.
@@ -514,22 +524,22 @@ impl World {
         Ok(replicas)
     }
 
-    /// Writes a keystore with the first `count` attesters of the deployment; returns its path.
+    /// Writes a keystore with the first `count` attesters of the development L1, and returns its path.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// When the file cannot be written.
     pub fn keystore_of(&self, count: usize) -> Result<String> {
         let path = self.directory.join(format!("keystore-of-{count}.json"));
         write_keystore(self.l1.info(), count, &path)?;
         Ok(path.display().to_string())
     }
 
-    /// The replicas of clusters that were followed by another one.
+    /// Returns the replicas that left the cluster or belonged to another cluster on the same L1.
     pub fn former(&self) -> &[Replica] {
         &self.former
     }
 
-    /// Kills the present cluster and goes on with `replicas`.
+    /// Kills the current replicas and makes `replicas` the test cluster in their place.
     ///
     /// # Errors
     /// When a replica cannot be killed.
@@ -542,10 +552,10 @@ impl World {
         Ok(())
     }
 
-    /// Kills replicas of another cluster; what they let out still counts.
+    /// Kills the replicas of another cluster, and keeps their outlet records for the oracles to check.
     ///
     /// # Errors
-    /// When one cannot be killed.
+    /// When a replica cannot be killed.
     pub fn lay_aside(&mut self, mut replicas: Vec<Replica>) -> Result<()> {
         for replica in &mut replicas {
             replica.kill()?;
@@ -554,11 +564,11 @@ impl World {
         Ok(())
     }
 
-    /// Runs an `ollin` command at the admin port of `replica`, with the key; returns its exit code and what it said, behind what
-    /// commands of the same name said before.
+    /// Runs an `ollin` command against the admin port of `replica`, with the admin key, and returns its exit code and output.
+    /// Commands with the same `name` share a log file, so the output starts with that of earlier such commands.
     ///
     /// # Errors
-    /// When it does not end in time.
+    /// When the command does not finish in time.
     pub async fn ollin(&self, replica: &Replica, name: &str, arguments: &[&str]) -> Result<(Option<i32>, String)> {
         let key_file = self.directory.join("admin-key").display().to_string();
         let at = ["--admin-url", replica.admin().url(), "--api-key-file", &key_file];
@@ -568,28 +578,28 @@ impl World {
         Ok((status.code(), output))
     }
 
-    /// Tells the oracles that a replica was stopped and went on.
+    /// Records for the oracles that a paused replica was resumed.
     pub fn woke(&mut self, wake: Wake) {
         self.wakes.push(wake);
     }
 
-    /// What `ollin cluster create --json` printed.
+    /// Returns the JSON that `ollin cluster create --json` printed.
     pub const fn created(&self) -> &serde_json::Value {
         &self.created
     }
 
-    /// Every waking so far.
+    /// Returns the records of all paused replicas that were resumed so far.
     pub fn wakes(&self) -> &[Wake] {
         &self.wakes
     }
 
-    /// The end of every log, for a failure's message.
+    /// Returns the last `lines` lines of every replica's log, for use in an error message.
     pub fn log_tails(&self, lines: usize) -> String {
         let tails = self.replicas.iter().map(|replica| format!("-- replica {}\n{}", replica.id(), replica.log_tail(lines)));
         tails.collect::<Vec<_>>().join("\n")
     }
 
-    /// Ends everything.
+    /// Kills all replicas and stops the development L1.
     ///
     /// # Errors
     /// When a replica cannot be killed.
@@ -605,14 +615,14 @@ impl World {
         anyhow::Error::new(fault).context(self.log_tails(6))
     }
 
-    /// Runs `ollin cluster create`.
+    /// Waits for all replicas to respond, then runs `ollin cluster create`.
     ///
     /// # Errors
-    /// When a replica is not up, or refuses.
+    /// When a replica does not respond in time, or the command fails.
     pub async fn create_cluster(&mut self) -> Result<()> {
         let first = self.replicas.first().context("no replicas")?;
         let up = || async {
-            // The creation asks every member; one that is still starting would refuse it.
+            // Creating the cluster contacts every member, and fails if any is still starting.
             for replica in &self.replicas {
                 replica.admin().text("/status").await.ok()?;
             }
@@ -639,10 +649,10 @@ impl World {
     }
 }
 
-/// A program of this build: beside the harness' own binary.
+/// Returns the path of the program `name` from this build, which is in the same directory as the harness's binary.
 ///
 /// # Errors
-/// When it was not built.
+/// When the program has not been built.
 pub fn program(name: &str) -> Result<PathBuf> {
     let own = std::env::current_exe()?;
     let path = own.parent().context("the harness has no directory")?.join(name);
@@ -650,14 +660,14 @@ pub fn program(name: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// The last JSON object that begins a line of `output`.
+/// Returns the last JSON object in `output` that starts at the beginning of a line.
 pub fn last_json(output: &str) -> Option<serde_json::Value> {
     let lines = output.match_indices("\n{").map(|(at, _)| at + 1).chain(output.starts_with('{').then_some(0));
     let start = lines.max()?;
     serde_json::Deserializer::from_str(&output[start..]).into_iter().next()?.ok()
 }
 
-/// The recipe of an `ollin` command that ends by itself.
+/// Returns the process description for a short-lived `ollin` command.
 ///
 /// # Errors
 /// When `ollin` was not built.
@@ -671,7 +681,7 @@ pub fn command(name: &str, arguments: &[String], log: PathBuf) -> Result<Recipe>
     })
 }
 
-/// Writes certificates, keystore and directories of three replicas.
+/// Writes the certificates, keystore and directories for three replicas, without starting them.
 async fn lay_out(facts: &Description, directory: &Path, mut network: Option<&mut Network>) -> Result<Vec<Replica>> {
     let free = port::free(12)?;
     let mut ports = Vec::new();
@@ -696,14 +706,14 @@ async fn lay_out(facts: &Description, directory: &Path, mut network: Option<&mut
     members.collect()
 }
 
-/// The address of a replica's host, which is made if need be.
+/// Returns a replica's IP address. With a simulated network, first creates the replica's namespace if needed.
 async fn host_of(id: u64, network: Option<&mut Network>) -> Result<Ipv4Addr> {
     let Some(network) = network else { return Ok(Ipv4Addr::LOCALHOST) };
     network.host(id).await?;
     Network::address(id)
 }
 
-/// Puts a replica on its host, where there is one.
+/// Configures a replica to run in its own network namespace. Without a simulated network, returns the replica unchanged.
 fn apart(mut replica: Replica, directory: &Path, network: Option<&Network>) -> Result<Replica> {
     let Some(network) = network else { return Ok(replica) };
     replica.set("OLLIN_OUTLET_RECORD", directory.join("outlets.jsonl").display().to_string());
@@ -713,16 +723,17 @@ fn apart(mut replica: Replica, directory: &Path, network: Option<&Network>) -> R
     Ok(replica.with_prefix(prefix))
 }
 
-/// A replica whose certificate is in the world's `cluster` directory.
+/// Prepares a replica that uses the certificates in the `cluster` subdirectory of `directory`.
 pub(crate) fn member(id: u64, directory: &Path, ports: Ports, environment: &BTreeMap<String, String>) -> Result<Replica> {
     let mut replica = Replica::new(&program("ollin")?, id, directory, ports, environment)?.with_admin_key(ADMIN_KEY);
     replica.set("OLLIN_CLUSTER_DIRECTORY", directory.join("cluster").join(format!("replica-{id}")).display().to_string());
     Ok(replica)
 }
 
-/// The environment that all replicas share.
+/// Returns the environment variables that all replicas share.
 pub(crate) fn shared_environment(facts: &Description, keystore: &Path, network: Option<&Network>) -> BTreeMap<String, String> {
-    // The development L1 gives its addresses as the harness reaches it.
+    // The development L1 reports loopback URLs. A replica in its own network namespace must use L1's address on the bridge
+    // instead.
     let seen = |url: &dyn std::fmt::Display| match network {
         Some(_) => url.to_string().replace("127.0.0.1", &network::L1.to_string()),
         None => url.to_string(),
@@ -742,14 +753,15 @@ pub(crate) fn shared_environment(facts: &Description, keystore: &Path, network: 
         ("P2P_MIN_TX_POOL_AGE_MS", "0".to_owned()),
         ("AZTEC_ADMIN_API_KEY_HASH", admin_key_hash()),
         ("RUST_BACKTRACE", "1".to_owned()),
-        // Test machines are slow and shared, and an election that nobody caused spoils what is being shown. A death is seen without timers.
+        // Use generous Raft timers, because test machines are slow and shared, and a spurious election would disturb the
+        // scenario. A killed leader is detected without timers.
         ("OLLIN_HEARTBEAT_INTERVAL_MS", HEARTBEAT_MS.to_owned()),
         ("OLLIN_ELECTION_TIMEOUT_MS", ELECTION_TIMEOUT_MS.to_owned()),
     ];
     pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-/// SHA-256 of the key's text, in hex: what the official node stores.
+/// Returns the hex-encoded SHA-256 hash of the admin key, which is the form that the official node stores.
 fn admin_key_hash() -> String {
     use sha2::{Digest, Sha256};
     alloy::hex::encode(Sha256::digest(ADMIN_KEY))
@@ -760,7 +772,7 @@ fn write_keystore(facts: &Description, count: usize, path: &Path) -> Result<()> 
     Ok(std::fs::set_permissions(path, Permissions::from_mode(0o600))?)
 }
 
-/// A keystore with the first `count` attesters of the deployment and a publisher of its own.
+/// Returns a keystore as JSON, with the first `count` attesters of the development L1 and a separate publisher account.
 fn keystore_json(facts: &Description, count: usize) -> Result<String> {
     let publisher = facts.publisher_keys.first().context("the development L1 names no publisher account")?;
     let attesters: Vec<B256> = facts.validators.iter().take(count).map(|account| account.private_key).collect();

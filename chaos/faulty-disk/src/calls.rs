@@ -1,7 +1,7 @@
-//! The replaced symbols.
+//! Replacements for the C library's file functions, which record changes to watched files and inject the configured fault.
 //!
-//! `open` is variadic in C; the mode is passed as a plain argument in the same register on the platforms that Linux has, so it is
-//! declared as one.
+//! `open` is variadic in C. It is declared here with `mode` as a plain argument, because Linux platforms pass both kinds of
+//! argument in the same register.
 
 use std::ffi::{CStr, c_char, c_int, c_long, c_void};
 
@@ -11,7 +11,8 @@ use crate::fault::Effect;
 use crate::journal::Record;
 use crate::layer::{Layer, OpenFile};
 
-/// A change of names: what it is, where, and which error keeps it from happening.
+/// A call that changes a directory entry (`rename`, `unlink` or `mkdir`). A path is `None` if it is outside the watched
+/// directories.
 struct Change {
     operation: &'static str,
     path: Option<String>,
@@ -19,7 +20,7 @@ struct Change {
 }
 
 fn fail(error: c_int) -> c_int {
-    // SAFETY: the location is this thread's own.
+    // SAFETY: `errno` is thread-local, so the pointer is valid and no other thread writes to it.
     unsafe { *libc::__errno_location() = error };
     -1
 }
@@ -32,18 +33,21 @@ fn size(result: c_long) -> ssize_t {
     ssize_t::try_from(result).unwrap_or(-1)
 }
 
+/// Returns the path as the journal writes it, or `None` if it is outside the watched directories.
+///
 /// # Safety
-/// `path` is a C string.
+/// `path` must be null or a valid C string.
 unsafe fn watched(path: *const c_char) -> Option<String> {
     if path.is_null() {
         return None;
     }
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that a non-null `path` is a valid C string.
     let path = unsafe { CStr::from_ptr(path) };
     Layer::get()?.watched(path.to_str().ok()?)
 }
 
-/// Makes a change of names, unless it is the one that fails.
+/// Runs `call`, which changes a directory entry, and records it in the journal. If the injected fault selects this call, returns
+/// its error instead. `after` runs only on success.
 fn change(change: Change, call: impl FnOnce() -> c_long, after: impl FnOnce(&mut crate::layer::State, &str)) -> c_int {
     let Change { operation, path, target } = change;
     let (Some(layer), Some(path)) = (Layer::get(), path) else { return int(call()) };
@@ -53,7 +57,8 @@ fn change(change: Change, call: impl FnOnce() -> c_long, after: impl FnOnce(&mut
         Some(Effect::Fail(error) | Effect::Torn(error)) => c_long::from(fail(error)),
         Some(Effect::Short) | None => call(),
     };
-    // What failed by itself, such as the making of a directory that is there, is no change.
+    // A call that failed without an injected fault, such as `mkdir` on an existing directory, changed nothing and is not
+    // recorded.
     if result >= 0 || effect.is_some() {
         let target = target.as_deref();
         layer.write_down(&Record { done: result >= 0, operation, path: &path, number: 0, bytes: &[], target });
@@ -64,15 +69,17 @@ fn change(change: Change, call: impl FnOnce() -> c_long, after: impl FnOnce(&mut
     int(result)
 }
 
+/// Opens a file. For a watched file, also tracks the descriptor and records any creation or truncation.
+///
 /// # Safety
-/// As `open`.
+/// The arguments must be valid for `open(2)`.
 unsafe fn open_file(path: *const c_char, flags: c_int, mode: mode_t) -> c_int {
-    // SAFETY: the arguments are the caller's own.
+    // SAFETY: the caller's arguments are passed to the kernel unchanged.
     let call = || unsafe { libc::syscall(libc::SYS_openat, libc::AT_FDCWD, path, flags, mode) };
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that `path` is a valid C string.
     let (Some(layer), Some(name)) = (Layer::get(), unsafe { watched(path) }) else { return int(call()) };
     let mut state = layer.lock();
-    // SAFETY: as above.
+    // SAFETY: the caller guarantees that `path` is a valid C string.
     let existed = unsafe { libc::syscall(libc::SYS_faccessat, libc::AT_FDCWD, path, libc::F_OK) } == 0;
     let operation = match (existed, flags & libc::O_CREAT != 0, flags & libc::O_TRUNC != 0) {
         (false, true, _) => Some("create"),
@@ -93,8 +100,10 @@ unsafe fn open_file(path: *const c_char, flags: c_int, mode: mode_t) -> c_int {
     fd
 }
 
+/// Writes through `call`. For a watched file, also applies any injected fault and records the bytes written.
+///
 /// # Safety
-/// `buffer` holds `count` bytes.
+/// `buffer` must point to `count` readable bytes.
 unsafe fn write_file(
     fd: c_int,
     buffer: *const c_void,
@@ -110,7 +119,7 @@ unsafe fn write_file(
     };
     let offset = match place {
         Some(offset) => offset,
-        // SAFETY: plain numbers.
+        // SAFETY: `lseek` takes only integers, no pointers.
         None => unsafe {
             let whence = if file.appends { libc::SEEK_END } else { libc::SEEK_CUR };
             libc::syscall(libc::SYS_lseek, fd, 0, whence)
@@ -125,7 +134,7 @@ unsafe fn write_file(
     };
     let written = if length > 0 { call(length) } else { 0 };
     let done = usize::try_from(written).unwrap_or(0);
-    // SAFETY: no more than `count` bytes were written.
+    // SAFETY: `buffer` holds `count` bytes, and `done` is at most `count`.
     let bytes = if done == 0 { &[] } else { unsafe { std::slice::from_raw_parts(buffer.cast::<u8>(), done) } };
     let number = u64::try_from(offset).unwrap_or(0);
     let record =
@@ -140,11 +149,12 @@ unsafe fn write_file(
 }
 
 fn sync_file(fd: c_int, call: c_long) -> c_int {
-    // SAFETY: plain numbers.
+    // SAFETY: the system call takes only a file descriptor, no pointers.
     of_file(fd, "sync", 0, || unsafe { libc::syscall(call, fd) })
 }
 
-/// A call about a whole file.
+/// Runs a call that applies to a whole open file (sync, truncate or allocate). For a watched file, also applies any injected
+/// fault and records the call.
 fn of_file(fd: c_int, operation: &'static str, number: off_t, call: impl FnOnce() -> c_long) -> c_int {
     let Some(layer) = Layer::get() else { return int(call()) };
     let mut state = layer.lock();
@@ -162,183 +172,187 @@ fn of_file(fd: c_int, operation: &'static str, number: off_t, call: impl FnOnce(
     result
 }
 
-/// `open(2)`.
+/// Replaces `open(2)`.
 ///
 /// # Safety
-/// As in C.
+/// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn open(path: *const c_char, flags: c_int, mode: mode_t) -> c_int {
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that the arguments are valid for `open(2)`.
     unsafe { open_file(path, flags, mode) }
 }
 
-/// `open(2)`.
+/// Replaces `open64`, the large-file name of `open(2)`.
 ///
 /// # Safety
-/// As in C.
+/// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn open64(path: *const c_char, flags: c_int, mode: mode_t) -> c_int {
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that the arguments are valid for `open(2)`.
     unsafe { open_file(path, flags, mode) }
 }
 
-/// `close(2)`.
+/// Replaces `close(2)`.
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn close(fd: c_int) -> c_int {
-    // Before the number can be given to another file.
+    // Stop tracking the descriptor before closing it, because the kernel may then reuse its number for another file.
     if let Some(layer) = Layer::get() {
         layer.lock().closed(fd);
     }
-    // SAFETY: a plain number.
+    // SAFETY: `close` takes only a file descriptor, no pointers.
     int(unsafe { libc::syscall(libc::SYS_close, fd) })
 }
 
-/// `write(2)`.
+/// Replaces `write(2)`.
 ///
 /// # Safety
-/// As in C.
+/// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn write(fd: c_int, buffer: *const c_void, count: size_t) -> ssize_t {
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that `buffer` holds `count` bytes.
     unsafe { write_file(fd, buffer, count, None, |count| libc::syscall(libc::SYS_write, fd, buffer, count)) }
 }
 
-/// `writev(2)`; to a watched file it writes the first part that is not empty, as it may.
+/// Replaces `writev(2)`. For a watched file, writes only the first non-empty buffer, which is a valid partial write.
 ///
 /// # Safety
-/// As in C.
+/// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn writev(fd: c_int, parts: *const iovec, count: c_int) -> ssize_t {
     let is_watched = Layer::get().is_some_and(|layer| layer.lock().file(fd).is_some());
     let count_parts = usize::try_from(count).unwrap_or(0);
     if !is_watched || count_parts == 0 {
-        // SAFETY: promised by the caller.
+        // SAFETY: the caller guarantees that the arguments are valid for `writev(2)`.
         return size(unsafe { libc::syscall(libc::SYS_writev, fd, parts, count) });
     }
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that `parts` points to `count` entries.
     let parts = unsafe { std::slice::from_raw_parts(parts, count_parts) };
     match parts.iter().find(|part| part.iov_len > 0) {
-        // SAFETY: promised by the caller.
+        // SAFETY: the caller guarantees that each `iovec` describes a readable buffer.
         Some(part) => unsafe { write(fd, part.iov_base, part.iov_len) },
         None => 0,
     }
 }
 
+/// Writes at `offset`, on behalf of `pwrite` and `pwrite64`.
+///
 /// # Safety
-/// As `pwrite`.
+/// The arguments must be valid for `pwrite(2)`.
 unsafe fn write_at(fd: c_int, buffer: *const c_void, count: size_t, offset: off_t) -> ssize_t {
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that `buffer` holds `count` bytes.
     unsafe { write_file(fd, buffer, count, Some(offset), |count| libc::syscall(libc::SYS_pwrite64, fd, buffer, count, offset)) }
 }
 
-/// `pwrite(2)`.
+/// Replaces `pwrite(2)`.
 ///
 /// # Safety
-/// As in C.
+/// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn pwrite(fd: c_int, buffer: *const c_void, count: size_t, offset: off_t) -> ssize_t {
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that `buffer` holds `count` bytes.
     unsafe { write_at(fd, buffer, count, offset) }
 }
 
-/// `pwrite(2)`.
+/// Replaces `pwrite64`, the large-file name of `pwrite(2)`.
 ///
 /// # Safety
-/// As in C.
+/// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn pwrite64(fd: c_int, buffer: *const c_void, count: size_t, offset: off_t) -> ssize_t {
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that `buffer` holds `count` bytes.
     unsafe { write_at(fd, buffer, count, offset) }
 }
 
-/// `fsync(2)`.
+/// Replaces `fsync(2)`.
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn fsync(fd: c_int) -> c_int {
     sync_file(fd, libc::SYS_fsync)
 }
 
-/// `fdatasync(2)`.
+/// Replaces `fdatasync(2)`.
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn fdatasync(fd: c_int) -> c_int {
     sync_file(fd, libc::SYS_fdatasync)
 }
 
-/// `ftruncate(2)`.
+/// Replaces `ftruncate(2)`.
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn ftruncate(fd: c_int, length: off_t) -> c_int {
-    // SAFETY: plain numbers.
+    // SAFETY: `ftruncate` takes only integers, no pointers.
     of_file(fd, "truncate", length, || unsafe { libc::syscall(libc::SYS_ftruncate, fd, length) })
 }
 
-/// `ftruncate(2)`.
+/// Replaces `ftruncate64`, the large-file name of `ftruncate(2)`.
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn ftruncate64(fd: c_int, length: off_t) -> c_int {
     ftruncate(fd, length)
 }
 
-/// `fallocate(2)`, written down as a change that none can see: RocksDB keeps the size.
+/// Replaces `fallocate(2)`. The journal records it as an operation with no visible effect, because RocksDB preallocates without
+/// changing the file's size.
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn fallocate(fd: c_int, mode: c_int, offset: off_t, length: off_t) -> c_int {
-    // SAFETY: plain numbers.
+    // SAFETY: `fallocate` takes only integers, no pointers.
     of_file(fd, "allocate", length, || unsafe { libc::syscall(libc::SYS_fallocate, fd, mode, offset, length) })
 }
 
-/// `fallocate(2)`.
+/// Replaces `fallocate64`, the large-file name of `fallocate(2)`.
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn fallocate64(fd: c_int, mode: c_int, offset: off_t, length: off_t) -> c_int {
     fallocate(fd, mode, offset, length)
 }
 
-/// `rename(2)`.
+/// Replaces `rename(2)`.
 ///
 /// # Safety
-/// As in C.
+/// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn rename(from: *const c_char, to: *const c_char) -> c_int {
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that both paths are valid C strings.
     let (path, target) = unsafe { (watched(from), watched(to)) };
     let new_name = target.clone().unwrap_or_default();
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that both paths are valid C strings.
     let call = || unsafe { libc::syscall(libc::SYS_renameat, libc::AT_FDCWD, from, libc::AT_FDCWD, to) };
     change(Change { operation: "rename", path, target }, call, |state, path| state.renamed(path, &new_name))
 }
 
-/// `unlink(2)`.
+/// Replaces `unlink(2)`.
 ///
 /// # Safety
-/// As in C.
+/// The argument must be valid for the C function.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn unlink(path: *const c_char) -> c_int {
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that `path` is a valid C string.
     let call = || unsafe { libc::syscall(libc::SYS_unlinkat, libc::AT_FDCWD, path, 0) };
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that `path` is a valid C string.
     let path = unsafe { watched(path) };
     change(Change { operation: "unlink", path, target: None }, call, |state, path| state.unlinked(path))
 }
 
-/// `mkdir(2)`.
+/// Replaces `mkdir(2)`.
 ///
 /// # Safety
-/// As in C.
+/// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn mkdir(path: *const c_char, mode: mode_t) -> c_int {
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that `path` is a valid C string.
     let call = || unsafe { libc::syscall(libc::SYS_mkdirat, libc::AT_FDCWD, path, mode) };
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that `path` is a valid C string.
     let path = unsafe { watched(path) };
     change(Change { operation: "mkdir", path, target: None }, call, |_, _| {})
 }
 
-/// `link(2)`: no watched program makes one, and the reader of the journal knows none.
+/// Replaces `link(2)`, and fails with `EPERM` if either path is watched. The programs under test create no hard links, and the
+/// journal's reader does not support them.
 ///
 /// # Safety
-/// As in C.
+/// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn link(from: *const c_char, to: *const c_char) -> c_int {
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that both paths are valid C strings.
     if unsafe { watched(from).is_some() || watched(to).is_some() } {
         return fail(libc::EPERM);
     }
-    // SAFETY: promised by the caller.
+    // SAFETY: the caller guarantees that both paths are valid C strings.
     int(unsafe { libc::syscall(libc::SYS_linkat, libc::AT_FDCWD, from, libc::AT_FDCWD, to, 0) })
 }

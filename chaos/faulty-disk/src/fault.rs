@@ -1,19 +1,20 @@
-//! The one call that fails.
+//! Parses `FAULTY_DISK_FAULT`, which selects the single file operation that fails in a run.
 
 use crate::kind::kind;
 
-/// What happens to the call.
+/// The way in which the selected file operation fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
-    /// Nothing is done, and this is the error.
+    /// The call does nothing and fails with this `errno`.
     Fail(i32),
-    /// Half is written, and then this is the error.
+    /// The call writes half of its bytes and then fails with this `errno`.
     Torn(i32),
-    /// Half is written, and the call says so.
+    /// The call writes half of its bytes and returns that count, without an error.
     Short,
 }
 
-/// The call, and what happens to it.
+/// The fault to inject. It selects one call by path prefix, operation, kind of file and sequence number, and defines how that
+/// call fails.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
     prefix: String,
@@ -39,7 +40,7 @@ impl Fault {
         parts.next().is_none().then_some(Self { prefix, operation, kind, number, effect })
     }
 
-    /// Whether it is about such calls.
+    /// Checks whether a call matches this fault's operation, kind of file and path prefix.
     pub(crate) fn concerns(&self, operation: &str, path: &str) -> bool {
         self.operation == operation && self.kind == kind(path) && path.starts_with(&self.prefix)
     }

@@ -1,14 +1,16 @@
-//! What is written down of each change: a line, the bytes of a write, and a line end.
+//! The format of the journal, the file that records every change to a watched file. A record is a header line, the bytes written
+//! (if any) and a newline.
 //!
-//! `OUTCOME OPERATION PATH NUMBER LENGTH [PATH]`, where `OUTCOME` is `ok` or `failed`, paths are `NAME/below/it`, `NUMBER` is the
-//! offset of a write or the new length of a file, and `LENGTH` counts the bytes that follow. The last path is a rename's target.
+//! The header is `OUTCOME OPERATION PATH NUMBER LENGTH [PATH]`. `OUTCOME` is `ok` or `failed`. Paths have the form
+//! `NAME/relative/path`, where `NAME` identifies the watched directory. `NUMBER` is the offset of a write or the new length of a
+//! file. `LENGTH` counts the bytes that follow. The last path is the target of a rename.
 
-/// One change.
+/// One journal record, which describes one operation on a watched file.
 pub(crate) struct Record<'a> {
     pub(crate) done: bool,
     pub(crate) operation: &'static str,
     pub(crate) path: &'a str,
-    /// Offset or length, in bytes.
+    /// The offset of a write or the new length of the file, in bytes.
     pub(crate) number: u64,
     pub(crate) bytes: &'a [u8],
     pub(crate) target: Option<&'a str>,

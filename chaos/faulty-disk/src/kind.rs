@@ -1,7 +1,9 @@
-//! What a file is to a replica. The reader of the journal (`chaos/src/io/journal.rs`) includes this very file: a library that is loaded
-//! before another program's has no other way to share it.
+//! Classifies a replica's files by name.
+//!
+//! The journal's reader in `ollin-chaos` includes this source file directly. This crate is a preloaded library, so it cannot
+//! share the code as an ordinary dependency.
 
-/// What a file is, by its name.
+/// Returns the kind of a replica's file, such as `wal` or `manifest`, judging by its name alone.
 pub(crate) fn kind(path: &str) -> &'static str {
     let name = path.rsplit('/').next().unwrap_or(path);
     if name.ends_with(".log") {

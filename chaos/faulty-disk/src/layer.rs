@@ -1,4 +1,4 @@
-//! The watched directories, the open files in them, and the journal.
+//! The process-wide state of the library: the watched directories, the files open in them, and the journal.
 
 use std::collections::BTreeMap;
 use std::ffi::CString;
@@ -7,16 +7,17 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use crate::fault::{Effect, Fault};
 use crate::journal::Record;
 
-/// The layer of this process; it has none where the environment does not ask for it.
+/// The recording and fault-injection state of this process. It exists only if the `FAULTY_DISK_*` environment variables configure
+/// it.
 pub(crate) struct Layer {
-    /// Names, and paths with a slash at their end.
+    /// The watched directories, as pairs of name and path. Each path ends with a slash.
     roots: Vec<(String, String)>,
     journal: i32,
     fault: Option<Fault>,
     state: Mutex<State>,
 }
 
-/// The files that are open now, and how often the call has come that is to fail.
+/// The watched files that are currently open, and the number of calls that have matched the fault so far.
 #[derive(Default)]
 pub(crate) struct State {
     files: BTreeMap<i32, OpenFile>,
@@ -30,7 +31,7 @@ pub(crate) struct OpenFile {
 }
 
 impl Layer {
-    /// The process's own, made at the first call.
+    /// Returns the process-wide instance, which the first call creates. Returns `None` if the environment does not configure one.
     pub(crate) fn get() -> Option<&'static Self> {
         static LAYER: OnceLock<Option<Layer>> = OnceLock::new();
         LAYER.get_or_init(Self::from_environment).as_ref()
@@ -49,14 +50,16 @@ impl Layer {
         let journal = unsafe { libc::syscall(libc::SYS_openat, libc::AT_FDCWD, journal.as_ptr(), flags, 0o644) };
         let fault = std::env::var("FAULTY_DISK_FAULT").ok();
         let fault = match &fault {
-            // A fault that cannot be read would be none, and the run would prove nothing.
+            // An unparsable fault disables the whole layer. Ignoring it would record a run without a fault, which would prove
+            // nothing.
             Some(text) => Some(Fault::parse(text)?),
             None => None,
         };
         Some(Self { roots, journal: i32::try_from(journal).ok().filter(|fd| *fd >= 0)?, fault, state: Mutex::default() })
     }
 
-    /// `NAME/below/it`, if the path lies in a watched directory; `NAME` for that one itself.
+    /// Returns `NAME/relative/path` for a path inside the watched directory called `NAME`, or `NAME` for that directory itself.
+    /// Returns `None` for any other path.
     pub(crate) fn watched(&self, path: &str) -> Option<String> {
         let name = |(name, root): &(String, String)| match path.strip_prefix(root.as_str()) {
             Some(below) => Some(format!("{name}/{below}")),
@@ -69,7 +72,7 @@ impl Layer {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What is to happen to this call; it counts as one.
+    /// Counts this call if it matches the fault, and returns the fault's effect if this is the call that must fail.
     pub(crate) fn effect(&self, state: &mut State, operation: &str, path: &str) -> Option<Effect> {
         let fault = self.fault.as_ref().filter(|fault| fault.concerns(operation, path))?;
         let number = state.seen;
@@ -80,10 +83,10 @@ impl Layer {
     pub(crate) fn write_down(&self, record: &Record<'_>) {
         let mut bytes = record.encode();
         while !bytes.is_empty() {
-            // SAFETY: pointer and length are those of a living vector.
+            // SAFETY: the pointer and the length come from a vector that outlives the call.
             let written = unsafe { libc::syscall(libc::SYS_write, self.journal, bytes.as_ptr(), bytes.len()) };
             let Some(written) = usize::try_from(written).ok().filter(|written| *written > 0) else {
-                // Without its journal a run proves nothing.
+                // Abort, because a run with an incomplete journal proves nothing.
                 std::process::abort();
             };
             bytes.drain(..written);
@@ -104,7 +107,7 @@ impl State {
         self.files.get(&fd).cloned()
     }
 
-    /// Open files keep their contents under another name.
+    /// Updates the paths of open files after a rename, and stops tracking any file that the rename replaced.
     pub(crate) fn renamed(&mut self, from: &str, to: &str) {
         self.unlinked(to);
         for file in self.files.values_mut().filter(|file| file.path == from) {
@@ -112,7 +115,7 @@ impl State {
         }
     }
 
-    /// What is written to a file without a name is nobody's any more.
+    /// Stops tracking the open descriptors of a deleted file. Later writes to them affect no path.
     pub(crate) fn unlinked(&mut self, path: &str) {
         self.files.retain(|_, file| file.path != path);
     }

@@ -1,11 +1,12 @@
-//! What a target allocates: the most bytes that its thread holds at once.
+//! A global allocator that measures the peak memory use of a fuzz target's thread.
 
 #![allow(unsafe_code, reason = "an allocator is unsafe by its trait; this one only counts and leaves the rest to the system's")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-/// A request of this size is refused while a target runs: the process ends with its size rather than with the machine.
+/// The size from which an allocation fails while a fuzz target runs. The process then aborts and reports the size, instead of
+/// exhausting the machine's memory.
 const REFUSED_BYTES: usize = 1 << 30;
 
 thread_local! {
@@ -19,7 +20,7 @@ struct Counting;
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// The most bytes that `target` held at once on this thread, beyond what was held before.
+/// Runs `target` and returns the peak number of bytes that it had allocated on this thread. Earlier allocations do not count.
 pub(crate) fn peak_bytes(target: impl FnOnce()) -> usize {
     HELD.set(0);
     PEAK.set(0);
@@ -29,13 +30,13 @@ pub(crate) fn peak_bytes(target: impl FnOnce()) -> usize {
     usize::try_from(PEAK.get()).unwrap_or(0)
 }
 
-/// After a target that panicked.
+/// Stops counting allocations on this thread. This is needed when a panicking target has left `peak_bytes` early.
 pub(crate) fn stop() {
     WATCHED.set(false);
 }
 
 fn count(bytes: isize) {
-    // A thread that ends has no counters any more.
+    // Use `try_with`, because the thread-local counters may already be gone while a thread exits.
     let _ = WATCHED.try_with(|watched| {
         if watched.get() {
             let held = HELD.get().saturating_add(bytes);
@@ -53,8 +54,8 @@ fn signed(bytes: usize) -> isize {
     isize::try_from(bytes).unwrap_or(isize::MAX)
 }
 
-// SAFETY: every call goes to the system's allocator with the arguments that came; what is refused is answered as the trait says, by
-// a null pointer.
+// SAFETY: every call is forwarded to the system allocator with its arguments unchanged. A refused allocation returns a null
+// pointer, as the trait requires.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if refused(layout.size()) {

@@ -1,7 +1,8 @@
-//! Which edges of our code an execution took.
+//! Tracks which control-flow edges of our code each execution of a fuzz target takes.
 //!
-//! A build by `chaos/fuzz/run` has a counter for each edge (`-C passes=sancov-module`, inline 8-bit counters; on stable Rust), and
-//! its start-up code hands the counters over here. Any other build has none: then runs are blind.
+//! The fuzzer's `run` script builds with a counter for each edge (`-C passes=sancov-module`, inline 8-bit counters, on stable
+//! Rust). The start-up code of that build registers the counters with this module. Any other build has no counters, and fuzzes
+//! without coverage guidance.
 
 #![allow(unsafe_code, reason = "the counters are memory that instrumented code writes to; only this file touches them")]
 
@@ -9,13 +10,13 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
-/// The counters of each linked part, as its constructor announced them.
+/// The edge counters of each instrumented object in the program, as registered at start-up.
 static PARTS: Mutex<Vec<&'static [AtomicU8]>> = Mutex::new(Vec::new());
 
-/// Called by the constructors of instrumented code, before `main`.
+/// Registers a range of edge counters. The constructors of instrumented code call this before `main`.
 ///
 /// # Safety
-/// `start..end` are counters that live as long as the process, which is what the compiler promises.
+/// `start..end` must be counters that live as long as the process. The compiler guarantees this.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn __sanitizer_cov_8bit_counters_init(start: *const AtomicU8, end: *const AtomicU8) {
     let count = usize::try_from(unsafe { end.offset_from(start) }).unwrap_or(0);
@@ -27,11 +28,11 @@ unsafe extern "C" fn __sanitizer_cov_8bit_counters_init(start: *const AtomicU8, 
     }
 }
 
-/// Announced beside the counters, with the addresses of the edges; not needed.
+/// Ignores the table of edge addresses, which instrumented code registers along with its counters.
 #[unsafe(no_mangle)]
 extern "C" fn __sanitizer_cov_pcs_init(_start: *const usize, _end: *const usize) {}
 
-/// What has been seen so far: for each counter the classes of counts that occurred.
+/// The coverage that a run has reached so far. For each edge, it records which ranges of hit counts have occurred.
 #[derive(Debug, Default)]
 pub(crate) struct Coverage {
     parts: Vec<&'static [AtomicU8]>,
@@ -39,7 +40,7 @@ pub(crate) struct Coverage {
 }
 
 impl Coverage {
-    /// Nothing was seen yet, and what was counted so far is forgotten.
+    /// Creates an empty coverage record, and resets the edge counters.
     pub(crate) fn new() -> Self {
         Self::of(PARTS.lock().map(|parts| parts.clone()).unwrap_or_default())
     }
@@ -51,17 +52,18 @@ impl Coverage {
         coverage
     }
 
-    /// Whether there are counters at all.
+    /// Checks whether this build is instrumented with edge counters.
     pub(crate) fn exists(&self) -> bool {
         !self.seen.is_empty()
     }
 
-    /// Edges seen so far.
+    /// Returns the number of distinct edges seen so far.
     pub(crate) fn edges(&self) -> usize {
         self.seen.iter().filter(|seen| **seen != 0).count()
     }
 
-    /// After an execution: whether some of it was new. It is not from here on.
+    /// Adds the last execution to the coverage and resets the counters. Returns true if it reached a new edge or a new range of
+    /// hit counts.
     pub(crate) fn take(&mut self) -> bool {
         let (mut seen, mut is_new) = (std::mem::take(&mut self.seen), false);
         self.drain(|edge, count| {
@@ -73,7 +75,7 @@ impl Coverage {
         is_new
     }
 
-    /// After an execution: the edges in it that were never seen. They stay so.
+    /// Returns the edges that the last execution took for the first time, without marking them as seen. Resets the counters.
     pub(crate) fn unseen(&self) -> BTreeSet<usize> {
         let mut edges = BTreeSet::new();
         self.drain(|edge, _| {
@@ -84,8 +86,9 @@ impl Coverage {
         edges
     }
 
-    /// Every edge that was taken since the last time, with its count. Eight are looked at at once: a program has hundreds of thousands,
-    /// and an execution takes few of them.
+    /// Calls `each` with the index and hit count of every edge taken since the last call, and resets the counters.
+    ///
+    /// Counters are tested eight at a time, because a program has hundreds of thousands and an execution touches few.
     fn drain(&self, mut each: impl FnMut(usize, u8)) {
         let mut first = 0;
         for part in &self.parts {
@@ -95,7 +98,7 @@ impl Coverage {
                     each(first + place, count);
                 }
             };
-            // SAFETY: numbers of either width may have any content.
+            // SAFETY: every bit pattern is valid for both `AtomicU8` and `AtomicU64`.
             let (head, words, _) = unsafe { part.align_to::<AtomicU64>() };
             (0..head.len()).for_each(&mut look);
             for (number, _) in words.iter().enumerate().filter(|(_, word)| word.load(Ordering::Relaxed) != 0) {
@@ -108,7 +111,8 @@ impl Coverage {
     }
 }
 
-/// Counts that differ by an order of magnitude are different things; one bit for each class.
+/// Maps a hit count to one bit, with one bit for each range of counts. An edge that is taken far more often than before thus
+/// counts as new coverage.
 const fn class(count: u8) -> u8 {
     match count {
         0 => 0,

@@ -1,20 +1,29 @@
-//! Hostile bytes for decoders, from the tests of the crate that has them: [`Fuzz`] mutates seeds and committed inputs and calls a
-//! target with each.
+//! A small mutation fuzzer that crates use in their own tests to check decoders against hostile input.
 //!
-//! A target is a function of bytes that panics when a property does not hold. Beside its own properties every target is held to
-//! memory in proportion to its input and to an end within seconds. Without further ado a run is short and the same everywhere; by
-//! `chaos/fuzz/run` it is as long as asked for and led by coverage, see `coverage.rs`.
+//! A *target* is a function that takes bytes and panics if a property is violated. The fuzzer also requires every target to use
+//! memory in proportion to its input, and to return within seconds.
+//!
+//! A run takes these steps:
+//!
+//! 1. A test configures a [`Fuzz`] with seed inputs and calls [`Fuzz::run`] with the target.
+//! 2. The target is called with each seed and each input committed to the repository. These inputs form the pool.
+//! 3. The `mutation` module changes a random input from the pool, and the target is called with the result.
+//! 4. If the `coverage` module reports that the input reached new code, the input joins the pool.
+//! 5. If the target fails, the input is shrunk and saved to a file, and the test panics.
+//!
+//! By default a run is short and tries the same sequence of inputs on every machine. The crate's `run` script fuzzes for a chosen
+//! time instead, with coverage guidance.
 //!
 //! | variable | meaning |
 //! |---|---|
-//! | `OLLIN_FUZZ_SECONDS` | how long each target runs, in seconds of a processor, instead of a fixed number of executions |
-//! | `OLLIN_FUZZ_SEED` | another seed |
-//! | `OLLIN_FUZZ_TARGET` | this target alone |
-//! | `OLLIN_FUZZ_CORPUS` | a directory with a folder for each target: more inputs to start from, and where found ones are put |
-//! | `OLLIN_FUZZ_CHOOSE` | nothing is mutated: the best of the found inputs go into the repository's corpus |
-//! | `OLLIN_FUZZ_TRACE` | a file that holds the input of the execution under way: what was it when the process died? |
+//! | `OLLIN_FUZZ_SECONDS` | run each target for this many seconds of CPU time, instead of a fixed number of executions |
+//! | `OLLIN_FUZZ_SEED` | use this random seed instead of the default |
+//! | `OLLIN_FUZZ_TARGET` | run only this target |
+//! | `OLLIN_FUZZ_CORPUS` | a directory with a folder for each target, which supplies more starting inputs and receives new ones |
+//! | `OLLIN_FUZZ_CHOOSE` | do not mutate, but copy the best inputs found so far into the repository's corpus |
+//! | `OLLIN_FUZZ_TRACE` | a file that always holds the current input, so that it survives if the process dies |
 //!
-//! No dependency and for tests alone: nothing of a release links it.
+//! The crate has no dependencies. Only tests use it, and no release binary links it.
 
 mod allocation;
 mod corpus;

@@ -1,8 +1,9 @@
-//! How one input becomes another.
+//! Random mutations that turn one fuzz input into another.
 
 use crate::random::Random;
 
-/// Numbers at which decoders go wrong, as they stand in our formats: big-endian, little-endian and as postcard's varint.
+/// Boundary values that often break decoders. They are inserted in the encodings of our formats: big-endian, little-endian and
+/// postcard's varint.
 const NUMBERS: [u64; 14] = [
     0,
     1,
@@ -19,15 +20,16 @@ const NUMBERS: [u64; 14] = [
     0xffff_ffff_ffff_fffe,
     0xffff_ffff_ffff_ffff,
 ];
-/// At most this many changes are made to one input.
+/// The maximum number of mutations applied to one input.
 const MOST_CHANGES: usize = 5;
-/// What a field element must not be: the modulus of BN254's scalar field.
+/// The modulus of BN254's scalar field, which is the smallest value that is not a valid field element.
 const MODULUS: [u8; 32] = [
     0x30, 0x64, 0x4e, 0x72, 0xe1, 0x31, 0xa0, 0x29, 0xb8, 0x50, 0x45, 0xb6, 0x81, 0x81, 0x58, 0x5d, 0x28, 0x33, 0xe8, 0x48, 0x79,
     0xb9, 0x70, 0x91, 0x43, 0xe1, 0xf5, 0x93, 0xf0, 0x00, 0x00, 0x01,
 ];
 
-/// Changes `input` once or a few times; `others` are inputs to take pieces from, `words` pieces that mean something to the target.
+/// Applies one or more random mutations to `input`, then truncates it to `longest` bytes. Mutations may copy pieces from the
+/// inputs in `others`, or insert tokens from the dictionary `words`.
 pub(crate) fn mutate(random: &mut Random, input: &mut Vec<u8>, others: &[Vec<u8>], words: &[Vec<u8>], longest: usize) {
     for _ in 0..=random.below(MOST_CHANGES) {
         change(random, input, others, words);
@@ -74,7 +76,7 @@ fn add(random: &mut Random, input: &mut [u8], at: usize) {
     }
 }
 
-/// One of the numbers in one of its spellings and widths.
+/// Returns a random boundary value from `NUMBERS` in a random width and byte order, or else the field modulus.
 fn number(random: &mut Random) -> Vec<u8> {
     let number = *random.pick(&NUMBERS).unwrap_or(&0);
     match random.below(6) {
@@ -131,7 +133,7 @@ fn move_piece(random: &mut Random, input: &mut Vec<u8>, at: usize) {
     insert(input, to, &piece);
 }
 
-/// The beginning of this one and the end of another.
+/// Replaces the end of `input` with the end of a random input from `others`.
 fn splice(random: &mut Random, input: &mut Vec<u8>, others: &[Vec<u8>]) {
     if let Some(other) = random.pick(others) {
         let cut = random.below(input.len() + 1);
@@ -155,7 +157,7 @@ fn word(random: &mut Random, input: &mut Vec<u8>, at: usize, words: &[Vec<u8>]) 
     }
 }
 
-/// Another decimal digit, sign or escape in a text.
+/// Replaces a random decimal digit in `input` with another digit or with a character that is special in JSON.
 fn digit(random: &mut Random, input: &mut [u8]) {
     let digits: Vec<usize> = (0..input.len()).filter(|at| input[*at].is_ascii_digit()).collect();
     if let (Some(at), Some(new)) = (random.pick(&digits), random.pick(b"0123456789-.e\"\\ [{")) {
@@ -163,7 +165,7 @@ fn digit(random: &mut Random, input: &mut [u8]) {
     }
 }
 
-/// Mostly short, sometimes everything.
+/// Picks a random length of at most `most`. Short lengths and `most` itself are favoured.
 fn length(random: &mut Random, most: usize) -> usize {
     match random.below(8) {
         0 => most,

@@ -1,9 +1,9 @@
-//! Time on a processor: a run beside other work is as long as one that has the machine for itself.
+//! Measures CPU time, so that a fuzz run does the same amount of work on a busy machine as on an idle one.
 
 use std::fs;
 use std::time::Duration;
 
-/// How long this thread was on a processor so far.
+/// Returns the CPU time that this thread has used so far.
 pub(crate) fn time() -> Duration {
     const FILE: &str = "/proc/thread-self/schedstat";
     let text = fs::read_to_string(FILE).unwrap_or_else(|error| panic!("{FILE}: {error}"));

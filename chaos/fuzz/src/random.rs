@@ -1,11 +1,11 @@
-//! Numbers from a seed: SplitMix64.
+//! A seeded pseudo-random number generator (SplitMix64).
 
-/// A sequence that its seed decides.
+/// A pseudo-random number generator whose output depends only on its seed.
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
 
 impl Random {
-    /// One sequence for each pair.
+    /// Creates a generator. Each pair of `seed` and `stream` gives its own sequence.
     pub(crate) fn new(seed: u64, stream: u64) -> Self {
         let mut random = Self(seed ^ stream.wrapping_mul(0xd1b5_4a32_d192_ed03));
         random.next();
@@ -19,7 +19,7 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `count`; 0 if that is 0.
+    /// Returns a random number below `count`, or 0 if `count` is 0.
     pub(crate) fn below(&mut self, count: usize) -> usize {
         let count = u64::try_from(count).unwrap_or(u64::MAX).max(1);
         usize::try_from(self.next() % count).unwrap_or(0)

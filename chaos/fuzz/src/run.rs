@@ -1,4 +1,4 @@
-//! A target's run.
+//! The fuzzing loop, which mutates inputs, runs the target on them and reports failures.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,24 +13,26 @@ use crate::processor;
 use crate::random::Random;
 use crate::settings::Settings;
 
-/// Of a short run. Whichever comes first: the inputs are the same on every machine, how many of them fit into the time is not.
+/// The number of executions in a default, short run, unless `TIME` passes first. Every machine tries the same sequence of inputs,
+/// but a slow machine may not finish it.
 const EXECUTIONS: u64 = 20_000;
 const TIME: Duration = Duration::from_millis(1000);
-/// Also on a machine that is busy with something else.
+/// The minimum number of executions in a short run, even if a busy machine exceeds the time limit.
 const LEAST_EXECUTIONS: u64 = 100;
-/// No decoder takes nearly that long, however slow the machine.
+/// The time limit for one execution. No correct decoder comes close to it, even on a slow machine.
 const TOO_LONG: Duration = Duration::from_secs(20);
-/// Serde reserves up to 1 MiB for a list whose announced length it cannot know to be true, once for each level of nesting.
+/// The default number of bytes that a target may allocate regardless of its input's size. Serde preallocates up to 1 MiB for a
+/// list with an untrusted length prefix, once for each level of nesting.
 const FREE_BYTES: usize = 4 << 20;
-/// Of the inputs that are tried to say a failure with fewer bytes.
+/// The maximum number of candidates tried when shrinking a failing input.
 const SHORTER_TRIES: usize = 300;
-/// Executions between two looks at the time of a long run.
+/// The number of executions between two checks of the CPU time in a long run.
 const LOOK: u64 = 16;
-/// Found inputs that the repository holds of a target, and their bytes.
+/// The maximum number of inputs in a target's committed corpus. `CHOSEN_BYTES` limits their total size.
 const CHOSEN: usize = 8;
 const CHOSEN_BYTES: usize = 5 << 10;
 
-/// A decoder's run: where it starts from, and how much it may use.
+/// The configuration for fuzzing one target, with its starting inputs and its size and memory limits.
 #[derive(Debug)]
 pub struct Fuzz {
     target: &'static str,
@@ -41,57 +43,58 @@ pub struct Fuzz {
     bytes_per_byte: usize,
 }
 
-/// What a target did with an input.
+/// The result of running the target on one input.
 enum Done {
     Held,
     Panicked(String),
 }
 
 impl Fuzz {
-    /// A run of the target of this name: it names its folder in `chaos/corpus`, if it has one.
+    /// Creates the default configuration for the target with this name. The name also selects the target's folder in the
+    /// committed corpus, if there is one.
     pub fn new(target: &'static str) -> Self {
         Self { target, seeds: Vec::new(), words: Vec::new(), longest: 16 << 10, free_bytes: FREE_BYTES, bytes_per_byte: 64 }
     }
 
-    /// Inputs to start from, as real encoders write them.
+    /// Adds inputs to start from, typically the output of the real encoder.
     #[must_use]
     pub fn seeds(mut self, seeds: impl IntoIterator<Item = Vec<u8>>) -> Self {
         self.seeds.extend(seeds);
         self
     }
 
-    /// Pieces that mean something to the decoder: names of fields, selectors.
+    /// Adds dictionary tokens that mutations insert, such as field names or selectors that the decoder recognises.
     #[must_use]
     pub fn words(mut self, words: &[&str]) -> Self {
         self.words.extend(words.iter().map(|word| word.as_bytes().to_vec()));
         self
     }
 
-    /// The longest input that is tried; 16 KiB otherwise.
+    /// Sets the maximum input length. The default is 16 KiB.
     #[must_use]
     pub const fn longest(mut self, bytes: usize) -> Self {
         self.longest = bytes;
         self
     }
 
-    /// How many bytes the target may hold at once whatever its input; 4 MiB otherwise.
+    /// Sets how many bytes the target may have allocated at once, regardless of its input's size. The default is 4 MiB.
     #[must_use]
     pub const fn free_bytes(mut self, bytes: usize) -> Self {
         self.free_bytes = bytes;
         self
     }
 
-    /// How many bytes beside that it may hold for each byte of input; 64 otherwise.
+    /// Sets how many additional bytes the target may allocate for each byte of input. The default is 64.
     #[must_use]
     pub const fn bytes_per_byte(mut self, bytes: usize) -> Self {
         self.bytes_per_byte = bytes;
         self
     }
 
-    /// Calls `target` with the seeds, the committed inputs and mutants of both.
+    /// Calls `target` with the seeds, the committed inputs and mutations of both.
     ///
     /// # Panics
-    /// If the target does, holds too much memory or takes too long, with the input.
+    /// If the target panics, allocates too much memory or takes too long. The message includes the failing input.
     pub fn run(self, target: impl Fn(&[u8])) {
         let settings = Settings::read();
         if !settings.wants(self.target) {
@@ -126,8 +129,9 @@ impl Fuzz {
         );
     }
 
-    /// Executes the seeds, the committed inputs and those of earlier runs. Of the latter those go that lead nowhere new: a shorter one
-    /// leads there too.
+    /// Runs the target on the seeds, the committed inputs and the inputs saved by earlier runs, and returns the pool to mutate.
+    ///
+    /// Saved inputs are tried shortest first, and are deleted if they add no coverage.
     fn start(&self, target: &impl Fn(&[u8]), settings: &Settings, coverage: &mut Coverage) -> Vec<Vec<u8>> {
         let mut pool = self.seeds.clone();
         pool.extend(corpus::read(&corpus::committed(self.target)));
@@ -145,19 +149,20 @@ impl Fuzz {
             if coverage.take() || !coverage.exists() {
                 pool.push(input);
             } else {
-                // One that a person has put there has another name, and stays.
+                // Ignore the error. A file that was added by hand is not named after its hash, so it is not found and stays.
                 let _ = corpus::remove(&folder, &input);
             }
         }
         pool
     }
 
-    /// Where inputs that led to new code are kept.
+    /// Returns the directory in which inputs that reached new code are saved, if a corpus directory is configured.
     fn found(&self, settings: &Settings) -> Option<PathBuf> {
         Some(settings.corpus.as_ref()?.join(self.target))
     }
 
-    /// Puts those of the found inputs into the repository that lead furthest beyond what every run starts from.
+    /// Copies the saved inputs that add the most coverage into the repository's committed corpus, up to its limits on count and
+    /// size.
     fn choose(&self, target: &impl Fn(&[u8]), settings: &Settings, coverage: &Coverage) {
         assert!(coverage.exists(), "{}: only a run led by coverage can choose", self.target);
         let folder = corpus::committed(self.target);
@@ -178,7 +183,7 @@ impl Fuzz {
         }
     }
 
-    /// Panics if a property does not hold.
+    /// Runs the target on one input. On a failure, shrinks the input, saves it to a file and panics.
     fn execute(&self, target: &impl Fn(&[u8]), input: &[u8], settings: &Settings, number: &str) {
         if let Some(trace) = &settings.trace {
             std::fs::write(trace, input).expect("the trace can be written");
@@ -212,7 +217,7 @@ impl Fuzz {
         }
     }
 
-    /// The same failure, or another one, with fewer bytes.
+    /// Shrinks a failing input by removing pieces of it. The result still fails, though possibly for a different reason.
     fn shorter(&self, target: &impl Fn(&[u8]), input: &[u8]) -> Vec<u8> {
         let mut best = input.to_vec();
         let (mut piece, mut tries) = (best.len() / 2, 0);
@@ -230,7 +235,8 @@ impl Fuzz {
     }
 }
 
-/// Whether it was the target that took so long, and not the machine that had something else to do.
+/// Reruns an input that exceeded the time limit and measures its CPU time, so that a busy machine is not mistaken for a slow
+/// target.
 fn slow(target: &impl Fn(&[u8]), input: &[u8]) -> Done {
     let spent = processor::time();
     target(input);
@@ -238,7 +244,7 @@ fn slow(target: &impl Fn(&[u8]), input: &[u8]) -> Done {
     if took > TOO_LONG { Done::Panicked(format!("took {took:?}")) } else { Done::Held }
 }
 
-/// A short run ends by the clock, a long one by the time that it had a processor.
+/// Checks whether the run should end. A long run is limited by CPU time, and a short run by executions and wall-clock time.
 fn over(settings: &Settings, executions: u64, began: Instant, spent: Duration) -> bool {
     match settings.time {
         Some(time) => executions.is_multiple_of(LOOK) && processor::time() - spent >= time,

@@ -1,15 +1,15 @@
-//! What the environment says of a run.
+//! Reads the fuzzer's settings from the `OLLIN_FUZZ_*` environment variables.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The seed of every run that is not given another.
+/// The default random seed.
 const SEED: u64 = 1;
 
-/// How a run is done.
+/// The settings of a fuzz run, taken from the environment.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    /// `None`: the short run of the tests.
+    /// The CPU time to spend on each target, or `None` for the default, short run.
     pub(crate) time: Option<Duration>,
     pub(crate) seed: u64,
     pub(crate) corpus: Option<PathBuf>,
@@ -19,7 +19,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// As the environment has it. A number that is none is a mistake of the person at the keyboard, and said.
+    /// Reads the settings from the environment. Panics if a numeric variable does not hold a number.
     pub(crate) fn read() -> Self {
         let path = |name| std::env::var_os(name).map(PathBuf::from);
         Self {
@@ -32,7 +32,7 @@ impl Settings {
         }
     }
 
-    /// Whether this target is to run.
+    /// Checks whether `target` should run. All targets run unless `OLLIN_FUZZ_TARGET` selects one.
     pub(crate) fn wants(&self, target: &str) -> bool {
         self.only.as_ref().is_none_or(|only| only == target)
     }

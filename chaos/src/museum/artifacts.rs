@@ -1,4 +1,4 @@
-//! Where cargo has put the compiled tests.
+//! Finds the compiled test binaries in cargo's JSON output.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,19 +9,19 @@ use serde::Deserialize;
 
 use super::exhibit::Suite;
 
-/// As `tests/run` builds everything.
+/// The cargo arguments that compile all tests. They match the build that the `tests/run` script does.
 const CARGO: [&str; 7] =
     ["test", "--workspace", "--locked", "--features", "ollin/failpoints", "--no-run", "--message-format=json"];
 
-/// The compiled tests of the workspace, by kind and name of their target.
+/// The workspace's compiled test binaries, keyed by the kind and name of their cargo target.
 pub(crate) struct Artifacts {
     binaries: BTreeMap<(String, String), Binary>,
 }
 
-/// A compiled set of tests.
+/// One compiled test binary.
 pub(crate) struct Binary {
     pub(crate) executable: PathBuf,
-    /// Its package, where cargo would start it.
+    /// The package's directory, which cargo would use as the working directory.
     pub(crate) directory: PathBuf,
 }
 
@@ -46,7 +46,7 @@ struct Profile {
 }
 
 impl Artifacts {
-    /// Reads what cargo has said, or asks it now.
+    /// Reads cargo's JSON messages from `file`, or runs cargo to get them if no file is given.
     pub(crate) fn load(file: Option<&Path>) -> anyhow::Result<Self> {
         let text = match file {
             Some(path) => std::fs::read_to_string(path).with_context(|| format!("{}", path.display()))?,
@@ -81,7 +81,7 @@ impl Artifacts {
         Ok(Self { binaries })
     }
 
-    /// The compiled tests of a suite.
+    /// Returns the test binary of `suite`.
     pub(crate) fn binary(&self, suite: Suite) -> anyhow::Result<&Binary> {
         let (kind, name) = suite.target();
         self.binaries.get(&(kind.to_owned(), name.to_owned())).with_context(|| format!("cargo built no tests of {kind} {name}"))

@@ -1,4 +1,4 @@
-//! Every planted fault: its rule, where it is planted, and who catches it.
+//! The list of all planted faults, each with the rule that it breaks, its location and the tests that must catch it.
 
 use ollin_planted::Fault;
 
@@ -10,7 +10,7 @@ use super::exhibit::Suite::{
 };
 use super::exhibit::{Exhibit, Seeds};
 
-/// All of them, by the parts that they break.
+/// All planted faults, grouped by the component that they break.
 #[rustfmt::skip]
 pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Patch("conflict-granted", "another root than the bound one is granted"), rule: "S1", place: "slashing-guard/src/guard/claim.rs", catchers: &[
@@ -540,7 +540,7 @@ mod tests {
                     assert!(read(&format!("chaos/patches/{name}.patch")).contains(place), "{name} patches another file")
                 }
             }
-            // Whatever fails in a file names the file.
+            // The expected failure text must not be a file name, because any panic in that file would print it.
             let says = |catcher: &Catcher| !catcher.says().is_empty() && !catcher.says().ends_with(".rs");
             assert!(!catchers.is_empty() && catchers.iter().all(says), "{fault:?}");
         }

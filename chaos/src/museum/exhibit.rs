@@ -1,38 +1,39 @@
-//! A planted fault, and who catches it.
+//! The types that describe a planted fault and the tests that must catch it.
 
 use ollin_planted::Fault;
 
-/// One row of the museum.
+/// One entry in the museum's catalogue, which pairs a planted fault with the tests that must catch it.
 #[derive(Debug)]
 pub(crate) struct Exhibit {
     pub(crate) fault: Planting,
-    /// The safety rule (R) or the invariant (S) that it breaks.
+    /// The number of the safety rule (`R7`) or invariant (`S1`) that the fault breaks.
     pub(crate) rule: &'static str,
-    /// The file with the switch, or the one that is patched.
+    /// The source file that contains the fault's run-time switch, or that its patch changes.
     pub(crate) place: &'static str,
-    /// All of them must catch it.
+    /// The tests and simulations that must each detect the fault.
     pub(crate) catchers: &'static [Catcher],
 }
 
-/// How a fault gets into the program.
+/// The mechanism by which a fault is planted in the program.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Planting {
-    /// A switch at run time: for crates that take minutes to build.
+    /// The fault is compiled in and switched on at run time. This suits crates that take minutes to build.
     Switch(Fault),
-    /// A file of `chaos/patches`, and what goes wrong under it: for the guard, whose text is to be nothing but the rule.
+    /// The fault is a patch file, given by its name and a description of what goes wrong. The guard's faults are patches, so that
+    /// its source contains only the real rules.
     Patch(&'static str, &'static str),
 }
 
-/// What turns red under a fault.
+/// A test or simulation that must fail when a given fault is planted.
 #[derive(Debug)]
 pub(crate) enum Catcher {
-    /// A test, and words of what it says when it fails.
+    /// A test catches the fault. The fields are its suite, its name and text that its failure output must contain.
     Test(Suite, &'static str, &'static str),
-    /// Simulated runs, and the oracle that finds a violation in one of them.
+    /// The simulator catches the fault. The fields are the seeds to run and text that identifies the expected oracle violation.
     Seeds(Seeds, &'static str),
 }
 
-/// A compiled set of tests.
+/// A test binary of the workspace that contains tests which catch planted faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Suite {
     Guard,
@@ -53,14 +54,14 @@ pub(crate) enum Suite {
     Node,
 }
 
-/// Seeds `0..end`.
+/// The range `0..end` of simulation seeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Seeds {
     pub(crate) end: u64,
 }
 
 impl Exhibit {
-    /// Its row in `chaos/MUSEUM.md`.
+    /// Formats the exhibit as a row of the Markdown table in `MUSEUM.md`.
     pub(crate) fn row(&self) -> String {
         let Self { fault, rule, place, catchers } = self;
         let catchers: Vec<_> = catchers.iter().map(|catcher| format!("`{}`", catcher.name())).collect();
@@ -93,7 +94,7 @@ impl Planting {
 }
 
 impl Catcher {
-    /// What it is called in tables.
+    /// Returns the name of the test or simulation as it is printed in tables.
     pub(crate) fn name(&self) -> String {
         match self {
             Self::Test(suite, test, _) => format!("{} {test}", suite.target().1),
@@ -101,14 +102,14 @@ impl Catcher {
         }
     }
 
-    /// Words of what it says when it is red.
+    /// Returns the text that the output must contain when the test or simulation fails.
     pub(crate) fn says(&self) -> &'static str {
         match self {
             Self::Test(_, _, says) | Self::Seeds(_, says) => says,
         }
     }
 
-    /// Whether it takes a moment: no cluster of processes or of seeds.
+    /// Checks whether this is a fast test, meaning one that starts no cluster and runs no simulation.
     pub(crate) fn is_quick(&self) -> bool {
         match self {
             Self::Test(suite, test, _) => {
@@ -121,7 +122,7 @@ impl Catcher {
 }
 
 impl Suite {
-    /// Kind and name of cargo's target.
+    /// Returns the kind and name of the suite's cargo target.
     pub(crate) const fn target(self) -> (&'static str, &'static str) {
         match self {
             Self::Guard => ("lib", "ollin_guard"),

@@ -17,7 +17,7 @@ const COPIED: [&str; 2] = ["slashing-guard", "consensus"];
 pub(crate) struct PatchedWorkspace {
     source: PathBuf,
     target: PathBuf,
-    /// A lock that keeps two runs of the museum from building each other's patches.
+    /// A file lock that keeps two concurrent museum runs from building each other's patches.
     _lock: File,
 }
 
@@ -43,9 +43,9 @@ impl PatchedWorkspace {
     pub(crate) fn patch(&self, name: &str) -> anyhow::Result<()> {
         for folder in COPIED {
             remove(&self.source.join(folder))?;
-            // The files keep their times, so that the crates nested in the folder are not built again.
+            // Preserve modification times, so that cargo does not rebuild the crates nested in the folder.
             self.run(Command::new("cp").arg("-Rp").arg(checkout().join(folder)).arg("."))?;
-            // The crate itself must be built again, because its last build may hold another patch.
+            // Force a rebuild of the crate itself, because its last build may contain another patch.
             self.run(Command::new("touch").arg(format!("{folder}/src/lib.rs")))?;
         }
         // Inside a repository, git would silently skip paths outside the current directory.

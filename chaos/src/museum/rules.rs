@@ -1,4 +1,5 @@
-//! The table of the safety rules: the histories that show why each is needed, and the faults that break it in the code.
+//! Builds the table that lists, for each safety rule, the scripted histories that show why it is needed and the planted faults
+//! that break it.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,10 +10,11 @@ use anyhow::Context;
 use super::catalogue::CATALOGUE;
 use super::exhibit::{Catcher, Exhibit};
 
-/// Directories of `chaos/histories`: of the first model, of the one about L1, and of the state machine.
+/// The subdirectories that hold scripted histories. In order, they belong to the signing log model, the L1 model and the state
+/// machine.
 const PLACES: [&str; 3] = ["", "l1/", "state/"];
 
-/// One row for each invariant with a fault, and for each rule.
+/// Returns the Markdown table rows, one for each safety rule and one for each invariant that a planted fault breaks.
 pub(crate) fn rows() -> anyhow::Result<Vec<String>> {
     let histories = histories()?;
     let invariants = (1..=7).map(|number| format!("S{number}"));
@@ -21,7 +23,7 @@ pub(crate) fn rows() -> anyhow::Result<Vec<String>> {
     Ok(rules.map(|rule| row(&rule, &histories)).collect())
 }
 
-/// Where no file tells a history, the tests that play it are named.
+/// Formats the table row of one rule. If the rule has no scripted history, the row lists the tests that catch its faults instead.
 fn row(rule: &str, histories: &[(String, String)]) -> String {
     let exhibits: Vec<&Exhibit> = CATALOGUE.iter().filter(|exhibit| exhibit.rule == rule).collect();
     let prefix = format!("{}-", rule.to_lowercase());
@@ -36,7 +38,7 @@ fn row(rule: &str, histories: &[(String, String)]) -> String {
     format!("| {rule} | {shown} | {} |", faults.join(", "))
 }
 
-/// Name and link of every history, by file name.
+/// Returns the name and a Markdown link of every scripted history, ordered by file name.
 fn histories() -> anyhow::Result<Vec<(String, String)>> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
     let mut files = BTreeSet::new();

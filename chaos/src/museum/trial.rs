@@ -1,4 +1,4 @@
-//! One run of one catcher, with a fault planted or without.
+//! Runs one test or simulation, with or without a planted fault, and classifies the result.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -10,35 +10,36 @@ use tokio::process::Command;
 use super::artifacts::Artifacts;
 use super::exhibit::{Catcher, Seeds};
 
-/// A fault may make a test wait for what never comes; the patience of the tests themselves is 30 s a wait.
+/// The time limit for one test or simulation, because a planted fault may make it hang. The tests' own timeouts are 30 s for each
+/// wait.
 const PATIENCE: Duration = Duration::from_secs(100);
-/// Lines of output that are shown.
+/// The maximum number of lines shown from a test's output.
 const SHOWN: usize = 12;
 
-/// What a catcher did.
+/// The raw result of running one test or simulation.
 #[derive(Debug)]
 pub(crate) struct Trial {
     pub(crate) passed: bool,
     pub(crate) output: String,
 }
 
-/// What that means.
+/// The museum's verdict on whether a test caught a planted fault. Each variant holds the test's output or an error message.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// Red, for the named reason.
+    /// The test failed with the expected text.
     Caught(String),
-    /// Green all the same.
+    /// The test passed despite the fault.
     Missed(String),
-    /// Red, for another reason than the named one.
+    /// The test failed, but without the expected text.
     OtherReason(String),
-    /// Red without the fault too.
+    /// The test fails even without the fault.
     RedWithout(String),
-    /// It could not be run.
+    /// The test could not be run.
     NotRun(String),
 }
 
 impl Outcome {
-    /// Judges a run under a fault: it must be red and say so in the named words.
+    /// Classifies a run with a planted fault. The fault counts as caught only if the run failed and its output contains `says`.
     pub(crate) fn of(trial: Trial, says: &str) -> Self {
         match trial {
             Trial { passed: true, output } => Self::Missed(output),
@@ -61,7 +62,7 @@ impl Outcome {
         }
     }
 
-    /// The end of what the catcher said.
+    /// Returns a few lines of the test's output, starting at the panic message. Without a panic, returns the last lines.
     pub(crate) fn details(&self) -> String {
         let (Self::Caught(text) | Self::Missed(text) | Self::OtherReason(text) | Self::RedWithout(text) | Self::NotRun(text)) =
             self;
@@ -71,7 +72,7 @@ impl Outcome {
     }
 }
 
-/// Runs a catcher. What it prints is kept; what it does not do in time is red.
+/// Runs a test or simulation, with `fault` switched on if given, and captures its output. A timeout counts as a failure.
 pub(crate) async fn run(catcher: &Catcher, fault: Option<Fault>, artifacts: &Artifacts) -> anyhow::Result<Trial> {
     let mut command = match catcher {
         Catcher::Test(suite, test, _) => {

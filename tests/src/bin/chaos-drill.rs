@@ -1,4 +1,4 @@
-//! The part of `chaos` that plays with real replicas: `chaos drill`, `chaos drills`, `chaos gate`, `chaos tally`, `chaos companion`.
+//! The binary behind the `chaos` subcommands that run real replicas: `drill`, `drills`, `gate`, `tally` and `companion`.
 
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use ollin_tests::companion_drill;
 use ollin_tests::drill::{Form, Name, PROFILE, Report, Request, close, kept, play};
 use ollin_tests::network::which;
 
-/// Set in the process that is alone in its namespaces.
+/// The environment variable that marks a process as already running in its own network and mount namespaces.
 const APART: &str = "OLLIN_DRILL_APART";
 
 #[derive(Debug, Parser)]
@@ -23,20 +23,20 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Plays drills with the programs of this build. Exit code 0: no violation and every replica came back; 1: otherwise; 2: it cannot
-    /// be played here.
+    /// Runs drills with the binaries of this build. The exit code is 0 if there was no violation and every replica recovered, 1
+    /// otherwise, and 2 if the drills cannot run on this machine.
     Drill {
-        /// Which ones; see `chaos drills`.
+        /// The drills to run. `chaos drills` lists them.
         #[arg(required = true)]
         names: Vec<Name>,
-        /// Rounds of each.
+        /// The number of rounds of each drill.
         #[arg(long, default_value_t = 3)]
         times: u32,
         #[command(flatten)]
         common: Common,
     },
-    /// Plays faults under a steady stream of duties of official signers, with companions and without. It needs OLLIN_OFFICIAL_NODE, which
-    /// deploy/setup/official-node prints. Exit codes as for `drill`.
+    /// Injects faults while official signers sign a steady stream of duties, with and without companions. OLLIN_OFFICIAL_NODE
+    /// must be set to the path that deploy/setup/official-node prints. The exit codes are those of `drill`.
     Companion {
         #[command(flatten)]
         plan: companion_drill::Plan,
@@ -45,39 +45,41 @@ enum Action {
     },
     /// Lists the drills.
     Drills,
-    /// Plays all drills and prints one table: fault, how often, histories, violations, bound. Exit codes as for `drill`.
+    /// Runs all drills and prints a summary table. For each kind of fault, it shows the numbers of faults, histories and
+    /// violations, and an upper bound on the violation rate. The exit codes are those of `drill`.
     Gate {
-        /// How often each.
+        /// The size of the run, which sets the number of rounds of each drill.
         #[arg(long, default_value = "release")]
         form: Form,
-        /// Leaves one out.
+        /// Skips this drill. May be repeated.
         #[arg(long)]
         without: Vec<Name>,
-        /// Only one of ten parts of them, 0 to 9.
+        /// Runs only a tenth of the drills. The value, 0 to 9, selects which tenth.
         #[arg(long)]
         sample: Option<Sample>,
         #[command(flatten)]
         common: Common,
     },
-    /// Prints the table again over everything that former runs have left: a thousand kills need not be one run.
+    /// Prints the results table for the saved results of earlier runs, so that a long series of drills can be split over several
+    /// runs.
     Tally {
-        /// Where they left it: the `--directory` of those runs.
+        /// The directory that the earlier runs were given as `--directory`.
         directory: PathBuf,
     },
 }
 
 #[derive(Debug, Args)]
 struct Common {
-    /// What is drawn follows from it; drawn itself if absent.
+    /// The seed for all random choices. Chosen at random if absent.
     #[arg(long)]
     seed: Option<u64>,
-    /// Where histories, and worlds in which something failed, are kept: a directory on a real disk [default: drills in $OLLIN_CACHE,
-    /// else in ~/.cache/ollin]
+    /// The directory that keeps histories and the files of failed test clusters. It must be on a real disk [default: drills in
+    /// $OLLIN_CACHE, else in ~/.cache/ollin]
     #[arg(long)]
     directory: Option<PathBuf>,
 }
 
-// One thread: children ask the kernel to die with the thread that started them.
+// The runtime has a single thread, because the kernel kills each child process when the thread that spawned it exits.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr).init();
@@ -144,13 +146,13 @@ impl Common {
     }
 }
 
-/// Returns in a process that is alone in its network and mount namespaces; the first process becomes that one.
+/// Re-executes this program under `unshare`, in new network and mount namespaces. Returns `Ok` only in the re-executed process.
 async fn apart() -> Result<()> {
     rustls::crypto::ring::default_provider().install_default().ok().context("a TLS provider is already installed")?;
     if std::env::var_os(APART).is_some() {
         return Ok(());
     }
-    // There is no way to the world's network from inside.
+    // Prepare the development L1 now, because the new namespace has no access to the outside network.
     ollin_dev_l1::prepare(PROFILE).await.context("the development L1")?;
     let mut unshare = Command::new(which("unshare")?);
     if !nix::unistd::geteuid().is_root() {

@@ -1,4 +1,4 @@
-//! Plays whole-cluster scenarios. See `tests/run`.
+//! The binary that runs whole-cluster scenarios. The `tests/run` script builds and starts it.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -9,32 +9,33 @@ use ollin_chaos::Sample;
 use ollin_tests::report::close;
 use ollin_tests::scenario::{Form, Name, Request, play_all};
 
-/// Plays whole-cluster scenarios with the programs of this build.
+/// Runs whole-cluster scenarios with the binaries of this build.
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// Which ones; all if none is named.
+    /// The scenarios to run. All run if none is named.
     names: Vec<Name>,
-    /// How much of each.
+    /// The size of the run, which sets how much work each scenario does.
     #[arg(long, default_value = "push")]
     form: Form,
-    /// Orders named points and draws random instants; drawn itself if absent.
+    /// The seed that decides the order of failpoints and random timings. Chosen at random if absent.
     #[arg(long)]
     seed: Option<u64>,
-    /// Leaves one out.
+    /// Skips this scenario. May be repeated.
     #[arg(long)]
     without: Vec<Name>,
-    /// Those that every commit plays, and one of ten parts of the others, 0 to 9.
+    /// Runs the scenarios required for every commit, plus a tenth of the others. The value, 0 to 9, selects which tenth.
     #[arg(long, conflicts_with = "names")]
     sample: Option<Sample>,
-    /// Only those that need an idle machine (true), or only the others (false). Then it is no failure if none is left.
+    /// Runs only the scenarios that need an idle machine (true), or only the others (false). With this option, an empty selection
+    /// counts as success.
     #[arg(long)]
     idle: Option<bool>,
-    /// Where worlds keep their files: a directory on a real disk.
+    /// The directory for the test clusters' files. It must be on a real disk.
     #[arg(long)]
     directory: PathBuf,
 }
 
-// One thread: children ask the kernel to die with the thread that started them.
+// The runtime has a single thread, because the kernel kills each child process when the thread that spawned it exits.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<ExitCode> {
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr).init();

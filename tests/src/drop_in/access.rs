@@ -1,4 +1,4 @@
-//! What an official node is told about its database and its signer.
+//! The connection settings with which an official node reaches its database and its signer.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -8,32 +8,32 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 
-/// The one name of all replicas. Every client here is given its addresses: no resolver is asked.
+/// The host name that all test replicas share. Test clients are given its addresses directly and never use DNS.
 pub const HOST_NAME: &str = "ollin.example";
 
-/// Addresses and log-in of one node.
+/// The addresses and credentials with which one official node connects to its database and its signer.
 #[derive(Clone, Debug)]
 pub struct Access {
     /// The addresses of [`HOST_NAME`], in the order in which they are tried.
     pub hosts: Vec<Ipv4Addr>,
-    /// The database's port on each.
+    /// The database port, which is the same on every host.
     pub database_port: u16,
-    /// The signer's port; `None` where the keys are on the node.
+    /// The signer port, or `None` if the node holds its own keys.
     pub signer_port: Option<u16>,
-    /// The database's user.
+    /// The database user name.
     pub user: String,
-    /// The user's password, and the signer's path.
+    /// The database password, which is also the path in the signer's URL.
     pub secret: String,
-    /// The database's name.
+    /// The database name.
     pub database: String,
-    /// The certificate that vouches for the servers; `None`: no TLS.
+    /// The path of the CA certificate that verifies the servers, or `None` to connect without TLS.
     pub authority: Option<PathBuf>,
-    /// The `application_name` and `User-Agent` of the project's own client.
+    /// The name that the harness's own client sends as PostgreSQL's `application_name` and as HTTP's `User-Agent`.
     pub client_name: &'static str,
 }
 
 impl Access {
-    /// The database's URL at the first address.
+    /// Returns the PostgreSQL connection URL for the first host.
     pub fn url(&self) -> String {
         let Self { user, secret, database_port, database, .. } = self;
         let tls = self.authority.as_ref().map(|file| format!("?sslmode=verify-full&sslrootcert={}", file.display()));

@@ -1,4 +1,5 @@
-//! The official signer classes of 4.1.2 in a process of their own: `classes.mjs`, which takes orders by JSON-RPC.
+//! Runs the signer code of the official node 4.1.2 without the rest of the node. The script `classes.mjs` hosts it in a separate
+//! process, which is controlled over JSON-RPC.
 
 use std::path::Path;
 
@@ -16,7 +17,7 @@ use crate::port;
 use crate::rpc::Rpc;
 use crate::wait::until;
 
-/// The process of one node.
+/// A process that runs the signer code of one official node.
 #[derive(Debug)]
 pub struct Classes {
     child: Child,
@@ -24,10 +25,10 @@ pub struct Classes {
 }
 
 impl Classes {
-    /// Starts a process that trusts the authority of `setup`.
+    /// Starts the signer process, which trusts the CA certificate named in `setup`.
     ///
     /// # Errors
-    /// When it does not come up.
+    /// When the process does not start responding.
     pub async fn start(setup: Setup, directory: &Path) -> Result<Self> {
         let environment = setup.with("LOG_LEVEL", "warn").install(directory)?;
         let (script, port) = (directory.join("classes.mjs"), port::free(1)?[0]);
@@ -46,24 +47,25 @@ impl Classes {
         Ok(classes)
     }
 
-    /// Has one of the script's orders carried out.
+    /// Calls the method `order` of the `classes.mjs` script and returns its result.
     ///
     /// # Errors
-    /// What the classes threw.
+    /// When the official code throws an exception.
     pub async fn order<T: DeserializeOwned>(&self, order: &str, parameters: Value) -> Result<T> {
         self.rpc.call(order, parameters).await
     }
 
-    /// Starts a node in the process. Like a supervisor it tries again, since a node does not start while its replica fails.
+    /// Starts the official signer inside the process, with the settings of `setup`. Retries as a supervisor would, because the
+    /// signer cannot start while its replica is unavailable.
     ///
     /// # Errors
-    /// When the node does not start within [`PATIENCE`].
+    /// When the signer does not start within [`PATIENCE`].
     pub async fn start_node(&self, setup: &Setup, rollup: &Rollup) -> Result<()> {
         let start = || async { self.order::<()>("start", json!([setup, rollup.address])).await.ok() };
         until("the start of an official signer", PATIENCE, start).await.with_context(|| self.child.tail(20))
     }
 
-    /// Returns a duty as the script's orders take it.
+    /// Converts a duty to the JSON that the methods of `classes.mjs` expect.
     pub fn stated(duty: &Duty, rollup: &Rollup) -> Value {
         let (kind, index) = (duty.kind.name(), duty.kind.index());
         let context = json!({"slot": duty.slot, "blockNumber": 7, "dutyType": kind, "blockIndexWithinCheckpoint": index});
@@ -71,7 +73,7 @@ impl Classes {
         json!({"attester": duty.attester.address, "hash": duty.payload, "typed": typed, "context": context})
     }
 
-    /// Whether it answers no more because its pool of connections threw an error that nobody handled.
+    /// Checks whether the process has crashed on an unhandled error from its database connection pool.
     pub async fn died_of_its_pool(&self) -> bool {
         self.order::<Value>("statements", json!([])).await.is_err()
             && self.child.tail(usize::MAX).contains("Unhandled 'error' event")

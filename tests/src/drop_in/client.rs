@@ -1,4 +1,4 @@
-//! The project's own stand-in for the signer of an official node.
+//! A test client that imitates the signer of an official node.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -16,44 +16,46 @@ use super::site::PATIENCE;
 use super::statement;
 use super::wire::{Answer, Connection, Row};
 
-/// The official signer's pauses before it repeats an insert that failed.
+/// The delays before each retry of a failed insert, in milliseconds, as the official signer uses them.
 const BACKOFF_MS: [u64; 3] = [10, 20, 30];
-/// How often it asks while another node signs.
+/// The interval at which the client repeats its insert while another node is signing the duty.
 const POLL: Duration = Duration::from_millis(100);
-/// When it stops asking.
+/// The time after which the client stops waiting for another node to finish signing a duty.
 const GIVE_UP: Duration = Duration::from_secs(3);
 
-/// One node. Like the official pool it connects when it has to, and drops a connection after an error.
+/// A test client that imitates one official node's signer. Like the official connection pool, it connects on demand and drops a
+/// connection after an error.
 ///
-/// Every method's error is the server's ([`super::wire::SqlError`] from a database) or a fault of the connection.
+/// All methods fail with either the server's error ([`super::wire::SqlError`] from a database) or a connection error.
 #[derive(Debug)]
 pub struct Client {
-    /// Whose statements it sends.
+    /// The family of official nodes whose SQL statements the client sends.
     pub family: Family,
-    /// For which rollup.
+    /// The rollup for which the client signs.
     pub rollup: Rollup,
     access: Access,
     connection: Option<Connection>,
     http: reqwest::Client,
 }
 
-/// How a duty ended for a node.
+/// The result of an official node's attempt to sign a duty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It has the attester's signature, and may send it.
+    /// The node has the attester's signature and may send it.
     Signed,
-    /// The row is `signed` with its own hash by this node id; `ollin: <reason>` is a refusal.
+    /// The duty's row is already `signed` with the same hash, by the node with this id. An id of the form `ollin: <reason>` means
+    /// that the signing log refused the duty.
     AlreadySigned(String),
-    /// The row is `signed` with another hash.
+    /// The duty's row is already `signed` with a different hash.
     OtherData,
-    /// Another node held the duty for 3 s.
+    /// The node gave up after waiting 3 s for another node that held the duty.
     GaveUp,
-    /// `UPDATE 0`: 5 and 6 throw the signature away.
+    /// The update that stores the signature matched no row (`UPDATE 0`), so a node of version 5 or 6 discards the signature.
     Discarded,
 }
 
 impl Client {
-    /// A node whose id is the user of `access`.
+    /// Creates a client whose node id is the database user in `access`.
     pub fn new(access: Access, family: Family, rollup: Rollup) -> Result<Self> {
         let addresses: Vec<SocketAddr> = access.hosts.iter().map(|host| (*host, 0).into()).collect();
         let http = reqwest::Client::builder().no_proxy().http1_only().timeout(PATIENCE).resolve_to_addrs(HOST_NAME, &addresses);
@@ -65,7 +67,8 @@ impl Client {
         Ok(Self { family, rollup, access, connection: None, http })
     }
 
-    /// What a node sends at its start: the clean-ups of every release of its family.
+    /// Sends the statements that an official node sends at start-up. These are the schema version check and the clean-up
+    /// statements of every release in its family.
     pub async fn start(&mut self) -> Result<()> {
         let expected = if self.family == Family::V4 { "1" } else { "2" };
         let rows = self.query(statement::VERSION, &[]).await?.rows;
@@ -79,7 +82,8 @@ impl Client {
         Ok(())
     }
 
-    /// Insert, signature and update, with the official signer's repetitions.
+    /// Signs a duty as the official signer does, including its retries. Inserts the duty's row, obtains the signature, and
+    /// updates the row with it.
     pub async fn sign(&mut self, duty: &Duty) -> Result<Verdict> {
         let started = Instant::now();
         loop {
@@ -99,7 +103,8 @@ impl Client {
         }
     }
 
-    /// What follows an insert that was new.
+    /// Completes a duty whose row this client has just inserted, by obtaining the signature and storing it. Deletes the row if
+    /// signing fails.
     pub async fn finish(&mut self, duty: &Duty, token: &str) -> Result<Verdict> {
         let signature = self.signature(duty).await;
         if signature.is_err() {
@@ -109,7 +114,7 @@ impl Client {
         Ok(if recorded || self.family == Family::V4 { Verdict::Signed } else { Verdict::Discarded })
     }
 
-    /// An insert, four times at most.
+    /// Inserts the duty's row, retrying up to three times on an error.
     pub async fn insist(&mut self, duty: &Duty, token: &str) -> Result<Row> {
         for pause_ms in BACKOFF_MS {
             if let Ok(row) = self.insert(duty, token).await {
@@ -120,7 +125,7 @@ impl Client {
         self.insert(duty, token).await
     }
 
-    /// One insert.
+    /// Sends the insert statement for a duty once, and returns the new or existing row.
     pub async fn insert(&mut self, duty: &Duty, token: &str) -> Result<Row> {
         let parameters: Vec<String> = self.columns(duty, token).into_iter().map(|(_, value)| value).collect();
         let mut rows = self.query(statement::insert(self.family), &parameters).await?.rows;
@@ -128,7 +133,7 @@ impl Client {
         Ok(rows.remove(0))
     }
 
-    /// The parameters of an insert with the names of their columns.
+    /// Returns the parameters of a duty's insert statement, each with its column name.
     pub fn columns(&self, duty: &Duty, token: &str) -> Vec<(&'static str, String)> {
         let [rollup, attester, slot, kind, index, token] = self.key(duty, token);
         let block = if matches!(duty.kind, Kind::Block(_)) { "7" } else { "0" };
@@ -148,18 +153,18 @@ impl Client {
         columns
     }
 
-    /// Shows a signature; returns `UPDATE 1` or `UPDATE 0`.
+    /// Stores `signature` in the duty's row. Returns the command tag, `UPDATE 1` or `UPDATE 0`.
     pub async fn update(&mut self, duty: &Duty, signature: &str, token: &str) -> Result<String> {
         let parameters = [&[signature.to_owned()][..], &self.key(duty, token)].concat();
         Ok(self.query(statement::UPDATE, &parameters).await?.tag)
     }
 
-    /// Gives a duty back; returns `DELETE 1` or `DELETE 0`.
+    /// Deletes the duty's row, which releases the duty to other nodes. Returns the command tag, `DELETE 1` or `DELETE 0`.
     pub async fn delete(&mut self, duty: &Duty, token: &str) -> Result<String> {
         Ok(self.query(statement::DELETE, &self.key(duty, token)).await?.tag)
     }
 
-    /// Any statement.
+    /// Runs an arbitrary SQL statement, connecting first if needed.
     pub async fn query(&mut self, text: &str, parameters: &[String]) -> Result<Answer> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
@@ -170,7 +175,8 @@ impl Client {
         Ok(answer)
     }
 
-    /// The signature by the signer port, checked; by the attester's own key where there is no such port.
+    /// Requests the duty's signature from the signer port and verifies it. Without a signer port, signs locally with the
+    /// attester's key.
     pub async fn signature(&self, duty: &Duty) -> Result<String> {
         if self.access.signer_port.is_none() {
             return self.own_signature(duty);
@@ -184,13 +190,13 @@ impl Client {
         Ok(answer.as_str().filter(is_valid).with_context(|| format!("{answer} is no signature of {attester}"))?.to_owned())
     }
 
-    /// The signature of a node that has the key.
+    /// Signs the duty locally with the attester's key, as a node that holds the key would.
     pub fn own_signature(&self, duty: &Duty) -> Result<String> {
         let signature = PrivateKeySigner::from_bytes(&duty.attester.private_key)?.sign_hash_sync(&self.root(duty))?;
         Ok(alloy::hex::encode_prefixed(signature.as_bytes()))
     }
 
-    /// One call of the signer; a refusal is a [`CallError`].
+    /// Makes one JSON-RPC call to the signer port. An error response becomes a [`CallError`].
     pub async fn call(&self, method: &str, params: Value) -> Result<Value> {
         let id = &token()[..8];
         let body = json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params});
@@ -203,13 +209,13 @@ impl Client {
         Ok(answer["result"].take())
     }
 
-    /// Any body, to the signer's path.
+    /// Posts an arbitrary body to the signer's URL.
     pub async fn post(&self, body: String) -> Result<reqwest::Response> {
         let url = self.signer_url(&format!("/{}", self.access.secret))?;
         Ok(self.http.post(url).header("content-type", "application/json").body(body).send().await?)
     }
 
-    /// Asks the signer port for a health check at `path`, and returns the HTTP status and the body.
+    /// Requests the health check at `path` on the signer port, and returns the HTTP status and the body.
     pub async fn upcheck(&self, path: &str) -> Result<(u16, String)> {
         let response = self.http.get(self.signer_url(path)?).send().await?;
         Ok((response.status().as_u16(), response.text().await?))
@@ -220,7 +226,7 @@ impl Client {
         Ok(format!("{scheme}://{HOST_NAME}:{}{path}", self.access.signer_port.context("no signer port")?))
     }
 
-    /// The signing root of a duty in this node's family.
+    /// Returns the duty's signing root, as this client's family of nodes computes it.
     pub fn root(&self, duty: &Duty) -> B256 {
         duty.root(self.family, &self.rollup)
     }
@@ -232,7 +238,7 @@ impl Client {
 }
 
 impl Verdict {
-    /// The reason, if the signing log refused the duty.
+    /// Returns the reason if the signing log refused the duty.
     pub fn refusal(&self) -> Option<&str> {
         if let Self::AlreadySigned(node) = self { node.strip_prefix("ollin: ") } else { None }
     }
@@ -242,20 +248,20 @@ impl Verdict {
 #[derive(Debug, serde::Deserialize, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct CallError {
-    /// Its code.
+    /// The JSON-RPC error code.
     pub code: i64,
-    /// Its reason.
+    /// The error message.
     pub message: String,
 }
 
 impl CallError {
-    /// The signer's error, if `result` is one.
+    /// Returns the signer's error if `result` failed with one.
     pub fn of<T>(result: &Result<T>) -> Option<&Self> {
         result.as_ref().err()?.downcast_ref()
     }
 }
 
-/// A new `lock_token`.
+/// Returns a random value for the `lock_token` column.
 pub fn token() -> String {
     alloy::hex::encode(rand::random::<[u8; 16]>())
 }

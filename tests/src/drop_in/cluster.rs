@@ -1,4 +1,5 @@
-//! Three replicas that only sign, behind one name: the same two ports on three loopback addresses.
+//! A test cluster of three drop-in replicas. They share one host name, and serve the same database and signer ports on three
+//! different addresses.
 
 use std::fs::Permissions;
 use std::net::Ipv4Addr;
@@ -23,43 +24,44 @@ use crate::wait::until;
 use crate::world::{ADMIN_KEY, command, last_json, member, shared_environment};
 use crate::{backup, port};
 
-/// The names in the file of secrets.
+/// The names of the official nodes listed in the cluster's secrets file.
 const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
 
-/// A cluster of replicas 1, 2 and 3. A method fails when a process does not do its part within [`PATIENCE`].
+/// A test cluster of drop-in replicas with ids 1, 2 and 3. Methods that wait for a process fail after [`PATIENCE`].
 #[derive(Debug)]
 pub struct Cluster {
-    /// The replicas, by id.
+    /// The replicas, ordered by id.
     pub replicas: Vec<Replica>,
-    /// Holds `cluster/` with the certificates, `secrets`, `keystore.json` and each replica's directory.
+    /// The directory that holds the certificates (in `cluster/`), `secrets`, `keystore.json` and each replica's own directory.
     pub directory: PathBuf,
-    /// The address of each replica's two ports.
+    /// The address on which each replica serves its database and signer ports, ordered by replica id.
     hosts: Vec<Ipv4Addr>,
     database_port: u16,
     signer_port: Option<u16>,
     database: String,
-    /// In memory, with a directory for each replica.
+    /// An in-memory directory with one subdirectory for each replica's anchor.
     anchors: TempDir,
 }
 
-/// How a command ended.
+/// The exit code and output of an `ollin` command.
 #[derive(Debug)]
 pub struct Said {
-    /// Its exit code.
+    /// The exit code, or `None` if a signal ended the command.
     pub code: Option<i32>,
-    /// Its output.
+    /// The command's standard output and standard error.
     pub text: String,
-    /// The last JSON object in it, or null.
+    /// The last JSON object in the output, or null if there is none.
     pub json: Value,
 }
 
 impl Cluster {
-    /// Writes certificates, secrets and a keystore with `keys`; without keys there is no signer port. Nothing is started.
+    /// Writes the cluster's certificates, secrets and a keystore with `keys`, but starts nothing. If `keys` is empty, the
+    /// replicas get no signer port.
     pub async fn lay_out(site: &Site, name: &str, keys: &[Account]) -> Result<Self> {
         Self::lay_out_on(site, name, keys, None).await
     }
 
-    /// The same, with each replica in a network namespace of its own.
+    /// Writes the cluster's files like `lay_out`, and gives each replica its own network namespace.
     pub async fn lay_out_apart(site: &Site, name: &str, keys: &[Account], network: &mut Network) -> Result<Self> {
         for id in 1..=3 {
             network.host(id).await?;
@@ -94,7 +96,8 @@ impl Cluster {
         let (mut replicas, anchors) = (Vec::new(), tempfile::tempdir_in("/dev/shm")?);
         for ((id, free), host) in (1..).zip(free.chunks_exact(4)).zip(&hosts) {
             if network.is_none() {
-                // The replicas' own host is 127.0.0.1, and their two ports need three addresses.
+                // Without namespaces, all replicas use 127.0.0.1 between themselves but serve official nodes on three other
+                // addresses. Add each of these to the certificates' names.
                 words.extend(["--port-name".into(), host.to_string()]);
             }
             let ports = Ports {
@@ -121,7 +124,7 @@ impl Cluster {
         Ok(Self { replicas, directory, hosts, database_port, signer_port, database, anchors })
     }
 
-    /// Starts the replicas that do not run, and waits until all answer.
+    /// Starts any replica that is not running, and waits until all replicas serve their status.
     pub async fn start(&mut self) -> Result<()> {
         for replica in &mut self.replicas {
             if !replica.alive() {
@@ -134,7 +137,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends a replica in order, as an upgrade does, starts it again and waits for its ports.
+    /// Restarts a replica gracefully, as an upgrade would, and waits until all replicas' ports are open.
     pub async fn restart(&mut self, id: u64) -> Result<()> {
         self.signal(id, Signal::SIGTERM)?;
         let replica = self.replica_mut(id);
@@ -144,7 +147,7 @@ impl Cluster {
         self.serving().await.map(drop)
     }
 
-    /// Kills a replica and forgets what its machine's memory held.
+    /// Simulates a power loss by killing a replica and deleting its in-memory anchor.
     pub fn power_off(&mut self, id: u64) -> Result<()> {
         self.replica_mut(id).kill()?;
         backup::empty(&self.anchors.path().join(id.to_string()))
@@ -155,20 +158,21 @@ impl Cluster {
         self.replica(id).child().with_context(|| format!("replica {id} does not run"))?.signal(signal)
     }
 
-    /// Raises the rules, binds `attesters` and waits for the ports; returns the floor.
+    /// Upgrades the rules version, creates the cluster with `attesters` as drop-in attesters, and waits for the ports to open.
+    /// Returns the cluster's floor.
     pub async fn create(&mut self, family: Family, attesters: &[Account]) -> Result<u64> {
         let addresses = attesters.iter().map(|account| account.address.to_string()).collect::<Vec<_>>().join(",");
         self.ollin(1, &["cluster", "upgrade"]).await?.done()?;
         let words =
             ["cluster", "create", "--json", "--drop-in", &addresses, "--family", &family.to_string(), "--accept", "unheard"];
-        // A replica that has just started refuses with this code until L1 has answered.
+        // Retry on the error code `witness`, which a newly started replica returns until it has had a response from L1.
         let create = || async { self.ollin(1, &words).await.ok().filter(|said| said.json["error"]["code"] != "witness") };
         let created = until("an answer to `cluster create`", PATIENCE, create).await?.done()?;
         self.serving().await?;
         created.json["floor"].as_u64().context("`cluster create` names no floor")
     }
 
-    /// Waits until the ports of all replicas are open; returns the leader.
+    /// Waits until all replicas have opened their ports for official nodes, and returns the leader's id.
     pub async fn serving(&mut self) -> Result<u64> {
         for id in 1..=3 {
             self.supervised(id, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
@@ -176,7 +180,7 @@ impl Cluster {
         self.leader().await
     }
 
-    /// Waits for a replica that acts as the leader.
+    /// Waits until a replica is the active leader, and returns its id.
     pub async fn leader(&self) -> Result<u64> {
         let look = || async {
             for id in 1..=3 {
@@ -189,18 +193,19 @@ impl Cluster {
         Ok(until("a leader", PATIENCE, look).await?)
     }
 
-    /// The status of a replica; null while it does not answer.
+    /// Returns a replica's `/cluster/status`, or null if the replica does not respond.
     pub async fn status(&self, id: u64) -> Value {
         self.replica(id).admin().get("/cluster/status").await.unwrap_or_default()
     }
 
-    /// Waits until the status of a replica shows `what`; returns that status.
+    /// Waits until a replica's status satisfies `holds`, and returns that status. `what` describes the condition in the timeout
+    /// error.
     pub async fn shows(&self, id: u64, what: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
         let shown = until(format!("{what} at replica {id}"), PATIENCE, || async { Some(self.status(id).await).filter(&holds) });
         shown.await.with_context(|| self.replica(id).log_tail(8))
     }
 
-    /// Runs `ollin WORDS` at the admin port of the replica `via`.
+    /// Runs `ollin` with the arguments `words` against the admin port of replica `via`.
     pub async fn ollin(&self, via: u64, words: &[&str]) -> Result<Said> {
         let key_file = self.directory.join("admin-key").display().to_string();
         let at = ["--admin-url", self.replica(via).admin().url(), "--api-key-file", &key_file];
@@ -210,7 +215,7 @@ impl Cluster {
         Ok(Said { code: status.code(), json: last_json(&text).unwrap_or_default(), text })
     }
 
-    /// What `node-1`, `node-2` or `node-3` is told: the addresses of these replicas, in this order.
+    /// Returns the connection settings for `node` (`node-1`, `node-2` or `node-3`), which tries the given replicas in order.
     pub fn access(&self, node: &str, replicas: &[u64]) -> Access {
         Access {
             hosts: replicas.iter().map(|id| self.host(*id)).collect(),
@@ -224,27 +229,27 @@ impl Cluster {
         }
     }
 
-    /// The replica `id`.
+    /// Returns the replica with this id.
     pub fn replica(&self, id: u64) -> &Replica {
         self.replicas.iter().find(|replica| replica.id() == id).expect("an id from 1 to 3")
     }
 
-    /// The replica `id`, to change it.
+    /// Returns the replica with this id, mutably.
     pub fn replica_mut(&mut self, id: u64) -> &mut Replica {
         self.replicas.iter_mut().find(|replica| replica.id() == id).expect("an id from 1 to 3")
     }
 
-    /// All ids, `first` first.
+    /// Returns the three replica ids in rotation, starting with `first`.
     pub const fn order(first: u64) -> [u64; 3] {
         [first, first % 3 + 1, (first + 1) % 3 + 1]
     }
 
-    /// The address of a replica's two ports.
+    /// Returns the address on which a replica serves its database and signer ports.
     pub fn host(&self, id: u64) -> Ipv4Addr {
         *(1..).zip(&self.hosts).find(|(own, _)| *own == id).expect("an id from 1 to 3").1
     }
 
-    /// Gives the replicas the timers of a profile from their next start on, in place of the tests' own.
+    /// Makes the replicas use the named timer profile instead of the tests' own Raft timers, from their next start on.
     pub fn use_timer_profile(&mut self, profile: &str) {
         for replica in &mut self.replicas {
             ["OLLIN_HEARTBEAT_INTERVAL_MS", "OLLIN_ELECTION_TIMEOUT_MS"].into_iter().for_each(|name| replica.unset(name));
@@ -252,7 +257,8 @@ impl Cluster {
         }
     }
 
-    /// As [`Self::shows`]; a replica that found the machine too slow for its timers is started again, as a supervisor would.
+    /// Waits like [`Self::shows`], but restarts a replica that exited because the machine was too slow for its timers, as a
+    /// supervisor would.
     async fn supervised(&mut self, id: u64, what: &str, holds: impl Fn(&Value) -> bool) -> Result<()> {
         let (replica, holds) = (self.replica_mut(id), &holds);
         let admin = &replica.admin().clone();
@@ -267,21 +273,22 @@ impl Cluster {
 }
 
 impl Said {
-    /// Itself if the command succeeded, else its output as an error.
+    /// Returns `self` if the command succeeded, and otherwise an error with its output.
     pub fn done(self) -> Result<Self> {
         ensure!(self.code == Some(0), "a command ended with {:?}: {}", self.code, self.text);
         Ok(self)
     }
 }
 
-/// An attester that L1 does not know. Cases that have one each can share a slot.
+/// Derives a test attester from `number`. It is not registered on L1. Test cases with different attesters can use the same slot
+/// without conflict.
 pub fn attester(number: usize) -> Account {
     let private_key = keccak256(format!("attester {number}"));
     let key = PrivateKeySigner::from_bytes(&private_key).expect("a hash is below the curve's order but for one in 2^128");
     Account { address: key.address(), private_key }
 }
 
-/// An official keystore that holds these attesters' keys.
+/// Returns a keystore in the official JSON format with these attesters' keys.
 pub fn keystore(keys: &[Account]) -> Value {
     let keys: Vec<_> = keys.iter().map(|account| account.private_key).collect();
     json!({"schemaVersion": 1, "validators": [{"attester": keys, "feeRecipient": format!("{:#066x}", 0)}]})

@@ -1,4 +1,4 @@
-//! An `ollin companion` process, set up as the manual says.
+//! Runs an `ollin companion` process with the settings given in the manual.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -16,12 +16,12 @@ use crate::port;
 use crate::wait::until;
 use crate::world::program;
 
-/// A companion that runs. Dropping it kills the process.
+/// A running companion process, which is killed on drop.
 #[derive(Debug)]
 pub struct Companion {
-    /// The process.
+    /// The companion's process.
     pub child: Child,
-    /// The ports and the log-in that its node uses.
+    /// The ports and credentials with which an official node connects to this companion.
     pub access: Access,
     /// The working directory, with `ca.pem`, `secret` and `log`.
     pub directory: PathBuf,
@@ -30,17 +30,18 @@ pub struct Companion {
 }
 
 impl Companion {
-    /// Starts a companion for the node and the replicas of `replicas`, and waits until it reaches all of them.
+    /// Starts a companion with the credentials and replica addresses in `replicas`, and waits until it reaches every replica.
     ///
     /// # Errors
-    /// When it does not within [`PATIENCE`].
+    /// When the companion does not reach them all within [`PATIENCE`].
     pub async fn start(replicas: &Access, directory: &Path) -> Result<Self> {
         let companion = Self::launch(replicas, directory, Self::prepare(replicas, directory)?)?;
         companion.reaches_all().await?;
         Ok(companion)
     }
 
-    /// Writes a companion's files into `directory`, and returns the manual's settings with the values of `replicas`.
+    /// Writes a companion's files into `directory`. Returns the settings from the manual, with its example values replaced by
+    /// those in `replicas`.
     ///
     /// # Errors
     /// When a file cannot be written, or the manual has no such settings.
@@ -57,7 +58,8 @@ impl Companion {
         ])
     }
 
-    /// Starts the process in `directory` with these settings, and does not wait. Its own ports are free ones, unless the settings name some.
+    /// Starts a companion in `directory` with these settings, without waiting for it to be ready. Any port that the settings omit
+    /// is set to a free port.
     ///
     /// # Errors
     /// When the program cannot be started.
@@ -84,7 +86,7 @@ impl Companion {
         Ok(Self { child, access, directory: directory.to_owned(), status_port: ports[2], http })
     }
 
-    /// Returns the HTTP status and the body of a page of its status port.
+    /// Requests `path` from the companion's status port, and returns the HTTP status and the body.
     ///
     /// # Errors
     /// When the port does not answer.
@@ -93,29 +95,30 @@ impl Companion {
         Ok((response.status().as_u16(), response.text().await?))
     }
 
-    /// Waits until its `/status` shows `what`, and returns that status.
+    /// Waits until the companion's `/status` satisfies `holds`, and returns that status. `what` describes the condition in the
+    /// error.
     ///
     /// # Errors
-    /// When it does not within [`PATIENCE`].
+    /// When the condition is not met within [`PATIENCE`].
     pub async fn shows(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
         let look = || async { serde_json::from_str(&self.get("/status").await.ok()?.1).ok().filter(&holds) };
         until(format!("{what} at the companion"), PATIENCE, look).await.with_context(|| self.child.tail(8))
     }
 
-    /// Waits until every replica has answered its latest probe.
+    /// Waits until the companion reports that every replica answered its latest health probe.
     ///
     /// # Errors
-    /// As [`Self::shows`].
+    /// When [`Self::shows`] times out.
     pub async fn reaches_all(&self) -> Result<()> {
         let all_serve =
             |status: &Value| status["replicas"].as_array().is_some_and(|all| all.iter().all(|one| one["serves"] == true));
         self.shows("replicas that all serve", all_serve).await.map(drop)
     }
 
-    /// Returns the address of the replica that it asks first.
+    /// Returns the address of the replica that the companion currently tries first.
     ///
     /// # Errors
-    /// As [`Self::shows`].
+    /// When [`Self::shows`] times out.
     pub async fn preferred(&self) -> Result<Ipv4Addr> {
         let status = self.shows("its status", Value::is_object).await?;
         Ok(status["preferred"].as_str().context("a status without a preferred replica")?.parse()?)

@@ -1,4 +1,4 @@
-//! A duty as an official node states it, and what its signer is asked for.
+//! Test duties in the form that official nodes use, with the hashes and EIP-712 typed data that their signer is asked to sign.
 //!
 //! Sources of the typed data: npm @aztec/ethereum 4.1.2, `src/contracts/{tally_slashing_proposer,empire_base}.ts`; for 5 and 6
 //! aztec-labs-eng/aztec-node, `stdlib/src/p2p/signature_utils.ts` and `ethereum/src/contracts/slashing_proposer.ts`.
@@ -14,61 +14,61 @@ use serde_json::{Value, json};
 
 use crate::rpc::Rpc;
 
-/// One payload for one duty.
+/// A duty together with the payload that a test signs for it.
 #[derive(Clone, Debug)]
 pub struct Duty {
-    /// Who signs.
+    /// The attester that signs the duty.
     pub attester: Account,
-    /// For which slot.
+    /// The slot of the duty.
     pub slot: u64,
-    /// What.
+    /// The kind of duty.
     pub kind: Kind,
-    /// Stands for the block, the checkpoint or the vote.
+    /// A hash that stands in for the block, checkpoint or vote being signed.
     pub payload: B256,
 }
 
 /// The six kinds of duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A block with its index.
+    /// The duty is a block proposal, with the block's index in its checkpoint.
     Block(u16),
-    /// A checkpoint.
+    /// The duty is a checkpoint proposal.
     Checkpoint,
-    /// An attestation.
+    /// The duty is an attestation to a checkpoint.
     Attestation,
-    /// The proposer's signature over the attestations.
+    /// The duty is the proposer's signature over the collected attestations.
     Bundle,
-    /// A vote to slash.
+    /// The duty is a vote to slash validators.
     SlashingVote,
-    /// A signal to governance.
+    /// The duty is a signal for a governance proposal.
     GovernanceVote,
 }
 
-/// The contracts that typed data names.
+/// The L1 chain id and the contract addresses that appear in EIP-712 typed data.
 #[derive(Clone, Copy, Debug)]
 pub struct Rollup {
-    /// Of L1.
+    /// The chain id of L1.
     pub chain_id: u64,
-    /// The rollup contract.
+    /// The address of the rollup contract.
     pub address: Address,
-    /// Takes votes to slash.
+    /// The address of the contract that receives slashing votes.
     pub slashing_proposer: Address,
-    /// Takes signals.
+    /// The address of the contract that receives governance signals.
     pub governance_proposer: Address,
 }
 
 impl Duty {
-    /// A duty whose payload is the same for all attesters, and differs by slot and kind.
+    /// Creates a duty whose payload is derived from the slot and kind, so it is the same for all attesters.
     pub fn new(attester: &Account, slot: u64, kind: Kind) -> Self {
         Self { attester: attester.clone(), slot, kind, payload: keccak256(format!("{kind:?} of slot {slot}")) }
     }
 
-    /// Another payload for the same duty.
+    /// Returns the same duty with a different, conflicting payload.
     pub fn rival(&self) -> Self {
         Self { payload: keccak256(self.payload), ..self.clone() }
     }
 
-    /// Returns the duty as the signing log and the oracles name it.
+    /// Converts the duty to the type by which the signing log and the oracles identify it.
     pub fn key(&self) -> ollin_guard::Duty {
         let kind = match self.kind {
             Kind::Block(index) => DutyKind::BlockProposal { index: BlockIndex::new(index.into()) },
@@ -81,7 +81,7 @@ impl Duty {
         ollin_guard::Duty { slot: Slot::new(self.slot), kind, attester: self.attester.address }
     }
 
-    /// What `eth_signTypedData` is given; `None` where the family uses `eth_sign`.
+    /// Returns the typed data to pass to `eth_signTypedData`, or `None` if `family` signs this duty with `eth_sign`.
     pub fn typed_data(&self, family: Family, rollup: &Rollup) -> Option<Value> {
         let slot = self.slot.to_string();
         let of_rollup = |name| (family == Family::V5).then(|| rollup.typed_hash(name, self.payload));
@@ -103,19 +103,19 @@ impl Duty {
         }
     }
 
-    /// The `message_hash` of its row.
+    /// Returns the value of the `message_hash` column in the duty's database row.
     pub fn hash(&self, family: Family, rollup: &Rollup) -> B256 {
         self.typed_data(family, rollup).map_or(self.payload, |typed| digest(&typed))
     }
 
-    /// The 32 bytes that enter ECDSA.
+    /// Returns the signing root, the 32 bytes that ECDSA signs.
     pub fn root(&self, family: Family, rollup: &Rollup) -> B256 {
         self.typed_data(family, rollup).map_or_else(|| eip191_hash_message(self.payload), |typed| digest(&typed))
     }
 }
 
 impl Kind {
-    /// A proposer's duties of one slot, in their order.
+    /// The duties of a proposer in a slot with two blocks, in the order in which they are signed.
     pub const OF_A_SLOT: [Self; 7] = [
         Self::SlashingVote,
         Self::GovernanceVote,
@@ -126,7 +126,7 @@ impl Kind {
         Self::Bundle,
     ];
 
-    /// The column `duty_type`.
+    /// Returns the value of the `duty_type` column for this kind of duty.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Block(_) => "BLOCK_PROPOSAL",
@@ -138,14 +138,14 @@ impl Kind {
         }
     }
 
-    /// The column `block_index_within_checkpoint`.
+    /// Returns the value of the `block_index_within_checkpoint` column, which is -1 for anything but a block.
     pub fn index(self) -> i32 {
         if let Self::Block(index) = self { index.into() } else { -1 }
     }
 }
 
 impl Rollup {
-    /// Asks L1 for the contracts.
+    /// Reads the addresses of the slashing and governance contracts from L1.
     ///
     /// # Errors
     /// When L1 does not answer.
@@ -163,7 +163,8 @@ impl Rollup {
         })
     }
 
-    /// Typed data of 5 and 6 around a payload's hash. It lists all five types, whichever is meant.
+    /// Wraps a payload hash in the EIP-712 typed data that official nodes of versions 5 and 6 sign. The data declares all five
+    /// message types, and `primary` selects the type in use.
     pub fn typed_hash(&self, primary: &str, hash: B256) -> Value {
         let declaration = format!("{primary}(bytes32 payloadHash)");
         let mut typed = self.typed(("Aztec Rollup", self.address), &declaration, json!({"payloadHash": hash}));
@@ -173,7 +174,8 @@ impl Rollup {
         typed
     }
 
-    /// Typed data in the domain of a name and a contract; `declaration` is the type as EIP-712 encodes it.
+    /// Builds EIP-712 typed data for the domain with this name and verifying contract. `declaration` is the message's type
+    /// string, such as `Vote(bytes votes,uint256 slot)`.
     pub fn typed(&self, (name, contract): (&str, Address), declaration: &str, message: Value) -> Value {
         let fields = |list: &str| -> Value {
             list.split(',')
@@ -191,13 +193,14 @@ impl Rollup {
     }
 }
 
-/// The EIP-712 digest of typed data that [`Rollup::typed`] made.
+/// Computes the EIP-712 digest of typed data built by [`Rollup::typed`].
 pub fn digest(typed: &Value) -> B256 {
     let typed: TypedData = serde_json::from_value(typed.clone()).expect("it has the four parts of typed data");
     typed.eip712_signing_hash().expect("its message fits its type")
 }
 
-/// Whose signature of `root` this is, if it has the form that official nodes need: `0x`, r, s, and 27 or 28.
+/// Recovers the address that signed `root`. Returns `None` unless the signature has the form that official nodes require: `0x`,
+/// r, s, and a v of 27 or 28.
 pub fn signer_of(signature: &str, root: B256) -> Option<Address> {
     let digits = signature.strip_prefix("0x").filter(|digits| digits.ends_with("1b") || digits.ends_with("1c"))?;
     digits.parse::<Signature>().ok()?.recover_address_from_prehash(&root).ok()

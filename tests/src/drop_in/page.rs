@@ -1,4 +1,5 @@
-//! The manual's page on official nodes, as tests follow it.
+//! Extracts settings and commands from the manual's page on official nodes, so that tests use exactly what operators are told to
+//! use.
 
 use std::collections::BTreeMap;
 
@@ -10,59 +11,63 @@ use super::setup::Setup;
 
 const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs");
 
-/// What stands under one heading. A method fails when the page lacks what it is asked for.
+/// The text under one heading of the manual. Its methods fail if the text lacks the requested content.
 #[derive(Debug)]
 pub struct Section(String);
 
 impl Section {
-    /// Reads the text from `heading` to the next heading.
+    /// Reads the section under `heading` in `official-nodes.md`, up to the next heading.
     pub fn read(heading: &str) -> Result<Self> {
         Self::read_of("official-nodes.md", heading)
     }
 
-    /// The same on another page of the manual.
+    /// Reads the section under `heading` in the manual's page `file`, up to the next heading.
     pub fn read_of(file: &str, heading: &str) -> Result<Self> {
         let page = std::fs::read_to_string(format!("{MANUAL}/{file}")).with_context(|| format!("reading {MANUAL}/{file}"))?;
         let (_, rest) = page.split_once(&format!("## {heading}\n")).with_context(|| format!("{file} has no '{heading}'"))?;
         Ok(Self(rest.split_once("\n##").map_or(rest, |(section, _)| section).to_owned()))
     }
 
-    /// Its fenced blocks of a language. A test names their number, so that none is added without being followed.
+    /// Returns the section's fenced code blocks in `language`. Fails unless there are exactly `N`, so that a block added to the
+    /// manual cannot go untested.
     pub fn blocks<const N: usize>(&self, language: &str) -> Result<[String; N]> {
         let fenced = self.0.split("```").skip(1).step_by(2);
         let blocks: Vec<String> = fenced.filter_map(|block| block.strip_prefix(language)).map(Into::into).collect();
         blocks.try_into().ok().with_context(|| format!("expected {N} blocks of {language} in: {:.60}", self.0.trim()))
     }
 
-    /// The cells of its table's rows, without emphasis.
+    /// Returns the cells of the section's table, without the header row and without bold markers.
     pub fn rows(&self) -> Vec<Vec<String>> {
         let rows = self.0.lines().filter_map(|line| line.strip_prefix("| ")?.strip_suffix(" |")).skip(1);
         rows.map(|row| row.split(" | ").map(|cell| cell.replace("**", "")).collect()).collect()
     }
 
-    /// Its variables, with the page's examples replaced by own values.
+    /// Returns the environment variables in the section's `ini` block. `own` maps the manual's example values to the test's
+    /// values.
     pub fn settings(&self, own: &[(&str, String)]) -> Result<BTreeMap<String, String>> {
         let [block] = self.blocks("ini")?;
         Ok(variables(&block, own))
     }
 
-    /// The number in its "at most N slots and one L1 slot".
+    /// Returns N from the section's phrase "at most N slots and one L1 slot", which bounds the pause in signing during a
+    /// migration.
     pub fn pause_slots(&self) -> Result<u64> {
         let (before, _) = self.0.split_once(" slots and one L1 slot").context("the page names no pause")?;
         Ok(before.rsplit_once("at most ").context("the pause has no bound")?.1.parse()?)
     }
 }
 
-/// Reads the lines `NAME=value` of a text, with the page's examples replaced by own values.
+/// Parses the `NAME=value` lines of `text`. `own` maps the manual's example values to the test's values.
 pub fn variables(text: &str, own: &[(&str, String)]) -> BTreeMap<String, String> {
     let pairs = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once('='));
     pairs.map(|(name, value)| (name.to_owned(), fill(value, own))).collect()
 }
 
-/// Returns the variables and the keystore that a section gives a node whose attester keys are in the cluster.
+/// Returns the environment variables and keystore that the manual's section `heading` gives for a node whose attester keys are
+/// held by the cluster.
 ///
 /// # Errors
-/// When the section has none.
+/// When the section lacks either of them.
 pub fn node_setup(heading: &str, access: &Access, attesters: &[Account], publisher: &Account) -> Result<Setup> {
     let (database_port, signer_port) = (access.database_port, access.signer_port.context("no signer port")?);
     let own = [
@@ -83,7 +88,8 @@ pub fn node_setup(heading: &str, access: &Access, attesters: &[Account], publish
     Ok(Setup { environment: section.settings(&own)?, keystore: serde_json::from_str(&fill(&keystore, &own))? })
 }
 
-/// Replaces in one pass: an own value may contain another example.
+/// Replaces each example value in `text` with the test's value. Inserted values are not scanned again, because they may contain
+/// another example.
 fn fill(text: &str, own: &[(&str, String)]) -> String {
     let Some(((example, value), others)) = own.split_first() else { return text.to_owned() };
     text.split(example).map(|piece| fill(piece, others)).collect::<Vec<_>>().join(value)

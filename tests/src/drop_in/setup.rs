@@ -1,4 +1,4 @@
-//! The variables and the keystore that decide how official software signs.
+//! The environment variables and keystore that configure how an official node signs.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,62 +13,64 @@ use super::page;
 use super::site::Site;
 use crate::official::{Official, Peers};
 
-/// How one official node signs.
+/// The signing configuration of one official node.
 #[derive(Clone, Debug, serde::Serialize)]
 pub struct Setup {
-    /// Its variables.
+    /// The node's environment variables.
     pub environment: BTreeMap<String, String>,
-    /// Its keystore.
+    /// The node's keystore, in the official JSON format.
     pub keystore: Value,
 }
 
 impl Setup {
-    /// A node with its keys, and without HA.
+    /// Returns the configuration of a standalone node, which holds its own keys and has high-availability signing off.
     pub fn alone(attesters: &[Account], publisher: &Account) -> Self {
         let mut keystore = keystore(attesters);
         keystore["validators"][0]["publisher"] = json!([publisher.private_key]);
         Self { environment: BTreeMap::new(), keystore }
     }
 
-    /// A node of an HA pair as Aztec's guide sets it up.
+    /// Returns the configuration of one node in a high-availability pair that shares a PostgreSQL database, as Aztec's guide
+    /// describes it.
     pub fn on_postgres(id: &str, database: &Access, attesters: &[Account], publisher: &Account) -> Self {
         let setup = Self::alone(attesters, publisher).with("VALIDATOR_HA_SIGNING_ENABLED", "true");
         setup.with("VALIDATOR_HA_NODE_ID", id).with("VALIDATOR_HA_DATABASE_URL", &database.url())
     }
 
-    /// A node without attester keys behind its companion, as the manual sets it up.
+    /// Returns the manual's configuration for a node that holds no attester keys and signs through its companion.
     ///
     /// # Errors
-    /// When the manual does not say how.
+    /// When the manual's section or its settings are missing.
     pub fn on_companion(companion: &Access, attesters: &[Account], publisher: &Account) -> Result<Self> {
         page::node_setup("Set up the nodes", companion, attesters, publisher)
     }
 
-    /// A node without attester keys that connects to the replicas directly, as the manual sets it up.
+    /// Returns the manual's configuration for a node that holds no attester keys and connects to the replicas directly.
     ///
     /// # Errors
-    /// When the manual does not say how.
+    /// When the manual's section or its settings are missing.
     pub fn on_ollin(access: &Access, attesters: &[Account], publisher: &Account) -> Result<Self> {
         let setup = page::node_setup("Connect without a companion", access, attesters, publisher)?;
         Ok(setup.with("REPLICA_ADDRESSES", &access.hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")))
     }
 
-    /// The same with one variable set.
+    /// Returns the configuration with one environment variable set.
     pub fn with(mut self, name: &str, value: &str) -> Self {
         self.environment.insert(name.to_owned(), value.to_owned());
         self
     }
 
-    /// Starts a whole node with it, on the data that a node of this name has left.
+    /// Starts a complete official node with this configuration. It reuses the data of any earlier node with the same `name`.
     ///
     /// # Errors
-    /// When the node does not come up.
+    /// When the node fails to start.
     pub async fn start(self, site: &Site, name: &str, peers: Peers<'_>) -> Result<Official> {
         let directory = site.directory.join(name);
         Official::validator(site.facts(), &directory, self.install(&directory)?, peers).await
     }
 
-    /// Writes the files of a process below `directory`; returns its variables.
+    /// Writes the keystore and a host name resolution script into `directory`, and returns the environment variables for the
+    /// process.
     ///
     /// # Errors
     /// When a file cannot be written.

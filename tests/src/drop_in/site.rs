@@ -13,35 +13,35 @@ use crate::chain::{Chain, Landed};
 use crate::clock::{SlotClock, now_ms};
 use crate::wait::until;
 
-/// How long anything may take that an idle machine does in seconds.
+/// The timeout for any step of a drop-in test. An idle machine needs only seconds for each.
 pub const PATIENCE: Duration = Duration::from_secs(180);
 
-/// The L1 and the directory of a scenario that makes its own clusters.
+/// A development L1 and a working directory, for a scenario that creates its own clusters.
 #[derive(Debug)]
 pub struct Site {
-    /// The chain.
+    /// The running development L1.
     pub l1: DevL1,
-    /// Its slots.
+    /// The rollup's slot schedule.
     pub clock: SlotClock,
-    /// Its contracts.
+    /// The rollup's contract addresses.
     pub rollup: Rollup,
-    /// Where all files are kept.
+    /// The directory that holds all of the scenario's files.
     pub directory: PathBuf,
 }
 
 impl Site {
-    /// Starts the L1, with funded test accounts.
+    /// Starts a development L1 with funded test accounts.
     ///
     /// # Errors
-    /// When it does not come up.
+    /// When L1 fails to start.
     pub async fn start(profile: Profile, directory: &Path) -> Result<Self> {
         Self::start_with(Options { funded: Funded::TestAccounts, ..Options::new(profile) }, directory).await
     }
 
-    /// Starts the L1 with these options.
+    /// Starts a development L1 with these options.
     ///
     /// # Errors
-    /// When it does not come up.
+    /// When L1 fails to start.
     pub async fn start_with(options: Options, directory: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         let l1 = ollin_dev_l1::start(options).await.context("the development L1")?;
@@ -49,12 +49,12 @@ impl Site {
         Ok(Self { l1, clock, rollup, directory: directory.to_owned() })
     }
 
-    /// Addresses, keys and times of the L1.
+    /// Returns the development L1's contract addresses, account keys and timing parameters.
     pub fn facts(&self) -> &Description {
         self.l1.info()
     }
 
-    /// Every checkpoint on L1, by slot.
+    /// Returns all checkpoints on L1, keyed by slot.
     ///
     /// # Errors
     /// When L1 does not answer.
@@ -63,14 +63,15 @@ impl Site {
         Ok(until("L1's checkpoints", PATIENCE, || async { chain.landed().await.ok() }).await?)
     }
 
-    /// Waits for a checkpoint of `slot` or a later one: official nodes lose slots on a busy machine.
+    /// Waits until L1 has a checkpoint for `slot` or a later slot, and returns the first. Later slots count because official
+    /// nodes miss slots on a busy machine.
     ///
     /// # Errors
-    /// When none lands within [`PATIENCE`].
+    /// When no such checkpoint is published within [`PATIENCE`].
     pub async fn checkpoint_from(&self, slot: u64) -> Result<Landed> {
         self.reach(slot).await?;
         let chain = Chain::new(self.facts(), self.clock)?;
-        // The checkpoints are read once for each L1 block: the nodes need the processors.
+        // Read the checkpoints only once for each L1 block, to leave the CPU to the nodes under test.
         let seen = Cell::new(0);
         let look = || async {
             chain.head_number().await.ok().filter(|head| seen.replace(*head) != *head)?;
@@ -82,7 +83,7 @@ impl Site {
     /// Waits until `slot` has begun.
     ///
     /// # Errors
-    /// When that is further away than [`PATIENCE`].
+    /// When the slot does not begin within [`PATIENCE`].
     pub async fn reach(&self, slot: u64) -> Result<()> {
         let begun = || async { (now_ms() / 1000 >= self.clock.slot_start(slot)).then_some(()) };
         Ok(until(format!("slot {slot}"), PATIENCE, begun).await?)

@@ -1,29 +1,29 @@
-//! The statements of the official signer.
+//! The SQL statements that the official signer sends to its database.
 //!
 //! Sources: npm @aztec/validator-ha-signer 4.1.2, `src/db/schema.ts`; the same file of aztec-labs-eng/aztec-node for 5 and 6.
 
 use ollin_protocol::official::Family;
 
-/// The first statement of every node.
+/// The query for the schema version, which every node sends first.
 pub const VERSION: &str = "SELECT version FROM schema_version ORDER BY version DESC LIMIT 1";
-/// At the start of 4.x and 5.
+/// The statement that deletes the duties of other rollups. Nodes of versions 4.x and 5 send it at start-up.
 pub const DELETE_OTHER_ROLLUPS: &str = "DELETE FROM validator_duties WHERE rollup_address != $1;";
-/// At the start, and every two slots.
+/// The statement that deletes a node's own duties that are stuck in `signing`. Nodes send it at start-up and every two slots.
 pub const DELETE_STUCK: &str = "DELETE FROM validator_duties WHERE node_id = $1 AND status = 'signing'
     AND started_at < CURRENT_TIMESTAMP - ($2 || ' milliseconds')::INTERVAL;";
-/// The clean-up of 4.x and 5.
+/// The statement with which nodes of versions 4.x and 5 delete old signed duties.
 pub const DELETE_OLD_SIGNED: &str = "DELETE FROM validator_duties WHERE status = 'signed' AND started_at < CURRENT_TIMESTAMP - ($1 || ' milliseconds')::INTERVAL;";
-/// The clean-up of 6.
+/// The statement with which nodes of version 6 delete old duties, signed or not.
 pub const DELETE_OLD: &str =
     "DELETE FROM validator_duties WHERE started_at < CURRENT_TIMESTAMP - ($1 || ' milliseconds')::INTERVAL;";
-/// After a signature.
+/// The statement that stores a duty's signature and marks the duty as `signed`.
 pub const UPDATE: &str = "UPDATE validator_duties SET status = 'signed', signature = $1, completed_at = CURRENT_TIMESTAMP
     WHERE rollup_address = $2 AND validator_address = $3 AND slot = $4 AND duty_type = $5 AND block_index_within_checkpoint = $6
     AND status = 'signing' AND lock_token = $7;";
-/// After a signer's failure.
+/// The statement that deletes a duty's row after signing has failed.
 pub const DELETE: &str = "DELETE FROM validator_duties WHERE rollup_address = $1 AND validator_address = $2 AND slot = $3
     AND duty_type = $4 AND block_index_within_checkpoint = $5 AND status = 'signing' AND lock_token = $6;";
-/// What `migrate-ha-db` asks to learn what is applied.
+/// The query with which the official `migrate-ha-db` command lists the migrations already applied.
 pub const MIGRATIONS: &str = r#"SELECT name FROM "public"."pgmigrations" ORDER BY run_on, id"#;
 
 const INSERT_4: &str = "WITH inserted AS ( INSERT INTO validator_duties ( rollup_address, validator_address, slot, block_number,
@@ -50,7 +50,7 @@ const INSERT_5: &str = "WITH inserted AS ( INSERT INTO validator_duties ( rollup
     FROM validator_duties WHERE rollup_address = $1 AND validator_address = $2 AND slot = $3 AND duty_type = $7
     AND block_index_within_checkpoint = $6 AND NOT EXISTS (SELECT 1 FROM inserted);";
 
-/// Before a signature.
+/// Returns the statement with which a node of `family` inserts a duty's row before signing it.
 pub const fn insert(family: Family) -> &'static str {
     match family {
         Family::V4 => INSERT_4,
@@ -58,7 +58,8 @@ pub const fn insert(family: Family) -> &'static str {
     }
 }
 
-/// Makes the tables that a family's migrations leave, for tests that run no official software.
+/// Returns SQL that creates the same tables as the official migrations of `family`. It is for tests that run no official
+/// software.
 pub fn schema(family: Family) -> String {
     let (version, checkpoint) = match family {
         Family::V4 => (1, ""),

@@ -1,6 +1,7 @@
-//! PostgreSQL's protocol, frame for frame as npm `pg` speaks it: unnamed statements, text both ways, five frames in one write.
+//! A minimal PostgreSQL client that sends the same frames as the npm `pg` package. It uses unnamed statements and the text format
+//! in both directions, and sends a statement's five frames in one write.
 //!
-//! `tokio-postgres` cannot stand in for it: it asks for binary rows, and sends no malformed frame.
+//! `tokio-postgres` cannot be used instead, because it requests binary rows and cannot send malformed frames.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -26,17 +27,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug> Stream for S {}
 #[derive(Debug)]
 pub struct Connection(Box<dyn Stream>);
 
-/// The values of a row by column; a NULL is absent.
+/// One result row, as a map from column name to text value. NULL columns are omitted.
 pub type Row = BTreeMap<String, String>;
 
-/// What a statement gave.
+/// The result of one SQL statement.
 #[derive(Debug, Default)]
 pub struct Answer {
-    /// Names and type ids.
+    /// The name and type OID of each column.
     pub columns: Vec<(String, u32)>,
-    /// The rows.
+    /// The returned rows.
     pub rows: Vec<Row>,
-    /// `UPDATE 1` and the like.
+    /// The command tag, such as `UPDATE 1`.
     pub tag: String,
 }
 
@@ -44,18 +45,18 @@ pub struct Answer {
 #[derive(Debug, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct SqlError {
-    /// Its SQLSTATE.
+    /// The SQLSTATE error code.
     pub code: String,
-    /// Its message and its hint.
+    /// The error message, followed by the server's hint if it sent any.
     pub message: String,
 }
 
-/// How parameters are declared.
+/// The format code that a `Bind` frame declares for a statement's parameters.
 #[derive(Clone, Copy, Debug)]
 pub enum Format {
-    /// As the official signer does.
+    /// Parameters are declared as text, as the official signer does.
     Text = 0,
-    /// As most other clients do.
+    /// Parameters are declared as binary, as most other clients do.
     Binary = 1,
 }
 
@@ -63,7 +64,7 @@ impl Connection {
     /// Connects to the first address that accepts, and logs in.
     ///
     /// # Errors
-    /// An [`SqlError`], or a fault of the connection.
+    /// An [`SqlError`] from the server, or a connection error.
     pub async fn open(access: &Access) -> Result<Self> {
         let mut connection = Self::connect(access).await?;
         connection.greet(access).await?;
@@ -87,10 +88,10 @@ impl Connection {
         }
     }
 
-    /// Connects and makes the TLS handshake, no more.
+    /// Connects and completes the TLS handshake if `access` requires TLS, but does not log in.
     ///
     /// # Errors
-    /// As [`Self::open`].
+    /// The same errors as [`Self::open`].
     pub async fn connect(access: &Access) -> Result<Self> {
         let addresses: Vec<SocketAddr> = access.hosts.iter().map(|host| (*host, access.database_port).into()).collect();
         let mut stream = TcpStream::connect(&addresses[..]).await?;
@@ -106,38 +107,38 @@ impl Connection {
         }
     }
 
-    /// Names user and database.
+    /// Sends the start-up message, which names the user and the database.
     ///
     /// # Errors
-    /// A fault of the connection.
+    /// When the connection fails.
     pub async fn greet(&mut self, access: &Access) -> Result<()> {
         let Access { user, database, client_name, .. } = access;
         let pairs = format!("user\0{user}\0database\0{database}\0application_name\0{client_name}\0client_encoding\0UTF8\0\0");
         self.send(&[&length(pairs.len() + 8), &PROTOCOL_3, pairs.as_bytes()].concat()).await
     }
 
-    /// Sends a statement and reads its answer.
+    /// Sends a statement and reads its result.
     ///
     /// # Errors
-    /// As [`Self::open`].
+    /// The same errors as [`Self::open`].
     pub async fn query(&mut self, text: &str, parameters: &[String]) -> Result<Answer> {
         self.send(&request(text, parameters, Format::Text)).await?;
         self.answer().await
     }
 
-    /// Writes bytes as they are.
+    /// Writes raw bytes to the connection.
     ///
     /// # Errors
-    /// A fault of the connection.
+    /// When the connection fails.
     pub async fn send(&mut self, bytes: &[u8]) -> Result<()> {
         self.0.write_all(bytes).await?;
         Ok(self.0.flush().await?)
     }
 
-    /// Reads until the server is ready again or closes.
+    /// Reads the result of a statement, until the server sends `ReadyForQuery` or closes the connection.
     ///
     /// # Errors
-    /// As [`Self::open`].
+    /// The same errors as [`Self::open`].
     pub async fn answer(&mut self) -> Result<Answer> {
         let (mut answer, mut refusal) = (Answer::default(), None);
         loop {
@@ -166,7 +167,7 @@ impl Connection {
 }
 
 impl SqlError {
-    /// The server's error, if `result` is one.
+    /// Returns the server's error if `result` failed with one.
     pub fn of<T>(result: &Result<T>) -> Option<&Self> {
         result.as_ref().err()?.downcast_ref()
     }
@@ -179,7 +180,8 @@ impl SqlError {
     }
 }
 
-/// The frames of one statement: `Query` without parameters, else `Parse`, `Bind`, `Describe`, `Execute`, `Sync`.
+/// Encodes one statement. Without parameters it is a single `Query` frame, and otherwise `Parse`, `Bind`, `Describe`, `Execute`
+/// and `Sync`.
 pub fn request(text: &str, parameters: &[String], format: Format) -> Vec<u8> {
     if parameters.is_empty() {
         return frame(b'Q', format!("{text}\0").as_bytes());
@@ -192,7 +194,7 @@ pub fn request(text: &str, parameters: &[String], format: Format) -> Vec<u8> {
     [frame(b'P', parse.as_bytes()), frame(b'B', &bind), frame(b'D', b"P\0"), frame(b'E', &[0; 5]), frame(b'S', &[])].concat()
 }
 
-/// A frame with its kind and its length.
+/// Encodes one protocol frame as its type byte, its length and `body`.
 pub fn frame(kind: u8, body: &[u8]) -> Vec<u8> {
     [&[kind][..], &length(body.len() + 4), body].concat()
 }
@@ -205,7 +207,8 @@ fn columns(body: &[u8]) -> Option<Vec<(String, u32)>> {
     let (mut rest, mut columns) = (body.get(2..)?, Vec::new());
     while let Some(end) = rest.iter().position(|byte| *byte == 0) {
         let name = String::from_utf8_lossy(rest.split_off(..end)?).into_owned();
-        // The name's end, table (4 bytes), column (2), type (4), size (2), modifier (4), format (2).
+        // The name is followed by 19 bytes: its NUL terminator (1), table (4), column (2), type (4), size (2), modifier (4) and
+        // format (2).
         let description = rest.split_off(..19)?;
         columns.push((name, u32::from_be_bytes(*description[7..].first_chunk()?)));
     }

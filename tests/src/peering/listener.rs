@@ -1,4 +1,4 @@
-//! A peer of the harness itself, which hears what nodes gossip and can publish anything.
+//! A p2p peer inside the test harness, which receives what nodes gossip and can publish arbitrary messages.
 
 use std::time::Duration;
 
@@ -12,21 +12,21 @@ use super::{CONNECTED, version};
 use crate::port;
 use crate::wait::until;
 
-/// A running peer. It forwards nothing, and stops when it is dropped.
+/// A p2p peer that runs inside the test harness. It forwards no messages, and stops when it is dropped.
 #[derive(Debug)]
 pub struct Listener {
-    /// The means to publish, and the view of its peers.
+    /// The handle for publishing messages and inspecting the connected peers.
     pub handle: Handle,
-    /// The messages that it hears.
+    /// The messages received from peers.
     pub inbound: Inbound,
     _running: DropGuard,
 }
 
 impl Listener {
-    /// Dials `nodes` under a new peer key, and waits until all of them are in its mesh.
+    /// Connects to `nodes` with a new peer key, and waits until all of them are in this peer's gossipsub mesh.
     ///
     /// # Errors
-    /// When they are not in time.
+    /// When they do not all join the mesh in time.
     pub async fn join(facts: &Description, nodes: Vec<NodeRecord>) -> Result<Self> {
         let (count, config) = (nodes.len(), NetworkConfig::on_loopback(port::free(1)?[0], nodes));
         let rollup = (version(facts), Duration::from_secs(facts.slot_duration));
@@ -39,7 +39,7 @@ impl Listener {
         Ok(listener)
     }
 
-    /// Publishes a message, and tells whether a peer was there to send it to.
+    /// Publishes a message. Returns false if there was no peer to send it to.
     pub async fn publish(&self, topic: Topic, message: &[u8]) -> bool {
         self.handle.publish(topic, message).await != Err(PublishError::NoPeers)
     }

@@ -1,4 +1,5 @@
-//! Random programs. Random bytes would halt at their first instruction, so these are well typed, and each choice is wrong now and then.
+//! Generates random programs for the Aztec virtual machine. Random bytes would halt at the first instruction, so the programs are
+//! well typed apart from occasional deliberate mistakes.
 
 use alloy::primitives::{U256, uint};
 use ollin_avm::{Assembler, Opcode, Tag};
@@ -7,24 +8,26 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 
-/// A program returns so many cells: its registers and the first of its rows.
+/// The number of memory cells that a generated program normally returns. They cover its registers and the output area that starts
+/// at `ROWS`.
 pub(super) const OUTPUT_CELLS: u16 = 80;
 
-/// What relative addresses count from.
+/// The base address from which relative operands are counted.
 const BASE: u16 = 20;
-/// One cell for each address of an instruction.
+/// The start of the memory cells that hold pointers for indirect addressing, one for each operand of an instruction.
 const POINTERS: u16 = 30;
-/// Operands that are made for one instruction.
+/// The start of the memory cells that hold temporary operands for the current instruction.
 const SCRATCH: u16 = 40;
-/// Four for each tag, on both sides of what a narrow encoding reaches.
+/// The start of the memory cells used as registers, four for each type tag. They straddle address 255, the highest that an
+/// instruction with 8-bit operands can reach.
 const REGISTERS: u16 = 240;
-/// Where copies and gadgets write.
+/// The start of the memory area that receives multi-cell outputs, such as copied data and hash results.
 const ROWS: u16 = 270;
-/// The sum of all points so far.
+/// The address of the curve point that receives the result of each `EcAdd` instruction.
 const POINT: u16 = 316;
 
 const MODULUS: U256 = uint!(0x30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000001_U256);
-/// Of Grumpkin's generator, whose x is 1.
+/// The y coordinate of the Grumpkin curve's generator, whose x coordinate is 1.
 pub const GENERATOR_Y: U256 = uint!(0x2cf135e7506a45d632d270d45f1181294833fc48d823f272c_U256);
 
 struct Writer<'a> {
@@ -34,7 +37,7 @@ struct Writer<'a> {
     scratch: u16,
 }
 
-/// Bytecode that may call `contracts`.
+/// Generates a random program that may call the addresses in `contracts`, and returns its bytecode.
 pub(super) fn draw(random: &mut StdRng, contracts: &[Fr]) -> Vec<u8> {
     let mut writer = Writer { random, contracts, code: Assembler::default(), scratch: SCRATCH };
     writer.begin();
@@ -124,7 +127,8 @@ impl Writer<'_> {
         self.emit(opcode, &addresses, any, immediate);
     }
 
-    /// Reaches each address in one of the four ways. Sometimes a row lies at the end of memory, or a stray bit is set.
+    /// Emits an instruction with a random addressing mode for each operand (direct, indirect, relative, or both). Occasionally
+    /// points a multi-cell operand at the end of memory, or sets a stray mode bit.
     fn emit(&mut self, opcode: Opcode, addresses: &[u16], tag: Tag, immediate: U256) {
         let (mut mode, mut written) = (u16::from(self.one_in(60)) << self.random.random_range(0..16), Vec::new());
         for (index, mut address) in (0..).zip(addresses.iter().copied()) {
@@ -149,7 +153,7 @@ impl Writer<'_> {
         self.emit(Opcode::ReturndataCopy, &copy, Tag::Field, U256::ZERO);
     }
 
-    /// Over one step, or seldom to any byte.
+    /// Emits a jump over one random instruction, or occasionally to an arbitrary byte offset.
     fn jump(&mut self, opcode: Opcode) {
         let condition = if opcode == Opcode::JumpIf { self.registers(&[Tag::U1]) } else { Vec::new() };
         self.emit(opcode, &condition, Tag::Field, U256::ZERO);
@@ -160,7 +164,8 @@ impl Writer<'_> {
         self.code.bytecode[behind - 4..behind].copy_from_slice(&target.to_be_bytes());
     }
 
-    /// Output has no tags, but zero less a cell shows its width.
+    /// Emits code that negates the cells of the output area. Returned data carries no type tags, but the wrap-around of `0 - x`
+    /// reveals each cell's bit width.
     fn check_tag(&mut self) {
         for cell in ROWS..ROWS + 20 {
             self.code.op(Opcode::Sub, &[cell, cell, SCRATCH]).op(Opcode::Sub, &[SCRATCH, cell, cell]);
@@ -184,7 +189,8 @@ impl Writer<'_> {
         [self.constant(Tag::Field, x), self.constant(Tag::Field, y), self.constant(Tag::U1, U256::from(is_infinite))]
     }
 
-    /// Itself, another program, a contract of the protocol or none.
+    /// Picks a contract address and returns the memory cell that holds it. The address is the program's own, another program's, a
+    /// protocol contract's or unused.
     fn contract(&mut self) -> u16 {
         let other = self.pick(self.contracts).to_u256();
         let cell = if self.one_in(5) { self.below(Tag::Field, 13) } else { self.constant(Tag::Field, other) };
@@ -233,7 +239,7 @@ impl Writer<'_> {
         if self.one_in(300) { self.pick(&Tag::ALL) } else { tag }
     }
 
-    /// Of any length, or beside a number at which something changes.
+    /// Returns a random number of any bit length, or a number within 1 of a boundary such as a power of two or the field modulus.
     fn number(&mut self) -> U256 {
         let edge = match self.random.random_range(0..8) {
             0 => MODULUS,

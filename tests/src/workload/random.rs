@@ -1,4 +1,5 @@
-//! Transactions around random programs, made so that their effects show what each program has computed.
+//! Generates transactions that call random programs and log their output, so that the transactions' effects show what each
+//! program computed.
 
 use alloy::primitives::Address;
 use ollin_avm::{Opcode, Tag};
@@ -11,7 +12,7 @@ use rand::{Rng, SeedableRng};
 use super::made::{Call, call, deploy, padded, part, returning, transaction};
 use super::program::{self, OUTPUT_CELLS};
 
-/// New programs of each transaction.
+/// The number of new random programs that each transaction calls.
 const PROGRAMS: usize = 12;
 
 pub(super) fn draw(seed: u64, count: u64) -> (Published, Vec<Tx>) {
@@ -24,7 +25,8 @@ pub(super) fn draw(seed: u64, count: u64) -> (Published, Vec<Tx>) {
         let calls: [Call; PROGRAMS] = std::array::from_fn(|index| {
             let program = deploy(&mut contracts, &program::draw(&mut random, &programs[programs.len().saturating_sub(30)..]));
             programs.push(program);
-            // Unobserved, its revert is that of the phase.
+            // Occasionally call the program directly instead of through the observer contract, so that a revert in it reverts the
+            // whole transaction phase.
             let is_direct = random.random_ratio(1, if index == 1 { 4 } else { 30 });
             Call {
                 is_static: is_direct && random.random(),
@@ -41,7 +43,8 @@ pub(super) fn draw(seed: u64, count: u64) -> (Published, Vec<Tx>) {
     (contracts, transactions)
 }
 
-/// Calls the contract that its calldata names, and logs success, the size of the output, the gas that is left and the output.
+/// Returns the bytecode of the observer contract. It calls the contract named in its calldata, then logs the success flag, the
+/// output's size, the remaining gas and the output.
 fn observer() -> Vec<u8> {
     let [zero, size, l2_gas, da_gas, has_room, calldata, log] = [3, 4, 5, 6, 7, 10, 20];
     returning(|code| {
@@ -51,7 +54,8 @@ fn observer() -> Vec<u8> {
             .op(Opcode::Call, &[l2_gas, da_gas, calldata, size, calldata]);
         code.op(Opcode::SuccessCopy, &[log]).op(Opcode::ReturndataSize, &[log + 1]);
         code.with(Opcode::GetEnvVar, &[log + 2], 10).with(Opcode::GetEnvVar, &[log + 3], 11);
-        // Output of another size may lie beyond memory, and would halt the observer.
+        // Copy the output only if it has the expected size. Output of any other size may extend past the end of memory, which
+        // would halt the observer.
         code.set(size, Tag::U32, OUTPUT_CELLS).op(Opcode::Eq, &[size, log + 1, has_room]);
         code.emit(Opcode::Cast, &[has_room; 2], Tag::U32, Default::default()).op(Opcode::Mul, &[size, has_room, size]);
         code.op(Opcode::ReturndataCopy, &[size, zero, log + 4]);
@@ -62,7 +66,8 @@ fn observer() -> Vec<u8> {
     })
 }
 
-/// The calls of transactions that reach each limit, and of those that go one beyond. No random program gets there.
+/// Returns the calls for transactions that exactly reach each per-transaction limit, and for transactions that exceed it by one.
+/// Random programs never reach these limits.
 fn at_limits(contracts: &mut Published) -> Vec<Vec<Call>> {
     let effects = [
         (Opcode::Sstore, 2, 63),
