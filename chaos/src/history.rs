@@ -23,6 +23,7 @@ pub struct History {
 /// An error from reading outlet records or chain facts. The run cannot be judged then, because a partly read record proves
 /// nothing.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ReadError {
     /// A file or directory cannot be read.
     #[error("cannot read {}", path.display())]

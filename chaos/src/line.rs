@@ -9,6 +9,7 @@ use crate::{Attempt, DutyKey, Emitted, Signature, Transaction};
 
 /// An error from parsing one line of an outlet record.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum LineFault {
     /// The line is not JSON or does not have the expected fields.
     #[error("not an outlet line")]

@@ -72,6 +72,7 @@ impl Timers {
 
 /// An invalid setting in a [`ConsensusConfig`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ConfigError {
     /// A setting's value is outside its allowed range.
     #[error("{key} is {value}, expected {rule}")]

@@ -58,6 +58,7 @@ pub struct Applied {
 
 /// A fatal error from applying a log entry. The replica halts without applying the entry.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ApplyError {
     /// The entry's index is not above the last applied index.
     #[error("entry {index} was applied already, up to {applied}")]
@@ -79,6 +80,7 @@ pub enum ApplyError {
 
 /// An error from decoding or validating a snapshot of the replicated state.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum StateBytesError {
     /// The bytes are damaged, have another format version, or do not encode a state.
     #[error(transparent)]

@@ -63,6 +63,7 @@ impl Word {
 
 /// An error from reading a stopped replica's files.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum HoldingError {
     /// The files cannot be opened. A replica that starts on them fails with the same error.
     #[error(transparent)]

@@ -44,6 +44,7 @@ pub struct Batch {
 
 /// An error from a disk operation. It is always fatal for the replica.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum DiskError {
     /// RocksDB returned an error.
     #[error(transparent)]

@@ -8,6 +8,7 @@ use crate::state::StateBytesError;
 /// An error from opening or using a replica's store. It is never worked around, because a replica with an untrustworthy store
 /// must not vote.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum StoreError {
     /// A disk operation failed.
     #[error("cannot {action} the store in {place}")]

@@ -26,6 +26,7 @@ pub struct Link {
 
 /// An error from sending a service message to another replica.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum LinkError {
     /// The message did not reach the service.
     #[error("{reason}")]

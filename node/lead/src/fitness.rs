@@ -128,6 +128,7 @@ impl fmt::Display for Class {
 
 /// A problem that lowers a replica's fitness to lead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum Reason {
     /// The replica cannot issue grants. It is halted or recovering, its clock is not verified against L1, or every attester is
     /// frozen.

@@ -13,6 +13,7 @@ pub(crate) struct Reader<'a> {
 
 /// An error from reading a serialized value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ReadError {
     /// The buffer ended early.
     #[error("{wanted} more bytes expected, {left} left")]

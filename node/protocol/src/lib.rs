@@ -10,8 +10,7 @@
 //! 5. `gossip` encodes the signed proposals for peers, and decodes the committee's attestations.
 //! 6. `attestations`, `propose` and `multicall` encode the L1 transaction that publishes the checkpoint.
 //!
-//! Every decoder rejects the inputs that the official decoders reject. With `default-features = false`, only [`units`] and
-//! [`duty_kind`] are built, for crates that compare values but never compute hashes.
+//! Every decoder rejects the inputs that the official decoders reject.
 //!
 //! Other crates store the Merkle trees on disk, execute transactions, and compress and transport messages.
 

@@ -276,8 +276,7 @@ impl Sequencer {
         passed.map(|()| Some(SlotOutcome::BundleClaimed))
     }
 
-    /// Continues the slot from the state in the log. It either signs one more block and returns `Retry::NextBlock`, or proposes
-    /// the checkpoint and returns its attestation collector.
+    /// Continues the slot from the state in the log. It either signs one more block, or proposes the checkpoint.
     async fn propose(&mut self, proposer: Address, committee: &[Address]) -> Result<Proposed, Pass> {
         let slot = self.work.slot;
         let bound = self.bound(proposer).ok_or_else(|| Pass::concluded(SlotOutcome::Left(LeaveReason::Landed)))?;

@@ -16,6 +16,7 @@ pub struct Unattested {
 
 /// A problem that prevents this replica from attesting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum Obstacle {
     /// The slot's committee could not be read from L1.
     #[error("the slot's committee could not be read from L1")]

@@ -1,5 +1,10 @@
-//! Defines distinct types for slots, epochs, block numbers, indices, replica ids and signing roots, so that they cannot be mixed
-//! up.
+//! Distinct types for slots, epochs, block numbers, indices, replica ids and signing roots, so that they cannot be mixed up.
+//!
+//! The guard and `ollin-protocol` share them. A claim uses them like this:
+//!
+//! 1. The claim names its duty by an attester, a [`Slot`] and a [`DutyKind`]. A block proposal also has a [`BlockIndex`].
+//! 2. `ollin-protocol` computes the [`SigningRoot`] of the payload.
+//! 3. The guard compares that root with the one that is bound to the duty. It never computes a hash, so it needs only this crate.
 
 use std::fmt;
 
